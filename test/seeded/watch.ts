@@ -11,7 +11,7 @@ import { put } from '../core/kv/partition.ts';
 import { lead, n, write } from '../server/node/backup-world.ts';
 import { Nodes } from '../server/node/world.ts';
 import { Clients } from '../server/node/clients.ts';
-import { Listener } from '../server/node/listener.ts';
+import { Listener, listen } from '../server/node/listener.ts';
 import { Random } from '../../src/testing/sim/random.ts';
 import type { Story } from './story.ts';
 
@@ -38,7 +38,35 @@ function toldOf(log: ChangeLog, after: number): string {
   return found.entries.flatMap(({ changes }) => changes.map(({ key }) => Buffer.from(key).toString())).join(' ');
 }
 
+/** A node without a replica watches `a`, and then `b` too. The keys are written while its new poll is on the way. */
+async function toldToNewWatcher(keys: readonly string[]): Promise<readonly string[]> {
+  const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
+  const leader = nodes.members[0]!;
+  const at = nodes.others[0]!;
+  await nodes.lead(leader);
+  await listen(nodes, at, 'a');
+  nodes.network.clog(at, leader, 100);
+  const listener = await listen(nodes, at, 'b');
+  for (const key of keys) await write(nodes, leader, put(key, 'v'));
+  await nodes.run(1000);
+  return listener.told;
+}
+
 export const stories: readonly Story[] = [
+  {
+    bug: 'watch-trusts-older-filter',
+    title: 'the poll for another watcher returns a position after the write',
+    run: () => toldToNewWatcher(['b', 'a']),
+    without: ['put b'],
+    planted: [],
+  },
+  {
+    bug: 'watch-skips-for-older-filter',
+    title: 'the replica applies the write before it learns of the range',
+    run: () => toldToNewWatcher(['b']),
+    without: ['put b'],
+    planted: [],
+  },
   {
     bug: 'watch-over-snapshot',
     title: 'compacted entries are skipped without an error',

@@ -15,6 +15,7 @@ import type { LeaseTimers } from './expiry/lease-timers.ts';
 import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, ReplicaOptions, StateObserver } from './options.ts';
+import type { WatchedEvents } from './subscriptions.ts';
 import type { LockQueue } from './write/lock-queue.ts';
 import type { OwnerQuotas } from './write/owner-quotas.ts';
 import type { Proposals } from './write/proposals.ts';
@@ -38,6 +39,7 @@ export interface ApplierOptions {
   readonly locks: Pick<LockQueue, 'applied'>;
   readonly split: Pick<SplitAccess, 'applied'>;
   readonly onSplitStep: ReplicaOptions['onSplitStep'];
+  readonly onEvents: (entry: Entry, events: WatchedEvents) => void;
   readonly observer: StateObserver | undefined;
   readonly limits: Pick<ReplicaLimits, 'pendingBytesMax'>;
 }
@@ -141,10 +143,11 @@ export class Applier {
   }
 
   #applyCommand(entry: Entry): void {
-    const { epoch, initial, reader, logClock, proposals, locks, split, onSplitStep } = this.#options;
+    const { epoch, initial, reader, logClock, proposals, locks, split, onSplitStep, onEvents } = this.#options;
     const applied = applyCommand({ epoch, initial }, reader, this.#state, entry);
     logClock.applied(timeOf(applied.state));
     this.#stage(applied.writes, applied.state, undefined, applied.kept);
+    onEvents(entry, applied.result.type === 'split' ? undefined : applied.events);
     split.applied(applied.writes);
     if (applied.result.type === 'split') onSplitStep?.();
     proposals.settle(entry, applied);
@@ -156,6 +159,7 @@ export class Applier {
     const { index, body, kind } = entry;
     const configuration = kind === EntryKind.configuration ? { index, body } : undefined;
     this.#stage([], applyNoop(this.#state, entry), configuration, undefined);
+    this.#options.onEvents(entry, undefined);
     this.#options.proposals.settle(entry, undefined);
   }
 

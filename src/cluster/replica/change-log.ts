@@ -6,7 +6,6 @@
  * compacted or replaced by a snapshot gets `too_old`, never the later changes with a silent gap.
  */
 import { crc32 } from '../../base/checksum.ts';
-import { appended, emptyList } from '../../base/lists.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
@@ -25,10 +24,12 @@ export interface ChangePoint {
   readonly index: number;
 }
 
-/** Every change that one entry made, in order. */
+/** The changes that one entry made, in order. */
 export interface EntryChanges {
   readonly index: number;
   readonly changes: readonly Change[];
+  /** Present if changes were filtered out: the place of each remaining one among all, which cursors count. */
+  readonly ordinals?: readonly number[];
 }
 
 export type ChangesOutcome =
@@ -67,7 +68,6 @@ const fingerprintedBytes = 256;
 
 export class ChangeLog {
   readonly #options: ChangeLogOptions;
-  #listeners: (() => void)[] = emptyList();
 
   constructor(options: ChangeLogOptions) {
     this.#options = options;
@@ -143,21 +143,5 @@ export class ChangeLog {
       visit?.(entry, changes, kept?.length ?? 0);
     }
     return { type: 'changes', entries: changed, through: { incarnation, index: through }, ...lineageOf(range) };
-  }
-
-  /** Calls back once, when more entries are applied or the replica stops. Returns a function that cancels this. */
-  onMore(callback: () => void): () => void {
-    this.#listeners = appended(this.#listeners, callback);
-    return () => {
-      this.#listeners = this.#listeners.filter((one) => one !== callback);
-    };
-  }
-
-  /** Call it when entries were applied or the replica has stopped. */
-  wake(): void {
-    const waiting = this.#listeners;
-    if (waiting.length === 0) return;
-    this.#listeners = emptyList();
-    for (const callback of waiting) callback();
   }
 }

@@ -5,6 +5,7 @@ import { Raft } from '../../core/raft/raft.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import { Applier } from './applier.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
+import { CommitNotices } from './commit-notices.ts';
 import { LeaseTimers } from './expiry/lease-timers.ts';
 import { LogClock, timeOf } from './expiry/log-clock.ts';
 import { Sweeper } from './expiry/sweeper.ts';
@@ -21,6 +22,7 @@ import { Freshness } from './read/freshness.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
 import { ReadResponder } from './read/read-responder.ts';
 import { readStale } from './read/stale-read.ts';
+import { Subscriptions } from './subscriptions.ts';
 import { Ticks } from './ticks.ts';
 import { LockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
@@ -50,6 +52,8 @@ export interface Components {
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
   readonly changes: ChangeLog;
+  readonly subscriptions: Subscriptions;
+  readonly notices: CommitNotices;
   readonly writeHold: WriteHold;
   readonly split: SplitAccess;
   readonly range: () => RangeRecord;
@@ -183,6 +187,10 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     locks,
     split,
     onSplitStep: options.onSplitStep,
+    onEvents: (entry, events): void => {
+      subscriptions.applied(entry, events);
+      if (leadership.leads) notices.applied(entry.index, events);
+    },
     observer,
     limits,
   });
@@ -197,6 +205,8 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     range,
     storage,
   });
+  const subscriptions = new Subscriptions({ appliedIndex: () => applier.state.appliedIndex, limits });
+  const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });
   const responder = new ReadResponder({
     partition,
     state: reader,
@@ -279,6 +289,8 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     readApplied: (key, lease) =>
       readApplied(reader, { ...point(), logTime: logClock.now(), range: range() }, key, lease),
     changes,
+    subscriptions,
+    notices,
     writeHold,
     split,
     range,

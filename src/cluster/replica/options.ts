@@ -1,4 +1,5 @@
 /** The options of a replica, and the outcomes of its requests. */
+import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { Quotas } from '../../base/quotas.ts';
 import type { TransactionRecord } from '../../core/kv/intents.ts';
 import type { LeaseRecord } from '../../core/kv/leases.ts';
@@ -85,8 +86,8 @@ export interface ReplicaOptions {
   readonly onLockWait: () => void;
   /** The index of the partition's oldest outgoing snapshot. The entries after it are retained. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
-  /** Whether the node has watchers that wait for its replica to apply. Its follower then gets commit notices. */
-  readonly isWatching: (partition: PartitionId, nodeId: NodeId) => boolean;
+  /** The keys for which watchers wait on the replicas of that node, if any. */
+  readonly watchedBy: (nodeId: NodeId) => KeyRanges | undefined;
   /** Receives an error that cannot be returned to a client. The node must stop. */
   readonly onFailure: (error: unknown) => void;
   /** A committed configuration excludes this replica. */

@@ -48,6 +48,8 @@ export class Replica implements Driven {
   readonly leadership: Pick<ReplicaLeadership, 'transfer' | 'transferStanding' | 'successor'>;
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
+  readonly subscriptions: Pick<Components['subscriptions'], 'add'>;
+  readonly notices: Pick<Components['notices'], 'reported'>;
   readonly writeHold: Pick<WriteHold, 'begin'>;
   readonly split: Omit<SplitAccess, 'applied'>;
   readonly transactionIds: TransactionIds;
@@ -76,6 +78,8 @@ export class Replica implements Driven {
     this.#parts = createComponents(options, () => this.#wake());
     this.leadership = this.#parts.leadership;
     this.changes = this.#parts.changes;
+    this.subscriptions = this.#parts.subscriptions;
+    this.notices = this.#parts.notices;
     this.writeHold = this.#parts.writeHold;
     this.split = this.#parts.split;
     this.transactionIds = this.#parts.transactionIds;
@@ -93,12 +97,12 @@ export class Replica implements Driven {
   /** Runs one turn. Throws on a broken invariant, a corrupt record or a command of an unknown version. */
   drive(): void {
     if (this.#stopped) return;
-    const { raft, applier, reads, changes, writeHold } = this.#parts;
+    const { raft, applier, reads, subscriptions, notices, writeHold } = this.#parts;
     const appliedBefore = applier.state.appliedIndex;
     this.#takeMail();
     for (let round = 0; ; round += 1) {
       applier.checkBackpressure();
-      if (!raft.hasReady() && !raft.maybeSendCommitNotices(this.#isWatching)) break;
+      if (!raft.hasReady() && !raft.maybeSendCommitNotices(notices.isDue)) break;
       if (round === this.#options.limits.readiesPerTurnMax) {
         this.#wake();
         break;
@@ -106,7 +110,7 @@ export class Replica implements Driven {
       this.#handleReady(raft.ready());
     }
     if (reads.hasPending) reads.serveReady();
-    if (applier.state.appliedIndex !== appliedBefore) changes.wake();
+    if (applier.state.appliedIndex !== appliedBefore) subscriptions.wake();
     writeHold.advance();
     // A removed replica first sends its last messages, which transfer leadership and notify other removed members.
     if (raft.removed && !this.#removalReported && !raft.hasReady()) {
@@ -117,10 +121,10 @@ export class Replica implements Driven {
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { changes, sweeper, leases, quotas, locks, proposals, reads, gate } = this.#parts;
+    const { subscriptions, sweeper, leases, quotas, locks, proposals, reads, gate } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
-    changes.wake();
+    subscriptions.stop();
     for (const { done } of this.#installs.splice(0)) done('stopped');
     this.#earlyCampaign.cancel();
     sweeper.stop();
@@ -490,11 +494,6 @@ export class Replica implements Driven {
       this.#wake();
     });
   }
-
-  readonly #isWatching = (follower: ReplicaId): boolean => {
-    const nodeId = this.hostOf(follower);
-    return nodeId !== undefined && this.#options.isWatching(this.partition, nodeId);
-  };
 
   #sendSnapshot(replicaId: ReplicaId): void {
     const nodeId = this.hostOf(replicaId);

@@ -192,12 +192,13 @@ export function repeatReads(member: Member, role: Leader): boolean {
 export function maybeSendCommitNotices(
   member: Member,
   role: Leader,
-  isWatching: (follower: ReplicaId) => boolean,
+  isWatching: (follower: ReplicaId, sentCommitIndex: LogIndex) => boolean,
 ): boolean {
   let sent = false;
   for (const progress of role.progress) {
     const { replicaId, sentCommitIndex, held } = progress;
-    if (held || commitIndexFor(member, progress) <= sentCommitIndex || !isWatching(replicaId)) continue;
+    if (held || commitIndexFor(member, progress) <= sentCommitIndex || !isWatching(replicaId, sentCommitIndex))
+      continue;
     sendHeartbeat(member, progress, 0);
     sent = true;
   }

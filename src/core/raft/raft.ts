@@ -138,7 +138,7 @@ export class Raft implements RaftCore {
     return role.name === 'leader' && repeatReads(this.#member, role);
   }
 
-  maybeSendCommitNotices(isWatching: (follower: ReplicaId) => boolean): boolean {
+  maybeSendCommitNotices(isWatching: (follower: ReplicaId, sentCommitIndex: LogIndex) => boolean): boolean {
     const { role } = this.#member;
     return role.name === 'leader' && maybeSendCommitNotices(this.#member, role, isWatching);
   }

@@ -377,7 +377,7 @@ export interface RaftCore {
    * is left: entries that are about to be sent carry the commit index anyway, and a slow follower can be told only after
    * its own acknowledgement.
    */
-  maybeSendCommitNotices(isWatching: (follower: ReplicaId) => boolean): boolean;
+  maybeSendCommitNotices(isWatching: (follower: ReplicaId, sentCommitIndex: LogIndex) => boolean): boolean;
   /** On a leader, an upper bound on every index committed so far. Valid once a quorum confirms the leadership. */
   committedBound(): LogIndex | undefined;
   hasReady(): boolean;

@@ -177,9 +177,9 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
     },
   );
   const subsystems = buildBackups(buildControl(buildRouting(groups)));
-  const { map, announcements, disks, host, dialer, metadata, formation, sharedReads } = subsystems;
+  const { map, announcements, disks, host, dialer, metadata, formation, sharedReads, changes } = subsystems;
   const server = serveSubsystems(subsystems);
-  attached.listeners = { host, server, metadata, announcements, sharedReads };
+  attached.listeners = { host, server, metadata, announcements, sharedReads, changes };
   dialer.connect();
 
   const rebuilding = followRebuild(base);
@@ -230,10 +230,11 @@ function loadBase(parts: NodeParts): NodeBase {
 
 function serveSubsystems(subsystems: Subsystems): RpcServer {
   const { parts, announcements, disks, compactions, history, host, router, changes, transfers } = subsystems;
-  const { monitor, metadata, formation, backups, sharedReads } = subsystems;
+  const { monitor, metadata, formation, backups, sharedReads, changeServer } = subsystems;
   const server = new RpcServer();
   backups.register(server);
   sharedReads.register(server);
+  changeServer.register(server);
   for (const subsystem of [router, transfers, host, formation, metadata, disks, compactions, changes, history]) {
     subsystem?.register(server);
   }

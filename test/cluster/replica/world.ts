@@ -140,7 +140,7 @@ export class World {
         this.snapshotsDue.push(due);
         snapshots.sender.send(due, () => this.replicas.get(nodeId)?.snapshotEnded(due.to.replicaId));
       },
-      isWatching: () => false,
+      watchedBy: () => undefined,
       pinnedIndex: () => snapshots.sender.pinnedIndex(partition),
       lowDisks: this.lowDisks,
       observer: undefined,

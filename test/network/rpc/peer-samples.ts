@@ -11,6 +11,8 @@ import { defaults } from '../../../src/config/config.ts';
 import type { Rpc } from '../../../src/network/rpc/rpc.ts';
 import { systemClock } from '../../../src/server/node/clock.ts';
 import * as backup from '../../../src/server/service/backup/messages.ts';
+import { KeyRanges } from '../../../src/core/kv/key-ranges.ts';
+import { pollRpc, resultsRpc } from '../../../src/server/service/watch/poll-messages.ts';
 import { changesRpc } from '../../../src/server/service/watch/changes-messages.ts';
 
 export interface Sample {
@@ -59,6 +61,7 @@ const [partition, hex] = [1, 'a'.repeat(32)];
 const hint = { nodeId: 'n2', term: 3 };
 const refused = { type: 'refused', reason: 'why' };
 const id = { partition, from: 1, to: 2, term: 3, index: 4 };
+const ranges = new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]);
 const point = { incarnation: 1, index: 4 };
 const totals = { keys: 1, bytes: 2 };
 const machineState = { appliedIndex: 4, appliedTerm: 3, logTime: 5, ...totals, expiring: 0, remembered: 0 };
@@ -141,6 +144,31 @@ export const samples: readonly Sample[] = [
     { type: 'changes', through: point, entries: [{ index: 4, changes: [put] }] },
     { type: 'too_old', detail: 'why' },
   ),
+  samplesOf(
+    changesRpc,
+    { partition, after: point, bytesMax: 9, waitMs: 0, ranges },
+    { type: 'changes', through: point, entries: [{ index: 4, changes: [put], ordinals: [2] }] },
+  ),
+  samplesOf(
+    pollRpc,
+    {
+      nonce: 'n',
+      polls: [
+        {
+          id: 1,
+          partition,
+          after: point,
+          waitMs: 5,
+          goalIndex: 7,
+          filter: { version: 3, previous: 2, differsAfter: 4, ranges },
+        },
+        { id: 2, partition, after: point, waitMs: 5, goalIndex: undefined, filter: 3 },
+      ],
+    },
+    [{ id: 1, found: { type: 'not_here' } }],
+    null,
+  ),
+  samplesOf(resultsRpc, { nonce: 'n', results: [{ id: 1, found: { type: 'not_here' }, leader: hint }] }),
   samplesOf(backup.holdRpc, { cut: 'c', partitions: [partition], pauseMs: 5 }, { type: 'held', shares: [share] }),
   samplesOf(
     backup.confirmRpc,

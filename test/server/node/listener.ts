@@ -30,15 +30,15 @@ export class Listener {
   }
 
   async watch(at: string): Promise<WatchOutcome['type']> {
-    const kv = this.#nodes.node(at).kv();
-    if (kv === undefined) throw new Error(`${at} is not up`);
     this.ended = undefined;
     this.at = at;
     const from = this.cursor === undefined ? undefined : parseCursor(this.#target, this.cursor);
     if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
-    this.#nodes.world.scheduler.maySettlePromises();
-    const watch = kv.watch({ target: this.#target, from, begin: () => this.#sink() }, clientContext(3000));
+    const watch = this.#nodes
+      .node(at)
+      .watch({ target: this.#target, from, begin: () => this.#sink() }, clientContext(3000));
     const { outcome } = await this.#nodes.done(watch);
+    if (outcome === undefined) throw new Error(`${at} is not up`);
     if (outcome.type === 'refused') throw new Error(outcome.detail);
     if (outcome.type === 'watching') this.#close = outcome.close;
     return outcome.type;
@@ -73,4 +73,12 @@ export class Listener {
       drained: () => (this.stuck ? new Promise((resolve) => (this.#unstick = resolve)) : Promise.resolve()),
     };
   }
+}
+
+/** Starts a watch of a prefix. */
+export async function listen(nodes: Nodes, at: string, prefix: string): Promise<Listener> {
+  const listener = new Listener(nodes, { type: 'prefix', bytes: Buffer.from(prefix) });
+  const outcome = await listener.watch(at);
+  if (outcome !== 'watching') throw new Error(`the watch did not start: ${outcome}`);
+  return listener;
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
 import { started, write } from './backup-world.ts';
-import { Listener } from './listener.ts';
+import { Listener, listen } from './listener.ts';
 import { start } from './lock-world.ts';
 import { Nodes } from './world.ts';
 
@@ -95,4 +95,29 @@ test("a lock's waiter on a follower polls the leader, so it gets the lock at onc
   expect(await getsNotices(nodes, 'n2')).toBe(false);
   await release(holder.id);
   expect(await nodes.until(() => typeof waiter.outcome === 'number')).toBeLessThan(promptMs);
+});
+
+test("a follower's bookmark does not wait for a heartbeat after a write to other keys", async () => {
+  const nodes = await Nodes.start();
+  await nodes.lead('n1');
+  const listener = await listen(nodes, 'n2', 'quiet');
+  await nodes.run(nodes.world.config.watch.bookmarkMs - promptMs);
+  await write(nodes, 'n1', put('k', 'v'));
+  await nodes.until(() => listener.bookmarks === 2, 2 * promptMs);
+});
+
+test('the first event of a new range, and of a resumed one, reaches a follower at once', async () => {
+  const nodes = await Nodes.start();
+  await nodes.lead('n1');
+  await listen(nodes, 'n3', 'other');
+  await listen(nodes, 'n2', 'other');
+  for (const key of ['a', 'b', 'c']) {
+    const listener = await listen(nodes, 'n2', key);
+    await write(nodes, 'n1', put(key, 'v'));
+    await nodes.until(() => listener.told.length === 1, promptMs);
+    listener.close();
+    await write(nodes, 'n1', put(key, 'v'));
+    await listener.watch('n3');
+    await nodes.until(() => listener.told.length === 2, promptMs);
+  }
 });

@@ -40,7 +40,7 @@ export interface GroupHostOptions {
   readonly config: Config;
   readonly replicaLimits: ReplicaOptions['limits'];
   readonly map: LiveMap;
-  readonly history?: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'>;
+  readonly history?: Pick<HistoryLeases, 'pinnedIndex' | 'watchedBy'>;
   readonly nodeId: NodeId;
   /** The node's start counter. */
   readonly incarnation: number;

@@ -4,6 +4,7 @@ import { IntMap } from '../../../base/lists.ts';
 import type { IssuedId } from '../../../cluster/replica/write/transaction-ids.ts';
 import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../../../cluster/routing/requests.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import type { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
@@ -17,6 +18,7 @@ import type { WaitingRead } from '../../../cluster/replica/pending.ts';
 import type { Observation } from '../../../cluster/replica/read/collections.ts';
 import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
+import type { Subscription } from '../../../cluster/replica/subscriptions.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
@@ -24,7 +26,7 @@ import type { LocalOutcome, RoutedReplicas, StampedReplicas } from '../../../clu
 import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
 import type { LeaderState } from '../../service/backend.ts';
-import type { LocalChanges } from '../../service/watch/change-source.ts';
+import type { LocalChanges } from '../../service/watch/local-changes.ts';
 import type { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 import { PartitionCounters } from './partition-counters.ts';
@@ -146,8 +148,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
-  onMore(partition: PartitionId, callback: () => void): () => void {
-    return this.#replicas.get(partition)?.changes.onMore(callback) ?? (() => undefined);
+  subscribe(partition: PartitionId, ranges: KeyRanges, afterIndex: number): Subscription | undefined {
+    return this.#readable(partition)?.subscriptions.add(ranges, afterIndex);
   }
 
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome> {
@@ -179,7 +181,11 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   ): void {
     const replica = this.#readable(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
-    const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
+    const settle = (outcome: ReplicaOutcome): void => {
+      if (outcome.type === 'point' && stamp !== undefined && 'reportsLocks' in request)
+        replica.notices.reported(stamp.nodeId, outcome.index);
+      respond(this.#local(replica, outcome));
+    };
     this.#count(replica, request);
     try {
       replica.readWithStamp(waitingRead(request, deadlineAt, settle), stamp);

@@ -31,7 +31,7 @@ export interface ReplicaFactoryOptions {
   readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
-  readonly history: Pick<HistoryLeases, 'pinnedIndex' | 'isWatching'> | undefined;
+  readonly history: Pick<HistoryLeases, 'pinnedIndex' | 'watchedBy'> | undefined;
   readonly metadata: StateObserver;
 }
 
@@ -80,7 +80,7 @@ export class ReplicaFactory {
         const snapshot = snapshots.pinnedIndex(id);
         return history?.pinnedIndex(id, snapshot) ?? snapshot;
       },
-      isWatching: (id, host) => history?.isWatching(id, host) === true,
+      watchedBy: (host) => (isMetadata ? undefined : history?.watchedBy(host)),
       onSnapshotDue: (due) => snapshots.due(due),
       onRole: (role) => {
         if (role === 'candidate') this.elections.started += 1;

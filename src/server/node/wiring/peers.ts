@@ -6,6 +6,7 @@ import type { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../core/ports/transport.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
+import type { ChangeSource } from '../../service/watch/change-source.ts';
 import type { TransportBinding } from '../composition.ts';
 import type { GroupHost } from '../groups/group-host.ts';
 import { exclusionsOf, onExclusionsChanged, takeRemovalNotice } from '../lifecycle/exclusions.ts';
@@ -18,6 +19,7 @@ export interface PeerListeners {
   readonly server: RpcServer;
   readonly metadata: MetadataHost;
   readonly sharedReads: SharedReads;
+  readonly changes: ChangeSource;
   readonly announcements: Announcements | undefined;
 }
 
@@ -50,6 +52,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
       onPeerDown: (peer, reason) => {
         logger.info({ peer, reason }, 'peer lost');
         events.peerDown(peer);
+        listeners()?.changes.peerDown(peer);
         listeners()?.host.peerChanged(peer);
       },
       onPeerRefused: (peer) => {

@@ -22,10 +22,13 @@ import { requestingTables } from '../../../network/rpc/tables.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
 import { CutSource } from '../../service/backup/source.ts';
+import { ChangeServer } from '../../service/watch/change-server.ts';
 import { ChangeSource } from '../../service/watch/change-source.ts';
 import { clusterTag } from '../../service/watch/cursor.ts';
 import { HistoryLeases } from '../../service/watch/history-leases.ts';
 import { WatchHub } from '../../service/watch/hub.ts';
+import { LeaderPoints } from '../../service/watch/leader-points.ts';
+import { sharingPages } from '../../service/watch/local-changes.ts';
 import { DiskWatch } from '../admission/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { GroupHost } from '../groups/group-host.ts';
@@ -118,11 +121,13 @@ export function buildRouting(groups: Groups) {
   const router = new Router({ ...ports, termStamp, learnSplits: (children) => map.learnSplits(children) });
   const { frameBytesMax } = config.transport;
   const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp });
-  const changes = new ChangeSource({ ...ports, limits: config.watch, local: host.replicas });
+  const changePorts = { ...ports, limits: config.watch, local: sharingPages(host.replicas) };
+  const changes = new ChangeSource({ ...changePorts, nonce: identity.identity().nonce });
+  const changeServer = new ChangeServer(changePorts);
   const watches = new WatchHub({
     map,
     source: changes,
-    keepHistory: (indexes, watched) => history.request(indexes, watched),
+    history,
     clock,
     limits: config.watch,
     quotas,
@@ -131,13 +136,11 @@ export function buildRouting(groups: Groups) {
       // A node that has prepared a cluster id never bootstraps with another one.
       return formation.phase === 'unformed' ? undefined : clusterTag(formation.clusterId);
     },
-    point: (partition, deadlineAt, keys) => {
-      const scope = keys === undefined ? ({ reportsLocks: true } as const) : { keys };
-      return router.execute({ type: 'point', partition, ...scope }, { route: 'forward', hops: 0, deadlineAt });
-    },
+    point: new LeaderPoints({ ...ports, router, sharedReads, learnSplits: (children) => map.learnSplits(children) })
+      .ask,
   });
   const transfers = new LeaderTransfers(ports);
-  return { ...groups, ports, router, sharedReads, changes, watches, transfers };
+  return { ...groups, ports, router, sharedReads, changes, changeServer, watches, transfers };
 }
 
 /** Monitoring, cluster metadata and bootstrap. */

@@ -11,7 +11,7 @@ interface Shared {
 }
 
 const idleMs = 2000;
-/** Each copy is a watch, and so adds work to every write of its partition. */
+/** Each copy is a watch, whose partition this node keeps polling. */
 const idleQueuesMax = 64;
 const unused = refusal('no_leader', 'This node no longer follows the lock. Repeat the request.');
 

@@ -27,6 +27,7 @@ const allKeys: KeyBounds = { from: Buffer.alloc(0), to: undefined };
 export class BookmarkRound {
   readonly #ports: BookmarkPorts;
   readonly #startedAt: number;
+  #lastPositionAt: number | undefined;
   /** For each partition whose feed has reached the leader's position: the last response that covers no range. */
   readonly #confirmed = new Map<PartitionId, KvOutcome>();
   /** The responses for ranges that were locked, by partition and `rangeName`. */
@@ -56,9 +57,15 @@ export class BookmarkRound {
       if (found.type === 'point' && found.point.index > goal.index) goal = found.point;
     });
     await Promise.all(asked);
+    this.#lastPositionAt = this.#ports.clock.monotonicMs();
     if (!(await feed.reaches(goal, limits.confirmMs))) return;
     this.#confirmed.set(partition, outcome);
     this.#ranges.set(partition, ranges);
+  }
+
+  /** A quiet feed asks its source to reach a position. That time counts towards the interval, and does not add to it. */
+  sinceLastPositionMs(): number {
+    return this.#lastPositionAt === undefined ? 0 : this.#ports.clock.monotonicMs() - this.#lastPositionAt;
   }
 
   /** After `confirm`, sends the watcher a bookmark, or ends it if it has had none for `contactMs`. */

@@ -1,109 +1,125 @@
 /**
- * Reads a partition's changes from the local replica, or by long-polling a remote one. Any replica will do, because all
- * apply the same entries, but their logs may reach back to different indexes.
+ * Reads a partition's changes from the local replica or a remote one. Any replica will do, because all apply the same
+ * entries, but their logs may reach back to different indexes.
  */
-import type { WatchConfig } from '../../../config/config.ts';
+import { nearest } from '../../../base/round-trips.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
-import type { Clock } from '../../../base/clock.ts';
+import { askingOrder, type LeaderSources } from '../../../cluster/routing/best-leader.ts';
+import type { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
-import { askingOrder, type LeaderSources } from '../../../cluster/routing/best-leader.ts';
-import { changesRpc, type ChangesResponse, type ChangesRequest } from './changes-messages.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { changesRpc, type ChangesResponse } from './changes-messages.ts';
+import type { LocalChanges } from './local-changes.ts';
+import { OpenPolls } from './open-polls.ts';
+import { PeerPolls, type PeerPollsPorts } from './peer-polls.ts';
+import { resultsRpc, type Filter, type Poll } from './poll-messages.ts';
 
-/** The replicas of this node. */
-export interface LocalChanges {
-  /** Undefined if there is no local replica that can serve the read. */
-  changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined;
-  /** Calls back once, when the replica has applied more entries or is gone. Returns a cancel function. */
-  onMore(partition: PartitionId, callback: () => void): () => void;
-}
-
-export interface ChangeSourcePorts extends LeaderSources {
-  readonly clock: Clock;
+export interface ChangeSourcePorts extends LeaderSources, PeerPollsPorts {
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
   readonly local: LocalChanges;
-  readonly limits: Pick<WatchConfig, 'pageBytesMax' | 'pollMs' | 'pollReturnMs'>;
 }
 
-/** `nobody`: no replica of the partition could serve the read. */
-export type Polled = ChangesOutcome | { readonly type: 'nobody' };
+/** `nobody`: no replica of the partition could serve the read. `too_old`: every replica that could says so. */
+export type Polled = (ChangesOutcome & { readonly isUnfiltered?: true }) | { readonly type: 'nobody' };
 
-export interface PollOptions {
-  /** How long to wait for a change. 0 returns immediately. */
-  readonly waitMs: number;
-  /** The local replica is lagging or isolated, so the remote ones are tried first. */
+export interface ReadOptions {
+  /** The result has at least the changes to these keys. */
+  readonly ranges: KeyRanges;
+  /** The nearest replica is lagging or isolated, so the leader is tried first and the local replica last. */
   readonly distrustLocal: boolean;
+}
+
+export interface PollOptions extends Pick<Poll, 'waitMs' | 'goalIndex'>, Pick<ReadOptions, 'distrustLocal'> {
+  readonly filter: Filter;
 }
 
 export class ChangeSource {
   readonly #ports: ChangeSourcePorts;
+  readonly #localPolls: OpenPolls;
+  readonly #peers = new Map<NodeId, PeerPolls>();
+  #lastPollId = 0;
 
   constructor(ports: ChangeSourcePorts) {
     this.#ports = ports;
+    this.#localPolls = new OpenPolls(ports);
   }
 
-  /** Reads the changes after `after`. Returns `too_old` only if every replica that could serve the read says so. */
-  async poll(partition: PartitionId, after: ChangePoint, options: PollOptions): Promise<Polled> {
-    const request = { partition, after, bytesMax: this.#ports.limits.pageBytesMax, waitMs: options.waitMs };
-    let tooOld: ChangesOutcome | undefined;
-    for (const nodeId of this.#candidates(partition, options.distrustLocal)) {
-      const response =
-        nodeId === this.#ports.nodeId ? await this.#readLocal(request) : await this.#readRemote(nodeId, request);
-      if (response?.type === 'changes') return response;
-      if (response?.type === 'too_old') tooOld = response;
-    }
-    return tooOld ?? { type: 'nobody' };
-  }
-
-  register(server: RpcRegistry): void {
-    server.register(changesRpc, (request) => {
-      const { pageBytesMax, pollMs } = this.#ports.limits;
-      const bytesMax = Math.min(request.bytesMax, pageBytesMax);
-      const waitMs = Math.min(request.waitMs, pollMs);
-      return this.#readLocal({ ...request, bytesMax, waitMs });
+  /** Reads one page of the log after `after`, without waiting. */
+  read(partition: PartitionId, after: ChangePoint, { ranges, distrustLocal }: ReadOptions): Promise<Polled> {
+    const { nodeId: self, local, transport, limits } = this.#ports;
+    const request = { partition, after, ranges, bytesMax: limits.pageBytesMax, waitMs: 0 };
+    const candidates = this.#candidates(partition, distrustLocal);
+    return firstChanges(distrustLocal ? candidates : this.#nearestFirst(candidates), (nodeId) => {
+      if (nodeId !== self) return tryCall(transport, nodeId, changesRpc, request, limits.pollReturnMs);
+      const page = local.changes(partition, after, request.bytesMax);
+      return Promise.resolve(page && { ...page, isUnfiltered: true });
     });
   }
 
-  /** This node first, because it is cheapest, then the leader, which has every entry, then other connected replicas. */
+  /** Waits for changes after `after`. It may end earlier polls of the partition, without changes. */
+  poll(partition: PartitionId, after: ChangePoint, options: PollOptions): Promise<Polled> {
+    const { waitMs, goalIndex, filter, distrustLocal } = options;
+    this.#lastPollId += 1;
+    const poll = { id: this.#lastPollId, partition, after, waitMs, goalIndex, filter };
+    return firstChanges(this.#candidates(partition, distrustLocal), (nodeId) =>
+      nodeId === this.#ports.nodeId
+        ? new Promise((resolve) => this.#localPolls.open(poll, resolve))
+        : this.#pollsAt(nodeId).poll(poll),
+    );
+  }
+
+  register(server: RpcRegistry): void {
+    server.register(resultsRpc, ({ nonce, results }, from) => {
+      // Safety: an earlier start of this node used the same ids for other polls.
+      if (nonce === this.#ports.nonce) this.#peers.get(from)?.receive(results);
+      return null;
+    });
+  }
+
+  peerDown(peer: NodeId): void {
+    this.#peers.get(peer)?.close();
+    this.#peers.delete(peer);
+  }
+
+  #pollsAt(peer: NodeId): PeerPolls {
+    const polls = this.#peers.get(peer) ?? new PeerPolls(this.#ports, peer);
+    this.#peers.set(peer, polls);
+    return polls;
+  }
+
+  /**
+   * This node first, because it is cheapest, then the leader, then other connected replicas. A distant leader precedes
+   * a near follower, because news of a commit starts at the leader either way.
+   */
   #candidates(partition: PartitionId, distrustLocal: boolean): readonly NodeId[] {
     const { nodeId, map, replicas, hints, transport } = this.#ports;
     const descriptor = map.partition(partition);
     if (descriptor === undefined) return [];
     const leader = (replicas.leader(partition) ?? hints.get(partition))?.nodeId;
-    const others = askingOrder(this.#ports, descriptor).filter((id) => transport.connected(id) && id !== leader);
+    const connected = askingOrder(this.#ports, descriptor).filter((id) => transport.connected(id) && id !== leader);
+    const others = this.#nearestFirst(connected);
     const remote = leader === undefined || leader === nodeId ? others : [leader, ...others];
     if (!replicas.hosts(partition)) return remote;
     return distrustLocal && leader !== nodeId ? [...remote, nodeId] : [nodeId, ...remote];
   }
 
-  async #readLocal(request: ChangesRequest): Promise<ChangesResponse> {
-    const { local } = this.#ports;
-    const { partition, after, bytesMax, waitMs } = request;
-    const read = (): ChangesResponse => local.changes(partition, after, bytesMax) ?? { type: 'not_here' };
-    const found = read();
-    if (waitMs === 0 || found.type !== 'changes' || found.through.index > after.index) return found;
-    await this.#waitForMore(partition, waitMs);
-    return read();
+  #nearestFirst(nodes: readonly NodeId[]): readonly NodeId[] {
+    const near = nearest(nodes, (nodeId) => this.#ports.transport.roundTripMs(nodeId));
+    return [...near, ...nodes.filter((nodeId) => !near.includes(nodeId))];
   }
+}
 
-  #waitForMore(partition: PartitionId, waitMs: number): Promise<void> {
-    const { local, clock } = this.#ports;
-    return new Promise((resolve) => {
-      const cancelTimer = clock.after(waitMs, () => {
-        unsubscribe();
-        resolve();
-      });
-      const unsubscribe = local.onMore(partition, () => {
-        cancelTimer();
-        resolve();
-      });
-    });
+async function firstChanges(
+  candidates: readonly NodeId[],
+  ask: (nodeId: NodeId) => Promise<ChangesResponse | undefined>,
+): Promise<Polled> {
+  let tooOld: ChangesOutcome | undefined;
+  for (const nodeId of candidates) {
+    const response = await ask(nodeId);
+    if (response?.type === 'changes') return response;
+    if (response?.type === 'too_old') tooOld = response;
   }
-
-  #readRemote(nodeId: NodeId, request: ChangesRequest): Promise<ChangesResponse | undefined> {
-    const { transport, limits } = this.#ports;
-    return tryCall(transport, nodeId, changesRpc, request, request.waitMs + limits.pollReturnMs);
-  }
+  return tooOld ?? { type: 'nobody' };
 }

@@ -1,6 +1,7 @@
 /** The peer call that reads a partition's changes. Both directions are validated on arrival. */
 import { decodeLineage } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
+import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Version } from '../../../core/kv/types.ts';
 import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../../cluster/replica/change-log.ts';
@@ -15,6 +16,8 @@ export interface ChangesRequest {
   readonly bytesMax: number;
   /** How long the receiver may wait if there is no change yet. */
   readonly waitMs: number;
+  /** Default: all keys. Older nodes ignore it. */
+  readonly ranges?: KeyRanges;
 }
 
 /** `not_here`: the node has no replica that can serve the read. */
@@ -29,8 +32,8 @@ export const changesRpc: Rpc<ChangesRequest, ChangesResponse> = {
   shutdownReply: () => ({ type: 'not_here' }),
 };
 
-export function encodeChangesRequest({ partition, after, bytesMax, waitMs }: ChangesRequest): Fields {
-  return { partition, ...after, bytesMax, waitMs };
+export function encodeChangesRequest({ partition, after, bytesMax, waitMs, ranges }: ChangesRequest): Fields {
+  return { partition, ...after, bytesMax, waitMs, ...(ranges && { ranges: ranges.encode() }) };
 }
 
 export function decodeChangesRequest(payload: unknown): ChangesRequest | undefined {
@@ -38,11 +41,14 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
   const { partition, incarnation, index, bytesMax, waitMs } = payload;
   if (!isPartitionId(partition) || !isCount(bytesMax) || !isCount(waitMs)) return undefined;
   if (!isCount(incarnation) || !isCount(index)) return undefined;
-  return { partition, after: { incarnation, index }, bytesMax, waitMs };
+  const ranges = KeyRanges.decode(payload['ranges']);
+  if (ranges === undefined && payload['ranges'] !== undefined) return undefined;
+  return { partition, after: { incarnation, index }, bytesMax, waitMs, ...(ranges && { ranges }) };
 }
 
 /**
- * An entry is `[index, ...changes]`. A change is `[type, key]`, followed for a put by `value, contentType`.
+ * An entry is `[index, ...changes]`. A change is `[type, key]`, followed for a put by `value, contentType`. If the
+ * request's ranges have excluded some of an entry's changes, `[index, ...ordinals]` replaces its index.
  *
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
@@ -50,9 +56,12 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
   const { type, through, entries, lineage } = response;
-  const encoded = entries.map(({ index, changes }) => {
+  const encoded = entries.map(({ index, changes, ordinals }) => {
     const implied = versionOfEntry(through.incarnation, index);
-    return [index, ...changes.map((change) => partsOf(change, implied))];
+    return [
+      ordinals === undefined ? index : [index, ...ordinals],
+      ...changes.map((change) => partsOf(change, implied)),
+    ];
   });
   return { type, ...through, entries: encoded, ...(lineage && { lineage }) };
 }
@@ -82,11 +91,13 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
 
 function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefined {
   if (!Array.isArray(entry)) return undefined;
-  const [index, ...parts] = entry as unknown[];
-  if (!isCount(index)) return undefined;
+  const [head, ...parts] = entry as unknown[];
+  const isFiltered = Array.isArray(head);
+  const [index, ...ordinals] = isFiltered ? (head as unknown[]) : [head];
+  if (!isCount(index) || !ordinals.every(isCount) || (isFiltered && ordinals.length !== parts.length)) return undefined;
   const implied = versionOfEntry(incarnation, index);
   const changes = decodeAll(parts, (part) => decodePart(part, implied));
-  return changes && { index, changes };
+  return changes && { index, changes, ...(isFiltered && { ordinals }) };
 }
 
 function decodePart(part: unknown, implied: Version): Change | undefined {

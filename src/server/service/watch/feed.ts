@@ -1,10 +1,12 @@
-/** Reads a partition's changes once for all watchers of this node, and delivers each to those that it concerns. */
+/** Polls a partition once for the keys of all watchers of this node, and delivers each change to its watchers. */
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
+import { FeedFilter } from './feed-filter.ts';
+import type { Filter } from './poll-messages.ts';
 import { WatcherIndex } from './watcher-index.ts';
 import type { Watcher } from './watcher.ts';
 
@@ -17,17 +19,23 @@ export interface FeedOptions {
   readonly pollMs: number;
   /** The delay after a read that no replica could serve. */
   readonly retryMs: number;
+  readonly nextFilterVersion: () => number;
   /** Its last poll has returned without a watcher left. The feed must not be used again. */
   readonly onFinished: () => void;
 }
 
 /** Polls of the leader are short, because the local replica is not read while a frozen leader holds one open. */
 const leaderPollMs = 500;
+/** Narrowing the filter visits every watcher, so it waits this long for more of them to leave. */
+const narrowAfterMs = 1000;
 
 export class Feed {
   readonly #options: FeedOptions;
   readonly #watchers = new Set<Watcher>();
   readonly #index = new WatcherIndex();
+  readonly #filter: FeedFilter;
+  /** When to drop the ranges of the watchers that have left. */
+  #narrowAt: number | undefined;
   #position: ChangePoint;
   /** The leader's position when it was last asked. */
   #goal: ChangePoint | undefined;
@@ -39,11 +47,13 @@ export class Feed {
   /** Identifies the loop that polls. A loop ends when it is no longer this one. */
   #loop: symbol | undefined;
   #isPollingLeader = false;
+  #isRestarting = false;
 
   /** `position` is that of the first watcher. */
   constructor(options: FeedOptions, position: ChangePoint) {
     this.#options = options;
     this.#position = position;
+    this.#filter = new FeedFilter(options.nextFilterVersion);
   }
 
   get partition(): PartitionId {
@@ -68,13 +78,15 @@ export class Feed {
     if (!this.#maybeFollow(watcher)) void this.#catchUp(watcher);
     if (watcher.fromLeader) this.#fromLeader.add(watcher);
     // A watcher that needs the leader cannot wait for a poll of the local replica to end.
-    if (this.#loop === undefined || (watcher.fromLeader && !this.#isPollingLeader)) void this.#run();
+    if (this.#loop === undefined || (watcher.fromLeader && !this.#isPollingLeader)) this.#restart();
   }
 
   remove(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher)) return;
     watcher.fallBehind(this.partition);
     this.#index.delete(watcher);
+    this.#filter.delete(watcher);
+    this.#narrowAt ??= this.#options.clock.monotonicMs() + narrowAfterMs;
     this.#fromLeader.delete(watcher);
     if (this.isIdle) this.#settle();
   }
@@ -83,6 +95,7 @@ export class Feed {
   async reaches(goal: ChangePoint, withinMs: number): Promise<boolean> {
     if (!this.#isAt(goal)) {
       this.#goal = goal;
+      if (!this.isIdle) this.#restart();
       await new Promise<void>((resolve) => {
         const cancel = this.#options.clock.after(withinMs, resolve);
         this.#reached.push(() => {
@@ -92,6 +105,7 @@ export class Feed {
       });
     }
     const reached = this.#isAt(goal);
+    if (!reached && !this.#distrustLocal && !this.isIdle) this.#restart();
     this.#distrustLocal = !reached;
     return reached;
   }
@@ -101,27 +115,55 @@ export class Feed {
     this.#distrustLocal = true;
   }
 
-  /** A poll cannot be canceled, so the feed outlives its last watcher until the poll returns. New watchers reuse it. */
-  async #run(): Promise<void> {
-    const { source, partition, pollMs, onFinished } = this.#options;
+  /** Polls again without waiting for the open poll, whose response is still used. */
+  #restart(): void {
+    if (this.#isRestarting) return;
+    this.#isRestarting = true;
     const loop = (this.#loop = Symbol());
+    queueMicrotask(() => {
+      this.#isRestarting = false;
+      void this.#run(loop);
+    });
+  }
+
+  /** The feed outlives its last watcher until the poll returns. New watchers reuse it. */
+  async #run(loop: symbol): Promise<void> {
+    const { source, partition, pollMs, onFinished } = this.#options;
     while (!this.isIdle && this.#loop === loop) {
       const fromLeader = (this.#isPollingLeader = this.#fromLeader.size > 0);
-      const found = await source.poll(partition, this.#position, {
+      const after = this.#position;
+      const filter = this.#filter.current();
+      const found = await source.poll(partition, after, {
+        filter,
+        goalIndex: this.#goal?.incarnation === after.incarnation ? this.#goal.index : undefined,
         waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
         distrustLocal: fromLeader || this.#distrustLocal,
       });
+      if (found.type === 'changes') this.#deliver(found, filter);
+      if (found.type === 'too_old' && after === this.#position) this.#onHistoryLost(found.detail);
+      if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
       if (this.#loop !== loop) return;
-      if (found.type === 'too_old') this.#onHistoryLost(found.detail);
-      if (found.type === 'changes') this.#deliver(found);
-      else await this.#pause();
+      this.#maybeNarrow();
+      if (found.type !== 'changes') await this.#pause();
     }
     if (this.#loop === loop) onFinished();
   }
 
-  /** Safety: the position advances last. A watcher with a full buffer leaves the feed first, and so skips nothing. */
-  #deliver({ entries, through, lineage }: Extract<ChangesOutcome, { type: 'changes' }>): void {
+  #maybeNarrow(): void {
+    if (this.#narrowAt === undefined || this.#options.clock.monotonicMs() < this.#narrowAt) return;
+    this.#narrowAt = undefined;
+    this.#filter.narrow(this.#watchers, this.#position.index);
+  }
+
+  /**
+   * Safety: the position advances last. A watcher that the poll did not serve, or whose buffer is full, leaves the feed
+   * first, and so skips nothing.
+   */
+  #deliver({ entries, through, lineage }: Extract<ChangesOutcome, { type: 'changes' }>, filter: Filter): void {
     const { partition, buffers } = this.#options;
+    const unserved = this.#filter.accept(filter);
+    if (unserved === undefined || through.index <= this.#position.index) return;
+    for (const watcher of unserved) if (watcher.at(partition).index < through.index) void this.#catchUp(watcher);
     for (const watcher of this.#index.candidatesFor(entries)) {
       if (watcher.ended || watcher.isBehind(partition)) continue;
       if (!watcher.deliver(partition, entries, through, buffers)) void this.#catchUp(watcher);
@@ -129,7 +171,6 @@ export class Feed {
     const hasSplit = lineage?.children.some(({ index }) => index > this.#position.index) === true;
     this.#position = through;
     for (const watcher of hasSplit ? [...this.#watchers] : []) watcher.followChildren(partition, lineage);
-    if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
   }
 
   /** No log reaches back to the feed's position. It continues from the lowest position of the watchers beyond it. */
@@ -146,6 +187,7 @@ export class Feed {
     const following = [...this.#watchers].filter((watcher) => !watcher.isBehind(partition));
     for (const watcher of following) watcher.fallBehind(partition);
     this.#position = next;
+    this.#filter.reset();
     for (const watcher of following) if (!watcher.ended && !this.#maybeFollow(watcher)) void this.#catchUp(watcher);
   }
 
@@ -154,6 +196,7 @@ export class Feed {
     const { index, incarnation } = watcher.at(this.partition);
     if (incarnation !== this.#position.incarnation || index < this.#position.index) return false;
     watcher.follow(this.partition, this);
+    if (!this.#filter.add(watcher, index)) this.#restart();
     return true;
   }
 
@@ -161,21 +204,23 @@ export class Feed {
   async #catchUp(watcher: Watcher): Promise<void> {
     const { partition, buffers } = this.#options;
     watcher.fallBehind(partition);
-    // The feed has read further, so a local replica that returns nothing is lagging.
+    this.#filter.delete(watcher);
+    // The feed has read further, so a near replica that returns nothing is lagging.
     let isLocalLagging = false;
     for (;;) {
       await buffers.waitForSpace(watcher);
       if (this.#isOver(watcher) || this.#maybeFollow(watcher)) return;
-      const step = await this.#catchUpOnePage(watcher, this.#distrustLocal || isLocalLagging);
+      const distrustLocal: boolean = this.#distrustLocal || isLocalLagging;
+      const step = await this.#catchUpOnePage(watcher, distrustLocal);
       if (step === 'empty') isLocalLagging = true;
-      if (step !== 'read') await this.#pause();
+      if (step === 'failed' || (step === 'empty' && distrustLocal)) await this.#pause();
     }
   }
 
   /** A function of its own, so that the page is not retained while the watcher waits. */
   async #catchUpOnePage(watcher: Watcher, distrustLocal: boolean): Promise<'read' | 'empty' | 'failed'> {
     const { partition, catchUp, buffers, clock } = this.#options;
-    const found = await catchUp.read(partition, watcher.at(partition), distrustLocal);
+    const found = await catchUp.read(partition, watcher.at(partition), watcher.keys, distrustLocal);
     if (this.#isOver(watcher)) return 'read';
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes') return 'failed';

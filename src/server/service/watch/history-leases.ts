@@ -3,33 +3,49 @@
  * partition would compact its log sooner. So a node tells all replicas of a watched partition where its watchers are,
  * and the replicas keep the log from there for a while, up to `raft.logBytesMax`. Unwatched partitions pay nothing.
  *
- * A lease also says whether watchers wait for the node's own replica. The leader then sends that replica commit notices
- * (`core/raft/leader.ts`). All replicas know this, so a new leader continues at once.
+ * The message also names the keys for which watchers wait on the node's own replicas. A leader sends those replicas
+ * commit notices for such keys (`cluster/replica/commit-notices.ts`). All replicas are told, so a new leader continues.
  *
  * A continuous backup keeps the log for its next increment in the same way.
  *
  * Safety does not depend on a lease: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
  */
+import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
+import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { LogIndex } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
-import { isCount } from '../../../base/shapes.ts';
+import { fieldsOf, isCount } from '../../../base/shapes.ts';
 import { isPartitionId } from '../../../network/rpc/shapes.ts';
-import { notification, tryCall } from '../../../network/rpc/rpc.ts';
+import { notification, tryCall, type Rpc } from '../../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 
-/** Malformed leases are ignored. */
-const historyLeaseRpc = notification('history.lease', (payload) =>
-  Array.isArray(payload) ? payload.filter(isLease) : undefined,
-);
+interface LeaseMessage {
+  readonly leases: readonly Lease[];
+  /** Replaces the sender's watched keys. */
+  readonly ranges: KeyRanges | undefined;
+}
+
+/** A list of leases, followed by `{ ranges }`. Malformed items are ignored, as older nodes ignore that last one. */
+const historyLeaseRpc: Rpc<LeaseMessage, null> = {
+  ...notification('history.lease', (payload): LeaseMessage | undefined => {
+    if (!Array.isArray(payload)) return undefined;
+    const leases = payload.filter(isLease);
+    const ranges = KeyRanges.decode(fieldsOf(payload.at(-1))['ranges']);
+    return { leases, ranges: ranges ?? (leases.some(isWatching) ? KeyRanges.all : undefined) };
+  }),
+  encodeRequest: ({ leases, ranges }) => (ranges === undefined ? leases : [...leases, { ranges: ranges.encode() }]),
+};
 
 /** Leaves a client 30 s, even if its node is lost just before a renewal. */
 export const historyLeaseMs = 40_000;
 const renewMs = 5000;
+/** Rounds of bookmarks renew the leases. One that ends this much early does not leave that to the next. */
+const roundJitterMs = 500;
 
-/** Older nodes neither send nor read `isWatching`. */
+/** `isWatching` is for nodes that neither send nor read ranges. It asks for a notice of every commit. */
 type Lease = readonly [partition: PartitionId, index: number, isWatching?: boolean];
 
 /** The leases of `renewMs`, merged. Bounds memory regardless of the number of watchers. */
@@ -37,7 +53,12 @@ interface Period {
   readonly endsAt: number;
   /** The lowest index per partition. */
   readonly indexes: Map<PartitionId, number>;
-  readonly watching: Map<PartitionId, Set<NodeId>>;
+}
+
+/** What this node has sent in a period. */
+interface SentPeriod extends Period {
+  readonly watching: Set<PartitionId>;
+  readonly ranges: Map<NodeId, KeyRanges>;
 }
 
 export interface HistoryLeasePorts {
@@ -49,7 +70,9 @@ export interface HistoryLeasePorts {
 
 export class HistoryLeases {
   readonly #ports: HistoryLeasePorts;
-  #requested: Period | undefined;
+  #sent: SentPeriod | undefined;
+  #watchedHere = KeyRanges.none;
+  readonly #watchedByPeers = new Map<NodeId, { readonly ranges: KeyRanges; readonly endsAt: number }>();
   /** Oldest first. */
   #granted: Period[] = [];
 
@@ -59,12 +82,14 @@ export class HistoryLeases {
 
   /** Sends at most one message to each node, and omits what a recent request already covers. */
   request(indexes: ReadonlyMap<PartitionId, number>, watched?: ReadonlySet<PartitionId>): void {
-    const { nodeId: self, map, transport } = this.#ports;
-    const period = (this.#requested = this.#current(this.#requested));
+    const { nodeId: self, map } = this.#ports;
+    const sent = this.#sentPeriod();
     const byNode = new Map<NodeId, Lease[]>();
     for (const [partition, index] of indexes) {
       const lease: Lease = [partition, index, watched?.has(partition) === true];
-      if (!maybeMerge(period, lease, self)) continue;
+      const startsWatching = isWatching(lease) && !sent.watching.has(partition);
+      if (startsWatching) sent.watching.add(partition);
+      if (!maybeMerge(sent, lease) && !startsWatching) continue;
       for (const { nodeId } of map.partition(partition)?.replicas ?? []) {
         const leases = byNode.get(nodeId) ?? [];
         leases.push(lease);
@@ -72,26 +97,57 @@ export class HistoryLeases {
       }
     }
     for (const [nodeId, leases] of byNode) {
-      if (nodeId === self) this.#grant(leases, self);
-      else if (transport.connected(nodeId)) {
-        // An older node rejects the request. Any other failure is repaired by the next renewal.
-        void tryCall(transport, nodeId, historyLeaseRpc, leases, renewMs);
+      if (nodeId === self) this.#grant(leases);
+      else this.#send(nodeId, { leases, ranges: leases.some(isWatching) ? this.#watchedHere : undefined });
+    }
+  }
+
+  /** Tells the nodes that share one of `partitions` with this node, unless they know of these keys already. */
+  addWatched(keys: KeyBounds, partitions: readonly PartitionId[]): void {
+    const { nodeId: self, map } = this.#ports;
+    const sent = this.#sentPeriod();
+    this.#watchedHere = this.#watchedHere.with([keys]);
+    for (const partition of partitions) {
+      const replicas = map.partition(partition)?.replicas ?? [];
+      if (!replicas.some(({ nodeId }) => nodeId === self)) continue;
+      for (const { nodeId } of replicas) {
+        if (nodeId === self || sent.ranges.get(nodeId)?.covers(keys) === true) continue;
+        this.#send(nodeId, { leases: [], ranges: this.#watchedHere });
       }
     }
   }
 
+  /** Replaces the watched keys, from the next message on. */
+  setWatched(keys: readonly KeyBounds[]): void {
+    this.#watchedHere = new KeyRanges(keys);
+  }
+
   register(server: RpcRegistry): void {
-    server.register(historyLeaseRpc, (leases, from) => {
-      this.#grant(leases, from);
+    server.register(historyLeaseRpc, ({ leases, ranges }, from) => {
+      const endsAt = this.#ports.clock.monotonicMs() + renewMs + historyLeaseMs;
+      if (ranges !== undefined) this.#watchedByPeers.set(from, { ranges, endsAt });
+      if (leases.length > 0) this.#grant(leases);
       return null;
     });
   }
 
-  #grant(leases: readonly Lease[], to: NodeId): void {
+  #send(nodeId: NodeId, message: LeaseMessage): void {
+    const { transport } = this.#ports;
+    if (!transport.connected(nodeId)) return;
+    if (message.ranges !== undefined) this.#sent?.ranges.set(nodeId, message.ranges);
+    // An older node rejects the request. Any other failure is repaired by the next renewal.
+    void tryCall(transport, nodeId, historyLeaseRpc, message, renewMs);
+  }
+
+  #grant(leases: readonly Lease[]): void {
     this.#expire();
-    const period = this.#current(this.#granted.at(-1));
-    if (period !== this.#granted.at(-1)) this.#granted.push(period);
-    for (const lease of leases) maybeMerge(period, lease, to);
+    const now = this.#ports.clock.monotonicMs();
+    let period = this.#granted.at(-1);
+    if (period === undefined || now >= period.endsAt) {
+      period = { endsAt: now + renewMs, indexes: new Map() };
+      this.#granted.push(period);
+    }
+    for (const lease of leases) maybeMerge(period, lease);
   }
 
   /** The index after which the log should be kept: the lowest of all leases and `otherPin`. */
@@ -102,16 +158,25 @@ export class HistoryLeases {
     return lowest === Infinity ? undefined : (lowest as LogIndex);
   }
 
-  /** Runs for every commit, so it reads the clock only for a node that has watched the partition. */
-  isWatching(partition: PartitionId, nodeId: NodeId): boolean {
-    const newest = this.#granted.findLast(({ watching }) => watching.get(partition)?.has(nodeId) === true);
-    return newest !== undefined && this.#ports.clock.monotonicMs() < newest.endsAt + historyLeaseMs;
+  /** Runs for every entry, so it reads the clock only for a node that watches. */
+  watchedBy(nodeId: NodeId): KeyRanges | undefined {
+    const watched = this.#watchedByPeers.get(nodeId);
+    if (watched === undefined || this.#ports.clock.monotonicMs() < watched.endsAt) return watched?.ranges;
+    this.#watchedByPeers.delete(nodeId);
+    return undefined;
   }
 
-  #current(last: Period | undefined): Period {
+  #sentPeriod(): SentPeriod {
     const now = this.#ports.clock.monotonicMs();
-    if (last !== undefined && now < last.endsAt) return last;
-    return { endsAt: now + renewMs, indexes: new Map(), watching: new Map() };
+    if (this.#sent === undefined || now >= this.#sent.endsAt) {
+      this.#sent = {
+        endsAt: now + renewMs - roundJitterMs,
+        indexes: new Map(),
+        watching: new Set(),
+        ranges: new Map(),
+      };
+    }
+    return this.#sent;
   }
 
   #expire(): void {
@@ -121,13 +186,14 @@ export class HistoryLeases {
 }
 
 /** Returns false if the period covers the lease already. */
-function maybeMerge({ indexes, watching }: Period, [partition, index, isWatching]: Lease, holder: NodeId): boolean {
+function maybeMerge({ indexes }: Period, [partition, index]: Lease): boolean {
   const isLower = index < (indexes.get(partition) ?? Infinity);
   if (isLower) indexes.set(partition, index);
-  const nodes = watching.get(partition);
-  const startsWatching = isWatching === true && nodes?.has(holder) !== true;
-  if (startsWatching) watching.set(partition, (nodes ?? new Set<NodeId>()).add(holder));
-  return isLower || startsWatching;
+  return isLower;
+}
+
+function isWatching(lease: Lease): boolean {
+  return lease[2] === true;
 }
 
 function isLease(value: unknown): value is Lease {

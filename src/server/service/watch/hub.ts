@@ -17,6 +17,7 @@ import { CatchUpReads } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
 import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';
+import type { HistoryLeases } from './history-leases.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
@@ -34,8 +35,7 @@ export interface WatchHubOptions {
   /** The `clusterTag` of this node's cluster. Undefined until the node is a member. */
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
-  /** Asks the replicas to keep the log after these indexes for a while, and for commit notices of `watched`. */
-  readonly keepHistory?: (indexes: ReadonlyMap<PartitionId, number>, watched: ReadonlySet<PartitionId>) => void;
+  readonly history?: Pick<HistoryLeases, 'request' | 'addWatched' | 'setWatched'>;
 }
 
 export interface WatchCall {
@@ -86,6 +86,9 @@ export class WatchHub {
   readonly #listing = new Set<Watcher>();
   /** Includes the watches that are starting. */
   readonly #admitted = new Usage();
+  /** The keys of the starting watches that will need commit notices. */
+  readonly #starting = new Map<WatchCall, KeyBounds>();
+  #filterVersion = 0;
   #cancelRound: () => void = () => undefined;
   #rounds = false;
   #stopped = false;
@@ -125,6 +128,7 @@ export class WatchHub {
       watching = outcome.type === 'watching' && call.cursorOnly !== true;
       return outcome;
     } finally {
+      this.#starting.delete(call);
       if (!watching) this.#admitted.add(owner, -1);
     }
   }
@@ -143,6 +147,7 @@ export class WatchHub {
     const { target, from, begin, cursorOnly, list, byTag, fromLeader = false } = call;
     const { clock } = this.#options;
     const hash = soleHashOf(target, from === undefined ? byTag === true : from.positions.size === 1);
+    if (cursorOnly !== true && !fromLeader) this.#requestNotices(call, hash);
     const points = await this.#pointsFor(call, hash);
     const partitions = [...points.keys()];
     const failed = [...points.values()].find(({ type }) => type !== 'point');
@@ -163,7 +168,9 @@ export class WatchHub {
     }
     // Check all partitions concurrently, because each may be slow.
     const refusals = await Promise.all(
-      [...(from === undefined ? [] : positions)].map(([id, position]) => this.#checkHistory(id, position)),
+      [...(from === undefined ? [] : positions)].map(([id, position]) =>
+        this.#checkHistory(id, position, keysOf(target)),
+      ),
     );
     const refusal = refusals.find((one) => one !== undefined);
     if (refusal !== undefined) return refusal;
@@ -182,6 +189,14 @@ export class WatchHub {
     else void this.#list(watcher, list);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  /** The leaders get this before the request for their positions, so every later commit has its notice. */
+  #requestNotices(call: WatchCall, hash: number | undefined): void {
+    const { history, map } = this.#options;
+    const keys = keysOf(call.target);
+    this.#starting.set(call, keys);
+    history?.addWatched(keys, currentPartitions(map, hash));
   }
 
   /** A resumed watch keeps the partitions of its cursor, unless that is invalid. */
@@ -239,12 +254,12 @@ export class WatchHub {
         if (isLive && !watcher.fromLeader) watched.add(partition);
       }
     }
-    this.#options.keepHistory?.(oldest, watched);
+    this.#options.history?.request(oldest, watched);
   }
 
   /** Checked before the response starts, because afterwards the stream could only be aborted. */
-  async #checkHistory(partition: PartitionId, from: WatchPosition): Promise<WatchOutcome | undefined> {
-    const found = await this.#catchUp.read(partition, from, false);
+  async #checkHistory(partition: PartitionId, from: WatchPosition, keys: KeyBounds): Promise<WatchOutcome | undefined> {
+    const found = await this.#catchUp.read(partition, from, keys, false);
     return found.type === 'too_old' ? found : undefined;
   }
 
@@ -261,6 +276,7 @@ export class WatchHub {
         retryMs: limits.retryMs,
         catchUp: this.#catchUp,
         buffers: this.#buffers,
+        nextFilterVersion: () => (this.#filterVersion += 1),
         onFinished: () => this.#feeds.delete(partition),
       },
       position,
@@ -279,11 +295,11 @@ export class WatchHub {
     for (const partition of watcher.partitions()) this.#feeds.get(partition)?.remove(watcher);
   }
 
-  #startRounds(): void {
+  #startRounds(spentMs = 0): void {
     if (this.#rounds) return;
     this.#rounds = true;
     const { clock, limits } = this.#options;
-    this.#cancelRound = clock.after(limits.bookmarkMs, () => void this.#round());
+    this.#cancelRound = clock.after(Math.max(0, limits.bookmarkMs - spentMs), () => void this.#round());
   }
 
   async #round(): Promise<void> {
@@ -295,9 +311,11 @@ export class WatchHub {
       round.conclude(watcher);
       if (watcher.ended) this.#close(watcher);
     }
+    const noticed = [...this.#watchers.keys()].filter(({ fromLeader }) => !fromLeader);
+    this.#options.history?.setWatched([...noticed.map(({ keys }) => keys), ...this.#starting.values()]);
     this.#keepHistory(this.#watchers.keys(), { isLive: true });
     this.#rounds = false;
-    if (this.#watchers.size > 0) this.#startRounds();
+    if (this.#watchers.size > 0) this.#startRounds(round.sinceLastPositionMs());
   }
 }
 

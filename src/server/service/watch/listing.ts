@@ -138,7 +138,7 @@ export class Listing {
     const watcher = this.#watcher;
     const { catchUp, buffers } = this.#ports;
     // The leader is asked first, because a follower may not have applied the goal yet.
-    const found = await catchUp.read(partition, watcher.at(partition), true);
+    const found = await catchUp.read(partition, watcher.at(partition), watcher.keys, true);
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes' || found.through.index <= watcher.at(partition).index) return undefined;
     for (const change of found.entries.flatMap(({ changes }) => changes)) {

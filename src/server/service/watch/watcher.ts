@@ -180,17 +180,18 @@ export class Watcher {
     through: ChangePoint,
     buffers?: Admission,
   ): boolean {
-    for (const { index, changes } of entries) {
+    for (const { index, changes, ordinals } of entries) {
       const { index: delivered, done, incarnation } = this.#position(partition);
       if (index <= delivered) continue;
       for (const [at, change] of changes.entries()) {
-        if (index === delivered + 1 && at < done) continue;
+        const ordinal = ordinals?.[at] ?? at;
+        if (index === delivered + 1 && ordinal < done) continue;
         if (!this.#concerns(change.key) || isReplaced(change, changes[at + 1])) continue;
         if (buffers?.maybeAdmit(this, change) === false) return false;
         const isLast = at === changes.length - 1;
         this.#positions.set(
           partition,
-          isLast ? { incarnation, index, done: 0 } : { incarnation, index: index - 1, done: at + 1 },
+          isLast ? { incarnation, index, done: 0 } : { incarnation, index: index - 1, done: ordinal + 1 },
         );
         this.sink.event(change, partition, this.cursor());
       }

@@ -10,22 +10,22 @@ import { textOf, type KeyVersion, type WatchChecker } from './watch-checker.ts';
 
 export class ListingChecker {
   readonly #checker: WatchChecker;
-  readonly #isCorrupt: (key: string) => boolean;
+  readonly #isExempt: (key: string) => boolean;
   /** By partition, the last change that was committed before the watch began. */
   readonly #startIndexes: ReadonlyMap<PartitionId, number>;
   /** The latest version that was delivered of each key. */
   readonly #delivered = new Map<string, KeyVersion>();
 
-  /** Create it before the watch is requested. Keys that a fault may have corrupted are not checked. */
-  constructor(checker: WatchChecker, partitions: readonly PartitionId[], isCorrupt: (key: string) => boolean) {
+  /** Create it before the watch is requested. Exempt are keys that are not watched, or that may be corrupt. */
+  constructor(checker: WatchChecker, partitions: readonly PartitionId[], isExempt: (key: string) => boolean) {
     this.#checker = checker;
-    this.#isCorrupt = isCorrupt;
+    this.#isExempt = isExempt;
     this.#startIndexes = new Map(partitions.map((partition) => [partition, checker.last(partition)]));
   }
 
   event(partition: PartitionId, change: Change): void {
     const key = textOf(change.key);
-    if (this.#isCorrupt(key)) return;
+    if (this.#isExempt(key)) return;
     const versions = this.#checker.histories.get(key) ?? [];
     // The listing may have omitted a key that had expired.
     const omitted =
@@ -54,7 +54,7 @@ export class ListingChecker {
       const stored = versions.findLast(({ partition, index }) => index <= (positions.get(partition)?.index ?? 0));
       const delivered = this.#delivered.get(key);
       const isUnlisted = delivered === undefined && (stored?.value === undefined || stored.hasExpired === true);
-      if (delivered === stored || isUnlisted || this.#isCorrupt(key)) continue;
+      if (delivered === stored || isUnlisted || this.#isExempt(key)) continue;
       const { partition } = (stored ?? delivered) as KeyVersion;
       const difference = `${describe(delivered)} for ${JSON.stringify(key)}, instead of ${describe(stored)}`;
       throw violation(`ends at entry ${positions.get(partition)?.index ?? 0} with ${difference}`, partition);

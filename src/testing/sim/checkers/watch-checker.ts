@@ -4,13 +4,15 @@
  */
 import { asBuffer } from '../../../base/bytes.ts';
 import { containsKey, type ChildRecord, type HashRange } from '../../../core/kv/range-record.ts';
-import type { Positions } from '../../../server/service/watch/cursor.ts';
+import type { Positions, WatchTarget } from '../../../server/service/watch/cursor.ts';
+import { soleHashOf } from '../../../server/service/watch/watched-partitions.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
 
 const rule = 'watches';
+const recentKeysMax = 50;
 
 /** The state in which a log entry left a key. */
 export interface KeyVersion {
@@ -60,6 +62,8 @@ interface Expiries {
 export class WatchChecker {
   /** For each child of a split, the entry that gave it its range. */
   readonly origins = new Map<PartitionId, { readonly parent: PartitionId; readonly index: number }>();
+  /** The keys of the latest changes, with repeats. */
+  readonly recentKeys: string[] = [];
   readonly #prepares = new Map<PartitionId, Prepares>();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
   readonly #histories = new Map<string, KeyVersion[]>();
@@ -93,6 +97,7 @@ export class WatchChecker {
     for (const [key, version] of changed) {
       const versions = this.#histories.get(key) ?? [];
       versions.push(version);
+      if (this.recentKeys.push(key) > recentKeysMax) this.recentKeys.shift();
       this.#histories.set(key, versions);
     }
   }
@@ -141,10 +146,12 @@ export class WatchChecker {
     return this.#entriesOf(partition).get(index);
   }
 
-  /** The first entry with changes between `after` and `to`, both exclusive. */
-  firstBetween(partition: PartitionId, after: number, to: number): number | undefined {
+  /** The first entry with changes to `target` between `after` and `to`, both exclusive. */
+  firstBetween(partition: PartitionId, target: WatchTarget, after: number, to: number): number | undefined {
     const entries = this.#entriesOf(partition);
-    for (let index = after + 1; index < to; index += 1) if (entries.has(index)) return index;
+    for (let index = after + 1; index < to; index += 1) {
+      for (const key of entries.get(index)?.keys() ?? []) if (isWatched(target, key)) return index;
+    }
     return undefined;
   }
 
@@ -159,10 +166,12 @@ export class WatchChecker {
 
 export class DeliveryChecker {
   readonly #checker: WatchChecker;
+  readonly #target: WatchTarget;
   readonly #at = new Map<PartitionId, { index: number; keys: Set<string> }>();
 
   /** `from` is the position of the first bookmark. */
-  constructor(checker: WatchChecker, from: Positions) {
+  constructor(checker: WatchChecker, target: WatchTarget, from: Positions) {
+    this.#target = target;
     this.#checker = checker;
     for (const [partition, { index }] of from) this.#at.set(partition, { index, keys: new Set() });
   }
@@ -172,6 +181,7 @@ export class DeliveryChecker {
     const { type } = change;
     const index = this.#checker.indexOf(partition, change);
     const key = textOf(change.key);
+    if (!isWatched(this.#target, key)) throw new Violation(rule, `${JSON.stringify(key)} is not watched`, partition);
     if (index < at.index) throw new Violation(rule, `entry ${index} is delivered after ${at.index}`, partition);
     if (index > at.index) {
       this.#expectDelivered(partition, at, index);
@@ -208,7 +218,7 @@ export class DeliveryChecker {
 
   /** The node claims to have delivered everything up to these positions. */
   bookmark(positions: Positions): void {
-    for (const [child, { parent, index }] of this.#checker.origins) {
+    for (const [child, { parent, index }] of hasOnePartition(this.#target) ? [] : this.#checker.origins) {
       if (positions.has(child) || (positions.get(parent)?.index ?? 0) < index) continue;
       throw new Violation(rule, `a cursor has passed the split of partition ${parent}, but lacks its child`, child);
     }
@@ -225,7 +235,18 @@ export class DeliveryChecker {
 
   /** Returns a partition with applied changes that the watcher has not received, if any. */
   missing(partitions: readonly PartitionId[]): PartitionId | undefined {
-    return partitions.find((partition) => (this.#at.get(partition)?.index ?? 0) < this.#checker.last(partition));
+    return partitions.find((partition) => {
+      const index = this.#at.get(partition)?.index ?? 0;
+      const last = this.#checker.last(partition);
+      if (!hasOnePartition(this.#target)) return index < last;
+      const missed = this.#checker.firstBetween(partition, this.#target, index, last + 1);
+      return missed !== undefined && this.#descendsFromWatched(partition);
+    });
+  }
+
+  #descendsFromWatched(partition: PartitionId): boolean {
+    const parent = this.#checker.origins.get(partition)?.parent;
+    return this.#at.has(partition) || (parent !== undefined && this.#descendsFromWatched(parent));
   }
 
   /** Checks that the current entry was delivered completely, and that no change lies between it and `to`. */
@@ -235,7 +256,8 @@ export class DeliveryChecker {
     to: number,
   ): void {
     const entry = to > at.index ? this.#checker.entry(partition, at.index) : undefined;
-    const undelivered = at.keys.size === 0 ? undefined : [...(entry?.keys() ?? [])].find((key) => !at.keys.has(key));
+    const watched = [...(entry?.keys() ?? [])].filter((key) => isWatched(this.#target, key));
+    const undelivered = at.keys.size === 0 ? undefined : watched.find((key) => !at.keys.has(key));
     if (undelivered !== undefined) {
       throw new Violation(
         rule,
@@ -243,7 +265,7 @@ export class DeliveryChecker {
         partition,
       );
     }
-    const skipped = this.#checker.firstBetween(partition, at.index, to);
+    const skipped = this.#checker.firstBetween(partition, this.#target, at.index, to);
     if (skipped !== undefined) {
       throw new Violation(rule, `entry ${skipped} is skipped, but later changes are delivered`, partition);
     }
@@ -262,6 +284,14 @@ export class DeliveryChecker {
     this.#at.set(child, at);
     return at;
   }
+}
+
+export function isWatched({ type, bytes }: WatchTarget, key: string): boolean {
+  return type === 'key' ? key === textOf(bytes) : key.startsWith(textOf(bytes));
+}
+
+export function hasOnePartition(target: WatchTarget): boolean {
+  return soleHashOf(target, true) !== undefined;
 }
 
 export function textOf(bytes: Uint8Array): string {

@@ -69,7 +69,7 @@ export const raftMutants = {
         find: 'const { replicaId, sentCommitIndex, held } = progress;',
         replace: `
           $&
-          if (!held && member.commitIndex > sentCommitIndex && isWatching(replicaId)) {
+          if (!held && member.commitIndex > sentCommitIndex && isWatching(replicaId, sentCommitIndex)) {
             const sentCommit = (index) => progress.sentCommit(index);
             sendHeartbeat(member, { replicaId, matchIndex: Infinity, sentCommit }, 0);
             sent = true;

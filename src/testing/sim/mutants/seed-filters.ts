@@ -104,6 +104,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'in-doubt-until-restart': [({ rot }) => rot, severalPartitions, often('kill all')],
   'watch-gap-at-leader-change': [watched, often('kill all')],
   'watch-repeats-after-resume': [watched],
+  'watch-trusts-older-filter': [watched, spareNodes, fewFaults, ({ quality }) => quality.delayMsMax > 4],
+  'watch-skips-for-older-filter': [watched, longLogs],
   'watch-over-snapshot': [watched, shortLogs],
   'watch-presumes-outcome': [watched],
   'increment-not-kept': [watched],

@@ -23,6 +23,16 @@ export const watchMutants = {
       },
     ],
   },
+  'watch-trusts-older-filter': {
+    description: 'A new watcher advances with the response to a poll that was sent without its keys.',
+    edits: [{ file: 'server/service/watch/feed-filter', find: '!serves(filter, watcher, index)', replace: 'false' }],
+  },
+  'watch-skips-for-older-filter': {
+    description: "The entries that a replica skipped for a node's earlier ranges stay skipped for its new ones.",
+    edits: [
+      { file: 'cluster/replica/subscriptions', find: 'Math.min(this.#through, afterIndex)', replace: 'this.#through' },
+    ],
+  },
   'watch-over-snapshot': {
     description: 'A watch silently skips the entries that a snapshot replaced.',
     edits: [

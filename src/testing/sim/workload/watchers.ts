@@ -1,6 +1,7 @@
 /**
- * Clients that watch all keys. They resume from their last cursor on a random node when the watch ends, and sometimes
- * for no reason. Some stop reading for a while, and some start again with an initial listing.
+ * Clients that watch. They resume from their last cursor on a random node when the watch ends, and sometimes for no
+ * reason. Some stop reading for a while, and some start again with an initial listing. Most watch a key or a prefix that
+ * was written lately, and often change to another, so the ranges of a node's polls keep changing.
  */
 import { parseCursor, type Positions, type WatchTarget } from '../../../server/service/watch/cursor.ts';
 import type { Refusal } from '../../../server/service/refusal.ts';
@@ -10,14 +11,20 @@ import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { ListingChecker } from '../checkers/listing-checker.ts';
 import { mayRot } from '../faults/disk/rotten-values.ts';
-import { DeliveryChecker } from '../checkers/watch-checker.ts';
+import { DeliveryChecker, hasOnePartition, isWatched } from '../checkers/watch-checker.ts';
 import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 import { clientContext } from './context.ts';
 
-const watchers = 3;
+const watchers = 7;
+const watchersOfAllKeys = 2;
 const tickMs = 250;
 const movesEveryMs = 6000;
+const narrowMovesEveryMs = 750;
+/** The share of a narrow watcher's moves that change its keys. */
+const retargetShare = 0.5;
+/** The share of narrow watches that go to the node with the fewest replicas. Watches of all keys avoid it as often. */
+const gatherShare = 0.8;
 const stallChance = 0.02;
 const stallMsMax = 3000;
 const beginsWithinMs = 3000;
@@ -52,7 +59,7 @@ export class Watchers {
 
   start(): void {
     for (let number = 0; number < watchers; number += 1) {
-      const watcher = new SimWatcher(this.#options);
+      const watcher = new SimWatcher(this.#options, { isNarrow: number >= watchersOfAllKeys });
       this.#watchers.push(watcher);
       watcher.tick();
     }
@@ -82,6 +89,8 @@ class SimWatcher {
   events = 0;
   listings = 0;
   readonly #options: WatchersOptions;
+  readonly #isNarrow: boolean;
+  #target = all;
   #settled = false;
   /** Replaces `delivery` until `synced`. */
   #listing: ListingChecker | undefined;
@@ -93,18 +102,20 @@ class SimWatcher {
   #unreadBytes = 0;
   #onDrained: () => void = () => undefined;
 
-  constructor(options: WatchersOptions) {
+  constructor(options: WatchersOptions, { isNarrow }: { readonly isNarrow: boolean }) {
     this.#options = options;
+    this.#isNarrow = isNarrow;
+    if (isNarrow) this.#target = drawTarget(options);
   }
 
   tick(): void {
     const { world, random } = this.#options;
     if (this.at === undefined) this.#begin();
     else if (!this.#settled) {
-      if (random.chance(tickMs / movesEveryMs)) this.#move();
+      if (random.chance(tickMs / (this.#isNarrow ? narrowMovesEveryMs : movesEveryMs))) this.#move();
       else if (!this.#stalled && random.chance(stallChance)) this.#stall();
     }
-    world.scheduler.after(tickMs, () => this.tick());
+    world.scheduler.after(random.between(0, 2 * tickMs), () => this.tick());
   }
 
   /** Gives up a listing, whose duration on a lossy network has no useful bound. */
@@ -118,18 +129,23 @@ class SimWatcher {
   #move(): void {
     const { world, random } = this.#options;
     this.#leave();
-    if (this.#listing !== undefined || !random.chance(listingShare)) return;
+    if (this.#isNarrow && random.chance(retargetShare)) {
+      this.#forget();
+      this.#target = drawTarget(this.#options);
+    }
+    const target = this.#target;
+    if (this.#listing !== undefined || hasOnePartition(target) || !random.chance(listingShare)) return;
     this.#forget();
     const partitions = world.map.partitions.map(({ id }) => id);
-    this.#listing = new ListingChecker(world.watches, partitions, mayRot);
+    this.#listing = new ListingChecker(world.watches, partitions, (key) => mayRot(key) || !isWatched(target, key));
   }
 
   #begin(): void {
     const { world, random, nodes } = this.#options;
     const up = nodes.filter((node) => node.admin() !== undefined);
     if (up.length === 0) return;
-    const node = random.pick(up);
-    const from = this.#cursor === undefined ? undefined : parseCursor(all, this.#cursor);
+    const node = this.#pickNode(up);
+    const from = this.#cursor === undefined ? undefined : parseCursor(this.#target, this.#cursor);
     if (typeof from === 'string') throw new Error(`the cursor is ${from}`);
     this.#connection += 1;
     const connection = this.#connection;
@@ -139,13 +155,22 @@ class SimWatcher {
       if (this.#connection === connection) this.#leave();
     });
     const begin = (): WatchSink => this.#sink(connection);
-    const request = { target: all, from, begin, initial: this.#listing !== undefined };
+    const request = { target: this.#target, from, begin, initial: this.#listing !== undefined };
     const limits = { scanKeysMax: random.whole(pageKeysMin, pageKeysMax) };
     node.watch(request, clientContext(beginsWithinMs), limits).then((outcome) => {
       if (this.#connection !== connection) return;
       if (outcome?.type === 'watching') this.#close = outcome.close;
       else this.#refused(outcome);
     }, world.violated);
+  }
+
+  #pickNode(up: readonly SimNode[]): SimNode {
+    const { world, random } = this.#options;
+    const serving = up.filter((node) => node.admin()?.readiness().ready === true);
+    if (serving.length < 2 || this.#settled || !random.chance(gatherShare)) return random.pick(up);
+    const replicasOf = (node: SimNode): number => world.map.partitions.filter(({ id }) => node.replica(id)).length;
+    const sorted = serving.toSorted((one, other) => replicasOf(one) - replicasOf(other));
+    return random.pick(this.#isNarrow ? sorted.slice(0, 1) : sorted.slice(1));
   }
 
   #refused(outcome: WatchOutcome | Refusal | undefined): void {
@@ -212,18 +237,18 @@ class SimWatcher {
         guarded(() => {
           this.#cursor = cursor;
           if (this.#listing !== undefined) return;
-          const positions = positionsOf(cursor);
-          this.delivery ??= new DeliveryChecker(world.watches, positions);
+          const positions = positionsOf(this.#target, cursor);
+          this.delivery ??= new DeliveryChecker(world.watches, this.#target, positions);
           this.delivery.bookmark(positions);
         }),
       synced: (cursor) =>
         guarded(() => {
           if (this.#listing === undefined) throw new Violation('watches', 'a watch without a listing is sent synced');
-          const positions = positionsOf(cursor);
+          const positions = positionsOf(this.#target, cursor);
           this.#listing.synced(positions);
           this.#listing = undefined;
           this.listings += 1;
-          this.delivery = new DeliveryChecker(world.watches, positions);
+          this.delivery = new DeliveryChecker(world.watches, this.#target, positions);
           this.#cursor = cursor;
         }),
       end: ({ type }) =>
@@ -240,8 +265,14 @@ class SimWatcher {
   }
 }
 
-function positionsOf(cursor: string): Positions {
-  const parsed = parseCursor(all, cursor);
+function drawTarget({ world, random }: WatchersOptions): WatchTarget {
+  const key = Buffer.from(random.pick([...world.watches.recentKeys, 'never written']), 'latin1');
+  if (random.chance(0.3)) return { type: 'key', bytes: key };
+  return { type: 'prefix', bytes: key.subarray(0, random.whole(1, key.length)) };
+}
+
+function positionsOf(target: WatchTarget, cursor: string): Positions {
+  const parsed = parseCursor(target, cursor);
   if (typeof parsed === 'string') throw new Error(`a cursor is ${parsed}`);
   return parsed.positions;
 }

@@ -457,7 +457,11 @@ export class SimNode {
   #countedHandlers(start: Start, handlers: TransportHandlers): TransportHandlers {
     return {
       ...handlers,
-      onRequest: (from, kind, payload, lane) => this.#counted(start, handlers.onRequest(from, kind, payload, lane)),
+      onRequest: (from, kind, payload, lane) => {
+        // Polls outlive the call that opens them.
+        if (kind === 'watch.poll') start.requests += 1;
+        return this.#counted(start, handlers.onRequest(from, kind, payload, lane));
+      },
     };
   }
 

@@ -10,9 +10,10 @@ const [p1, p2] = [1 as PartitionId, 2 as PartitionId];
 /** Node n1 of three. Its peers are older and reject every lease. */
 function setUp() {
   const nodes = ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId, http: `http://${nodeId}:1`, peer: `${nodeId}:1` }));
-  const world = { nowMs: 0, sent: 0 };
-  const request = (): Promise<unknown> => {
+  const world = { nowMs: 0, sent: 0, payload: undefined as unknown };
+  const request = (_to: NodeId, _kind: string, payload: unknown): Promise<unknown> => {
     world.sent += 1;
+    world.payload = payload;
     return Promise.reject(new Error('unknown request'));
   };
   const leases = new HistoryLeases({
@@ -42,37 +43,34 @@ test('the lowest unexpired pin wins', () => {
   expect(leases.pinnedIndex(p1, undefined)).toBe(20);
 });
 
-test('a node counts as watching a partition until its last flagged lease expires', () => {
+test('a node counts as watching its latest ranges, and an older one all keys, until that message expires', () => {
   const { world, leases } = setUp();
-  const watching = (): string[] =>
-    [p1, p2].flatMap((id) =>
-      ['n2', 'n3'].filter((node) => leases.isWatching(id, node as NodeId)).map((node) => `${node} ${id}`),
-    );
-  serveNow(
-    leases,
-    'history.lease',
-    [
-      [p1, 10, true],
-      [p2, 10, false],
-    ],
-    'n2',
-  );
-  // The lease of an older node.
+  const watched = (node: string): string[] =>
+    ['a', 'b'].filter((key) => leases.watchedBy(node as NodeId)?.has(Buffer.from(key)) === true);
+  serveNow(leases, 'history.lease', [[p1, 10, true]], 'n2');
   serveNow(leases, 'history.lease', [[p1, 5]], 'n3');
-  expect(watching()).toEqual(['n2 1']);
+  expect([watched('n2'), watched('n3')]).toEqual([['a', 'b'], []]);
+  serveNow(leases, 'history.lease', [[p1, 10, true], { ranges: [Buffer.from('b')] }], 'n2');
   world.nowMs = 44_999;
   serveNow(leases, 'history.lease', [[p1, 5, false]], 'n2');
-  expect(watching()).toEqual(['n2 1']);
+  expect(watched('n2')).toEqual(['b']);
   world.nowMs = 45_000;
-  expect(watching()).toEqual([]);
+  expect(watched('n2')).toEqual([]);
 });
 
 test("a cursor's lease of older history does not replace the first flagged lease", () => {
   const { world, leases } = setUp();
   leases.request(new Map([[p1, 10]]));
-  expect([world.sent, leases.isWatching(p1, 'n1' as NodeId)]).toEqual([2, false]);
+  expect(world).toMatchObject({ sent: 2, payload: [[p1, 10, false]] });
   for (const index of [20, 21]) leases.request(new Map([[p1, index]]), new Set([p1]));
-  expect([world.sent, leases.isWatching(p1, 'n1' as NodeId), leases.pinnedIndex(p1, undefined)]).toEqual([4, true, 10]);
+  expect(world).toMatchObject({ sent: 4, payload: [[p1, 20, true], { ranges: [] }] });
+  expect(leases.pinnedIndex(p1, undefined)).toBe(10);
+});
+
+test('peers are told of watched keys at once, unless they know them', () => {
+  const { world, leases } = setUp();
+  for (const from of ['b', 'c', 'a']) leases.addWatched({ from: Buffer.from(from), to: undefined }, [p1, p2]);
+  expect(world).toMatchObject({ sent: 4, payload: [{ ranges: [Buffer.from('a')] }] });
 });
 
 test('malformed leases are ignored', () => {

@@ -37,7 +37,10 @@ async function watch(
   let asked = false;
   const hub = new WatchHub({
     map: { partitions: [{ id: partition }] } as unknown as PartitionMap,
-    source: { poll: () => Promise.resolve(nothing) } as unknown as ChangeSource,
+    source: {
+      read: () => Promise.resolve(nothing),
+      poll: () => new Promise(() => undefined),
+    } as unknown as ChangeSource,
     clock: new VirtualClock(),
     limits: defaults.watch,
     cluster: () => (letIn && asked ? cluster : undefined),

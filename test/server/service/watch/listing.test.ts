@@ -50,7 +50,7 @@ async function list(polled: Polled, incarnation = 1): Promise<string[]> {
     clock,
     limits: defaults.watch,
     read: () => Promise.resolve(page),
-    catchUp: new CatchUpReads({ poll: () => Promise.resolve(polled) }, clock),
+    catchUp: new CatchUpReads({ read: () => Promise.resolve(polled) }, clock),
     point: () => Promise.resolve({ type: 'point', point: { incarnation, index: 20 } } as KvOutcome),
     partitionOf: () => partition,
     buffers: new WatchBuffers(clock, defaults.watch),

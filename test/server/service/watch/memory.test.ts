@@ -73,7 +73,7 @@ class World {
   #more: (() => void)[] = [];
   readonly hub = new WatchHub({
     map: { partitions: [{ id: partition }], partitionOf: () => ({ id: partition }) } as unknown as PartitionMap,
-    source: { poll: this.#poll.bind(this) } as unknown as ChangeSource,
+    source: { read: this.#poll.bind(this), poll: this.#poll.bind(this) } as unknown as ChangeSource,
     clock: this.clock,
     limits,
     cluster: () => 7,
@@ -123,7 +123,7 @@ class World {
     return refused === undefined ? Promise.resolve(page) : Promise.reject(new Error('out of memory'));
   };
 
-  async #poll(_partition: PartitionId, after: ChangePoint, { waitMs }: PollOptions): Promise<Polled> {
+  async #poll(_partition: PartitionId, after: ChangePoint, { waitMs = 0 }: Partial<PollOptions>): Promise<Polled> {
     if (waitMs === 0) this.reads += 1;
     else this.polls += 1;
     if (waitMs > 0 && after.index >= this.log.length) await new Promise<void>((resolve) => this.#more.push(resolve));

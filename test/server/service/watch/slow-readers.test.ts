@@ -19,7 +19,6 @@ const limits = { ...defaults.watch, bufferBytesMax: 4 * pageBytes };
 class World {
   readonly clock = new VirtualClock();
   readonly told: string[] = [];
-  readonly asked: PollOptions[] = [];
   readonly partitions: readonly PartitionId[];
   readonly hub: WatchHub;
   head = 10;
@@ -36,7 +35,7 @@ class World {
   constructor(partitions: number) {
     this.partitions = Array.from({ length: partitions }, (_, at) => (at + 1) as PartitionId);
     const map = { partitions: this.partitions.map((id) => ({ id })) } as unknown as PartitionMap;
-    const source = { poll: this.#poll.bind(this) } as unknown as ChangeSource;
+    const source = { read: this.#poll.bind(this), poll: this.#poll.bind(this) } as unknown as ChangeSource;
     this.hub = new WatchHub({
       map,
       source,
@@ -77,16 +76,19 @@ class World {
     };
   }
 
-  async #poll(_partition: PartitionId, after: ChangePoint, options: PollOptions): Promise<Polled> {
-    this.asked.push(options);
-    if (options.waitMs === 0) this.#asking += 1;
+  async #poll(
+    _partition: PartitionId,
+    after: ChangePoint,
+    { waitMs = 0, distrustLocal }: Partial<PollOptions>,
+  ): Promise<Polled> {
+    if (waitMs === 0) this.#asking += 1;
     this.mostAsked = Math.max(this.mostAsked, this.#asking);
     await settle();
-    if (options.waitMs === 0) this.#asking -= 1;
-    const head = options.distrustLocal ? this.head : (this.localHead ?? this.head);
+    if (waitMs === 0) this.#asking -= 1;
+    const head = distrustLocal ? this.head : (this.localHead ?? this.head);
     const index = after.index + 1;
     if (index > head) {
-      if (options.waitMs > 0) await new Promise<void>((resolve) => void this.clock.after(options.waitMs, resolve));
+      if (waitMs > 0) await new Promise<void>((resolve) => void this.clock.after(waitMs, resolve));
       return { type: 'changes', entries: [], through: after };
     }
     const change = { type: 'delete', key: Buffer.alloc(pageBytes), revision: index, incarnation } as const;
