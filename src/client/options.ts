@@ -458,7 +458,7 @@ export interface StoreStatus {
 export interface BackupOptions extends CallOptions {
   /** Includes the roles and the hashes of the tokens. Default: false. */
   readonly credentials?: boolean;
-  /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200. */
+  /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200, or more at a distance. */
   readonly maxPauseMs?: number;
   /**
    * The `position` in the header of an earlier backup or increment. The result is then an increment, with only the keys

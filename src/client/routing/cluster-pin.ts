@@ -211,7 +211,9 @@ export class ClusterPin {
         });
       }
     };
-    check.rivalsTimer ??= setTimeout(() => setImmediate(askRivals), clientLimits.headStartMs).unref();
+    // A check on a new connection takes a round trip each for TCP, TLS and the request.
+    const headStartMs = clientLimits.headStartMs + 3 * (this.#nodes.distances.msTo(node) ?? 0);
+    check.rivalsTimer ??= setTimeout(() => setImmediate(askRivals), headStartMs).unref();
   }
 
   /** A request is slow. Unless the node is responding to others, it may have frozen since its check. */
