@@ -120,6 +120,8 @@ export interface NodeParts {
   /** The disk is nearly full, so the node must stop before a write fails. Default: `onFailure`. */
   readonly onDiskFull?: (error: Error) => void;
   readonly startTransport: (binding: TransportBinding) => Promise<NodeTransport>;
+  /** A new cluster then keeps its bootstrap placement, as one from an older version does, and forms no teams. */
+  readonly keepsBootstrapPlacement?: boolean | undefined;
   /** Returns 32 unpredictable lower-case hex digits. */
   readonly drawClusterId: () => string;
   /** The node must stop: a record is corrupt, an invariant is broken, or the initial members disagree. */

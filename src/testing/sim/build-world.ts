@@ -91,6 +91,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     seed,
     config,
     map,
+    keepsBootstrapPlacement: swarm.clusterChangeEveryMs === 0,
     scheduler,
     trace,
     network: new Network({

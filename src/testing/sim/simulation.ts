@@ -4,6 +4,7 @@ import { epilogues, finalChecks, recoveryChecks, type Checks } from './final-che
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
+import { longestRoundTripMs } from './zones.ts';
 
 /** A bootstrap round needs the responses of all initial members within a second, and a straggler takes two each way. */
 const bootstrapMsMax = 30_000;
@@ -83,7 +84,12 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   ];
   const stopClients = (): void => clients.forEach((client) => client.stop());
   const isSplitting = world.splits?.unfinished({ isPruned: true }) !== undefined;
-  const clientsContinue = isSplitting && swarm.snapshotBytesPerSecondMax >= keepsUpBytesPerSecondMin;
+  // A transfer sends one chunk per round trip.
+  const bytesPerSecond = Math.min(
+    swarm.snapshotBytesPerSecondMax,
+    (1000 * swarm.snapshotChunkBytes) / longestRoundTripMs(swarm),
+  );
+  const clientsContinue = isSplitting && bytesPerSecond >= keepsUpBytesPerSecondMin;
   if (!clientsContinue) stopClients();
   watchers.settle();
   injector.heal();

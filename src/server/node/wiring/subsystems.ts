@@ -176,7 +176,7 @@ export function buildControl(base: Routing) {
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadata: MetadataHost = new MetadataHost({
-    hasBootstrapped: () => formation.hasBootstrapped,
+    hasBootstrapped: () => formation.hasBootstrapped && parts.keepsBootstrapPlacement !== true,
     audit,
     config,
     map,

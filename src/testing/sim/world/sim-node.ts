@@ -349,6 +349,7 @@ export class SimNode {
       disk: this.disk.space,
       admission,
       startTransport,
+      keepsBootstrapPlacement: world.keepsBootstrapPlacement,
       drawClusterId: () => random.hex(32),
       onFailure,
       quarantineStore: this.disk.quarantine,

@@ -20,6 +20,8 @@ export interface World {
   readonly map: PartitionMap;
   /** Only in a world whose partitions are split. */
   readonly splits?: SplitChecker;
+  /** Corrupt disks and direct membership changes are safe only while no replica moves. */
+  readonly keepsBootstrapPlacement?: boolean;
   readonly scheduler: Scheduler;
   readonly network: Network;
   readonly raftChecker: RaftChecker;
