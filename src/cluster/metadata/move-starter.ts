@@ -7,6 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { MoveRecord } from '../map/records.ts';
+import { firstHop } from './first-hop.ts';
 import {
   allPartitions,
   destinationsOf,
@@ -60,7 +61,10 @@ export class MoveStarter {
   async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
     const { state } = this.#ports;
     const targets = this.pending(cluster);
-    const changed = targets.filter((target) => state.moves.has(target.partition) && mayRedirect(cluster, target));
+    const changed = targets.filter(
+      (target) =>
+        state.moves.has(target.partition) && mayRedirect(cluster, target) && firstHop(cluster, target) === undefined,
+    );
     const fresh = targets.filter((target) => !state.moves.has(target.partition) && isRequired(target));
     const urgent = fresh.filter((target) => !isSeparation(cluster, target));
     for (const target of [...changed, ...urgent.slice(0, this.#freeSlots())]) await this.#begin(target, deadlineAt);
@@ -80,7 +84,7 @@ export class MoveStarter {
         this.#surveyAt = clock.monotonicMs() + config.placement.idleStepMs;
       } else if (!state.moves.has(target.partition)) {
         slots -= 1;
-        await this.#begin(target, deadlineAt);
+        await this.#begin(firstHop(cluster, target) ?? target, deadlineAt);
       }
     }
   }

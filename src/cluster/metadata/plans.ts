@@ -19,7 +19,7 @@ interface Regrouping {
   /** Everything that the plan depends on, apart from the placement. */
   readonly inputs: string;
   /** Each group's nodes when the plan was made. */
-  readonly origins: ReadonlyMap<PartitionId, string>;
+  readonly origins: ReadonlyMap<PartitionId, readonly NodeId[]>;
   readonly targets: readonly Target[];
 }
 
@@ -94,7 +94,7 @@ export class Plans {
     this.#regrouping = undefined;
     const planned = targetsOf(cluster, planFor(cluster, { balance: true }));
     if (planned.some(isRequired)) return planned;
-    const origins = new Map(allPartitions(cluster).map((id) => [id, keyOf(placementOf(cluster, id))]));
+    const origins = new Map(allPartitions(cluster).map((id) => [id, placementOf(cluster, id)]));
     this.#regrouping = { inputs, origins, targets: planned.toReversed() };
     return this.#regrouping.targets;
   }
@@ -106,10 +106,15 @@ function formsTeams({ map, teams, replicationFactor: factor }: Cluster): boolean
 
 /** The moves that have not started. None if a group has changed in another way, which voids the plan. */
 function restOf(cluster: Cluster, { origins, targets }: Regrouping): readonly Target[] {
-  const goals = new Map(targets.map(({ partition, target }) => [partition, keyOf(target)]));
-  const current = (id: PartitionId): string => keyOf(placementOf(cluster, id));
-  const isValid = [...origins].every(([id, origin]) => [origin, goals.get(id)].includes(current(id)));
-  return isValid ? targets.filter(({ partition }) => current(partition) !== goals.get(partition)) : [];
+  const goals = new Map(targets.map(({ partition, target }) => [partition, target]));
+  const isValid = [...origins].every(([id, origin]) => {
+    const current = placementOf(cluster, id);
+    // After its `firstHop`, a group has nodes of both.
+    const expected = [...origin, ...(goals.get(id) ?? [])];
+    return current.length === origin.length && current.every((nodeId) => expected.includes(nodeId));
+  });
+  if (!isValid) return [];
+  return targets.filter(({ partition, target }) => keyOf(placementOf(cluster, partition)) !== keyOf(target));
 }
 
 function keyOf(nodes: readonly NodeId[]): string {

@@ -1,6 +1,6 @@
 /** Picks the most likely leader of a partition, and the nodes to ask if no leader is known. */
 import { nearestFirst } from '../../base/round-trips.ts';
-import type { LeaderHint, NodeId } from '../../core/ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
 import type { LeaderSearch } from './leader-search.ts';
@@ -17,6 +17,8 @@ export interface LeaderSources {
   readonly hints: LeaderHints;
   readonly replicas: LocalReplicas;
   readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
+  /** The nodes to which a partition is moving. Only members of the metadata group know them. */
+  readonly moveTarget?: (partition: PartitionId) => readonly NodeId[] | undefined;
 }
 
 /**

@@ -45,7 +45,9 @@ export function peerToAsk(
   if (hint !== undefined) hints.drop(id, hint);
   if (replicas.hosts(id)) return undefined;
   // No local replica will learn of a leader, so ask the partition's members in turn, and pause after each round.
-  const members = askingOrder(sources, partition);
+  // A move may have replaced all listed members, and `unlistedNode` does not get through a large cluster in time.
+  const arriving = sources.moveTarget?.(id)?.filter((peer) => transport.connected(peer)) ?? [];
+  const members = [...new Set([...askingOrder(sources, partition), ...arriving])];
   const turn = search.asked++;
   const at = turn % (members.length + 2);
   const asked = members[at] ?? (at === members.length ? unlistedNode(sources, partition, search) : undefined);

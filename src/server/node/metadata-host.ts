@@ -91,7 +91,12 @@ export class MetadataHost {
     this.#options = options;
     const { config, map, state, groups, knowledge, identity, levels, clock } = options;
     const { nodeId, replicas, transport } = knowledge;
-    this.#leaderCalls = new LeaderCalls({ ...knowledge, clock, limits: config.limits });
+    this.#leaderCalls = new LeaderCalls({
+      ...knowledge,
+      clock,
+      limits: config.limits,
+      moveTarget: (partition) => state.moves.get(partition)?.record.target,
+    });
     this.#members = new GroupMembers({ questions: this.#leaderCalls, replicas, groups });
     const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
     this.#levelExchange = levelExchange;

@@ -1,5 +1,6 @@
 /** When the controller forms teams, and that it copies no more than it has announced. */
 import { expect, test } from 'vitest';
+import { destinationsOf } from '../../../src/cluster/metadata/placements.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { mostPeers } from '../placement/planner-world.ts';
 import { ControllerWorld } from './controller-world.ts';
@@ -51,4 +52,21 @@ test('an upgraded cluster forms teams only on request, with exactly the moves of
   const announced =
     outcome?.type === 'accepted' ? outcome.plan.moves.map(({ partition }) => `put move/${partition}`) : [];
   expect(world.written.filter((line) => line.startsWith('put move'))).toEqual([...new Set(announced)].toReversed());
+});
+
+test('a group that changes all its nodes keeps one in every move, and is copied no more for that', async () => {
+  const world = new ControllerWorld(54, 27);
+  const outcome = await world.ask({ type: 'rebalance' }, true);
+  const announced = outcome?.type === 'accepted' ? outcome.plan.moves.map(({ partition }) => partition) : [];
+  expect(announced.some((id) => announced.filter((other) => other === id).length === 3)).toBe(true);
+  const copiesByMove = new Map<number, number>();
+  world.state.onApplied(() => {
+    for (const { record, revision } of world.state.moves.values()) {
+      if (!copiesByMove.has(revision)) copiesByMove.set(revision, destinationsOf(world, record).length);
+    }
+  });
+  await world.ask({ type: 'rebalance' });
+  expect(await peersAtRest(world)).toBe(2);
+  expect(Math.max(...copiesByMove.values())).toBe(2);
+  expect([...copiesByMove.values()].reduce((sum, copies) => sum + copies)).toBe(announced.length);
 });

@@ -61,6 +61,7 @@ export class QuestionsWorld {
   readonly map = onePartition();
   readonly down = new Set<string>();
   readonly asked: string[] = [];
+  moveTarget: NodeId[] | undefined;
   fault: Fault = (deliver) => deliver();
   readonly #nodes = new Map<string, WorldNode>();
 
@@ -117,7 +118,8 @@ export class QuestionsWorld {
       roundTripMs: () => 0,
       request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
     };
-    const questions = new LeaderCalls({ nodeId, map, hints, replicas: replica, transport, clock, limits });
+    const moveTarget = () => this.moveTarget;
+    const questions = new LeaderCalls({ moveTarget, nodeId, map, hints, replicas: replica, transport, clock, limits });
     const members = new GroupMembers({ questions, replicas: replica, groups });
     const answered: WorldNode['answered'] = [];
     const double: WorldNode['double'] = {

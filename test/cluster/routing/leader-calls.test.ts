@@ -57,6 +57,16 @@ describe('the leader responds', () => {
     expect(world.asked).toEqual(['n1>n2', 'n1>n3', 'n1>n2', 'n1>n3', 'n1>n4']);
   });
 
+  test('in the first round, if the caller knows where the group is moving', async () => {
+    const world = new QuestionsWorld();
+    for (const name of ['n1', 'n2', 'n3']) world.node(name).replica.hosted = false;
+    world.node('n4').replica.hosted = true;
+    world.elect('n4', 7);
+    world.moveTarget = [hint('n4', 7).nodeId];
+    expect((await world.ask('n1')).outcome).toEqual(by('n4'));
+    expect(world.asked).toEqual(['n1>n2', 'n1>n3', 'n1>n4']);
+  });
+
   test('after a deposed leader has named it', async () => {
     const world = new QuestionsWorld();
     world.elect('n3', 4);
