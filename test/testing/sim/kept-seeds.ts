@@ -48,4 +48,5 @@ export const keptSeeds: readonly KeptSeed[] = [
     seed: 159,
     swarm: { zoned: false, archived: true, splits: true, seconds: 10 },
   },
+  { title: 'a zone gives up the majority that it got while another was lost', seed: 299, swarm: { zoned: true } },
 ];
