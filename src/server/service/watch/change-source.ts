@@ -2,7 +2,7 @@
  * Reads a partition's changes from the local replica or a remote one. Any replica will do, because all apply the same
  * entries, but their logs may reach back to different indexes.
  */
-import { nearest } from '../../../base/round-trips.ts';
+import { nearestFirst } from '../../../base/round-trips.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import { askingOrder, type LeaderSources } from '../../../cluster/routing/best-leader.ts';
 import type { KeyRanges } from '../../../core/kv/key-ranges.ts';
@@ -51,7 +51,8 @@ export class ChangeSource {
     const { nodeId: self, local, transport, limits } = this.#ports;
     const request = { partition, after, ranges, bytesMax: limits.pageBytesMax, waitMs: 0 };
     const candidates = this.#candidates(partition, distrustLocal);
-    return firstChanges(distrustLocal ? candidates : this.#nearestFirst(candidates), (nodeId) => {
+    const ordered = distrustLocal ? candidates : nearestFirst(candidates, (nodeId) => transport.roundTripMs(nodeId));
+    return firstChanges(ordered, (nodeId) => {
       if (nodeId !== self) return tryCall(transport, nodeId, changesRpc, request, limits.pollReturnMs);
       const page = local.changes(partition, after, request.bytesMax);
       return Promise.resolve(page && { ...page, isUnfiltered: true });
@@ -98,16 +99,10 @@ export class ChangeSource {
     const descriptor = map.partition(partition);
     if (descriptor === undefined) return [];
     const leader = (replicas.leader(partition) ?? hints.get(partition))?.nodeId;
-    const connected = askingOrder(this.#ports, descriptor).filter((id) => transport.connected(id) && id !== leader);
-    const others = this.#nearestFirst(connected);
+    const others = askingOrder(this.#ports, descriptor).filter((id) => transport.connected(id) && id !== leader);
     const remote = leader === undefined || leader === nodeId ? others : [leader, ...others];
     if (!replicas.hosts(partition)) return remote;
     return distrustLocal && leader !== nodeId ? [...remote, nodeId] : [nodeId, ...remote];
-  }
-
-  #nearestFirst(nodes: readonly NodeId[]): readonly NodeId[] {
-    const near = nearest(nodes, (nodeId) => this.#ports.transport.roundTripMs(nodeId));
-    return [...near, ...nodes.filter((nodeId) => !near.includes(nodeId))];
   }
 }
 
