@@ -98,7 +98,8 @@ test("a lock's waiter on a follower polls the leader, so it gets the lock at onc
 });
 
 test("a follower's bookmark does not wait for a heartbeat after a write to other keys", async () => {
-  const nodes = await Nodes.start();
+  // Heartbeats and bookmarks would otherwise fall on the same ticks.
+  const nodes = await Nodes.start({ settings: { watch: { bookmarkMs: 1030 } } });
   await nodes.lead('n1');
   const listener = await listen(nodes, 'n2', 'quiet');
   await nodes.run(nodes.world.config.watch.bookmarkMs - promptMs);
