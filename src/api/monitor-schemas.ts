@@ -15,6 +15,7 @@ const nodeStats = object(
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
     memoryBytes: { ...count, description: 'The resident memory of the process.' },
     leaders: { enum: ['spread', 'together'], description: 'The node’s setting `placement.leaders`.' },
+    zone: { ...text, description: 'The node’s setting `labels.zone`, which may not be in effect yet.' },
     leaderZones: { ...list(text), description: 'The node’s setting `placement.leaderZones`, unless it is empty.' },
     storage: {
       ...object({ cachedKeysMax: count, tables: count, openTablesMax: count }),

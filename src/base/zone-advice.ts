@@ -55,3 +55,16 @@ function hasCrowdedZone({ nodes, partitions, metadata }: Layout): boolean {
   };
   return survivalOf(healed).zones.some(({ mayFail }) => !mayFail);
 }
+
+/** Describes names that are probably one zone. They count as several, which overstates what the cluster survives. */
+export function similarZones(names: readonly (string | undefined)[]): string[] {
+  const spellings = new Map<string, { readonly zone: string }[]>();
+  for (const zone of new Set(names)) {
+    if (zone === undefined) continue;
+    const key = zone.trim().toLowerCase();
+    spellings.set(key, [...(spellings.get(key) ?? []), { zone }]);
+  }
+  return [...spellings.values()]
+    .filter((alike) => alike.length > 1)
+    .map((alike) => `${nameZones(alike, 'and')} differ only in case or spaces, but count as separate zones`);
+}

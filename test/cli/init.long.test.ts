@@ -75,6 +75,12 @@ test('leaders are together if every node holds every partition, also on a node t
   expect([config('n1').placement, config('n4').placement]).toEqual(Array(2).fill({ leaders: 'together' }));
 });
 
+test('init warns of zones that are probably mistakes', async () => {
+  const { stdout } = await flotilla('init --nodes n1=root@db1,n2=root@db2,n3=h@DB2 --out c');
+  expect(stdout).toContain('Warning: the host root is in several zones.');
+  expect(stdout).toContain('Warning: zones db2 and DB2 differ only in case');
+});
+
 test('zones and leader zones reach every node, also one that joins later', async () => {
   await flotilla('init --nodes x=h1@a,y=h2:8001:9001@b,z=h3@c --nodes-per-host 2 --leader-zones a,b --out c');
   const placement = { leaderZones: ['a', 'b'] };

@@ -25,7 +25,7 @@ test.for<[string, string[], string[][], RegExp]>([
   ],
   ['a name that matches no node', inA, [['A']], /^warn .* names "A", but no node .*$/],
   ['leaders outside', inA, [['b']], /^warn nodes outside .* lead 1 partition and the metadata group$/],
-  ['a partition without a replica there', [...inA, 'b1 c1 d1'], [['a']], /^warn no node in .* holds 1 partition,.*$/],
+  ['a partition without a replica there', [...inA, 'b1 c1 d1'], [['a']], /^warn .* has no replica of 1 partition,.*$/],
   ['different settings', inA, [['a'], [], ['a']], /^warn .* differs: "a" on n1, n3; empty on n2$/],
 ])('doctor reports %s', ([, groups, settings, expected]) => {
   expect(findings(groups, ...settings)).toMatch(expected);

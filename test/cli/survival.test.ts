@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { summarizeRoundTrips } from '../../src/base/round-trip-text.ts';
 import { planLines } from '../../src/cli/cluster/lines.ts';
 import type { Observation } from '../../src/cli/doctor/observe.ts';
+import { leaderZoneFindings } from '../../src/cli/doctor/leader-zones-check.ts';
 import { zones } from '../../src/cli/doctor/zone-check.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
@@ -35,7 +36,7 @@ it.each<[string, Parameters<typeof statusOf>, RegExp]>([
   ['some labels', [['a1 n1 n2', 'a1 n1 n2']], /^warn \| n1, n2 have no zone label.*labels\.zone/],
   ['an outage', [spread, { a1: 'down', b1: 'down' }], /^skip /],
 ])('doctor with %s', (_name, setup, expected) => {
-  const findings = zones({ status: statusOf(...setup) } as unknown as Observation);
+  const findings = zones({ status: statusOf(...setup), stats: [] } as unknown as Observation);
   expect(findings.flatMap((one) => Object.values<string>(one)).join(' | ')).toMatch(expected);
 });
 
@@ -91,4 +92,25 @@ it('a plan names the metadata group, and says what will hold', () => {
     'Afterwards, zone \\u009b may fail.',
     'risk: \\u009b',
   ]);
+});
+
+it('doctor reports a zone that is configured but not in effect, and one that has two spellings', () => {
+  const status = statusOf(spread);
+  Object.assign(
+    status.nodes.find(({ nodeId }) => nodeId === 'a2')!,
+    { labels: { zone: 'A ' } },
+  );
+  const stats = [{ id: 'a1', zone: 'a' }, { id: 'b1', zone: 'd' }, { id: 'c1' }];
+  const [spelling, unapplied] = zones({ status, stats } as unknown as Observation).map((one) =>
+    Object.values(one).join(),
+  );
+  expect(spelling).toContain('warn,zones a and "A " differ only in case or spaces');
+  expect(unapplied).toMatch(/^warn,labels.zone is not in effect on b1,A .*applyLabels/);
+});
+
+it('doctor advises starting a leader zone whose replicas were rebuilt elsewhere', () => {
+  const status = { ...statusOf(crowded, { c1: 'down' }), leaderZones: ['c'] };
+  expect(JSON.stringify(leaderZoneFindings({ status, stats: [] } as unknown as Observation))).toContain(
+    'Start or replace c1.',
+  );
 });

@@ -37,6 +37,7 @@ function layoutFindings({ leaderZones = [], nodes, partitions, metadata }: Obser
   const groups = metadata === undefined ? partitions : [metadata, ...partitions];
   const outside = groups.filter(hasReplica).filter(({ leader }) => leader !== null && !isPreferred(leader));
   const unplaced = preferred.length === 0 ? [] : groups.filter((group) => !hasReplica(group));
+  const down = preferred.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);
   const zones = `placement.leaderZones (${quoted(leaderZones)})`;
   return orOk(
     [
@@ -52,8 +53,10 @@ function layoutFindings({ leaderZones = [], nodes, partitions, metadata }: Obser
         ),
       unplaced.length > 0 &&
         warn(
-          `no node in ${zones} holds ${counted(unplaced)}, so other nodes lead instead`,
-          `List more zones, or raise the replication factor. ${manual}`,
+          `${zones} has no replica of ${counted(unplaced)}, so other nodes lead instead`,
+          down.length > 0
+            ? `Start or replace ${down.join(', ')}.`
+            : `List more zones, or raise the replication factor. ${manual}`,
         ),
     ],
     `every leader is in ${zones}`,

@@ -1,10 +1,32 @@
 /** Whether the cluster survives the loss of a whole zone. */
 import { layoutOf } from '../../base/status-layout.ts';
 import { describeSurvival, describeZoneLosses, nameZones, nodesWithoutZone, survivalOf } from '../../base/survival.ts';
-import { criticalZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
-import { ok, orOk, skip, warn, type Check } from './finding.ts';
+import { criticalZones, similarZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
+import { FlotillaError } from '../../client/connect.ts';
+import { ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import type { Observation } from './observe.ts';
 
-export const zones: Check = ({ status }) => {
+export const zones: Check = (observation) => [...labelFindings(observation), ...survivalFindings(observation)];
+
+function labelFindings({ status, stats }: Observation): Finding[] {
+  const members = status.nodes.filter(({ state }) => state !== 'removed');
+  const configured = new Map(stats instanceof FlotillaError ? [] : stats.map(({ id, zone }) => [id, zone]));
+  const unapplied = members.filter(({ nodeId, labels: { zone = '' } }) => (configured.get(nodeId) ?? zone) !== zone);
+  const manual = 'See docs/operations/deployment.md#change-labels.';
+  const findings = similarZones(members.map(({ labels }) => labels['zone'])).map((problem) =>
+    warn(problem, `Spell each zone in one way. ${manual}`),
+  );
+  if (unapplied.length === 0) return findings;
+  return [
+    ...findings,
+    warn(
+      `labels.zone is not in effect on ${unapplied.map(({ nodeId }) => nodeId).join(', ')}`,
+      `A change applies after a minute. If this lasts, restart once with --set applyLabels=true. ${manual}`,
+    ),
+  ];
+}
+
+function survivalFindings({ status }: Observation): readonly Finding[] {
   const layout = layoutOf(status);
   const survival = survivalOf(layout);
   if (survival.zones.length === 0) return [ok('no node has a zone label')];
@@ -24,4 +46,4 @@ export const zones: Check = ({ status }) => {
     [partlyLabelled, losses.length > 0 && warn(losses.join('; '), zoneAdvice(layout, status.replication?.target ?? 3))],
     describeSurvival(survival, layout.partitions.length),
   );
-};
+}

@@ -24,7 +24,7 @@ import { SetupError } from '../../network/pki/setup-error.ts';
 import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
-import { missingZones, survivalLines } from './zone-lines.ts';
+import { survivalLines, zoneWarnings } from './zone-lines.ts';
 
 export interface InitOptions {
   readonly nodes: readonly string[];
@@ -80,7 +80,7 @@ export function runInit(options: InitOptions): Promise<void> {
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
       ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
       ...survivalLines({ partitions, replicationFactor, nodes: nodes.map(initialMember) }),
-      ...missingZones(issued),
+      ...zoneWarnings(issued),
       ...tooFewHosts(issued, replicationFactor),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
       expiry(issued, directory),
@@ -99,7 +99,7 @@ export function runIssue(entries: readonly string[], options: IssueOptions): Pro
     const issued = await addNodes({ directory, days }, repeatPerHost(entries, nodesPerHost));
     return [
       `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
-      ...missingZones(issued),
+      ...zoneWarnings(issued),
       ...outdatedReserves(issued),
       expiry(issued, directory),
       '',

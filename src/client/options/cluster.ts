@@ -175,6 +175,8 @@ export interface NodeStats {
   readonly memoryBytes?: number;
   /** The node's setting `placement.leaders`. */
   readonly leaders?: 'spread' | 'together';
+  /** The node's setting `labels.zone`, which may not be in effect yet. */
+  readonly zone?: string;
   /** The node's setting `placement.leaderZones`, unless it is empty. */
   readonly leaderZones?: readonly string[];
   /** The node's LevelDB tables, and the numbers of keys and tables beyond which requests slow down. */

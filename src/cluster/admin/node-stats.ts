@@ -19,7 +19,15 @@ export interface NodeMeasurements
     Present<'version' | 'uptimeMs' | 'timeMs' | 'memoryBytes'>,
     Pick<
       Reported,
-      'leaders' | 'leaderZones' | 'disk' | 'diskReads' | 'descriptors' | 'storage' | 'transactions' | 'roundTripsMs'
+      | 'leaders'
+      | 'leaderZones'
+      | 'zone'
+      | 'disk'
+      | 'diskReads'
+      | 'descriptors'
+      | 'storage'
+      | 'transactions'
+      | 'roundTripsMs'
     > {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
@@ -51,7 +59,7 @@ export const statsRpc: Rpc<null, NodeMeasurements | null> = {
 
 function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
-  const { version, leaders, leaderZones, certificateExpiresAtMs } = fields;
+  const { version, leaders, leaderZones, zone, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
   const requests = decodeCounts(fields['requests'], 'total', 'errors');
   const requestSeconds = decodeHistogram(fieldsOf(fields['requests'])['seconds']);
@@ -62,6 +70,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     ...process,
     leaders: leaders === 'spread' || leaders === 'together' ? leaders : undefined,
     leaderZones: isListOf(leaderZones, (zone) => typeof zone === 'string') ? leaderZones : undefined,
+    zone: typeof zone === 'string' ? zone : undefined,
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),

@@ -157,7 +157,8 @@ export function buildControl(base: Routing) {
     const roundTripsMs = peerRoundTrips(base);
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
     const { leaders, leaderZones } = config.placement;
-    const placement = { leaders, ...(leaderZones.length > 0 && { leaderZones }) };
+    const { zone } = config.labels;
+    const placement = { leaders, ...(zone !== undefined && { zone }), ...(leaderZones.length > 0 && { leaderZones }) };
     return (
       measured && {
         ...measured,
