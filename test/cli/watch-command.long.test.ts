@@ -85,7 +85,7 @@ describe('the event', () => {
       'cannot hold the key of expire "\\xff"',
     ]);
     // A node that the command starts neither takes a variable for a setting nor warns of it.
-    expect(readEnvironment(seen[0]!.environment)).toEqual({ values: new Map(), empty: [], notices: [] });
+    expect(readEnvironment(seen[0]!.environment)).toEqual({ values: new Map(), labels: [], empty: [], notices: [] });
   });
 
   it('is one line of JSON on standard input with --json', async () => {
