@@ -7,6 +7,8 @@ import { fileURLToPath } from 'node:url';
 import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
 import { source } from './format.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
+import { zones } from './zones.js';
+import { scale, traffic } from './scaling.js';
 
 export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
   (path) => new URL(`../../${path}`, import.meta.url),
@@ -15,7 +17,9 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 /** By the name of the benchmark. `uncounted` is a row of `fleet`. */
 const sections = {
   ...{ everyday: byLayout, fleet: byLayout, uncounted: byLayout, client: manyCallers, compare: plainHttp },
-  ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue },
+  ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
+  scale,
+  traffic,
 };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
