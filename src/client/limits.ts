@@ -71,8 +71,9 @@ export const clientLimits = {
   laneRequestsMax: 4,
   /** A transaction may wait for another partition or for a lock, and a few that do must not hold up their lane. */
   transactionLaneRequestsMax: 32,
-  /** Calls to a node are collected while it has this many requests in flight younger than `recentRequestMs`. */
+  /** Calls to a node are collected while it has this many requests in flight younger than their `HoldTime`. */
   recentRequestsMax: 1,
+  /** The hold while the node is not saturated. */
   recentRequestMs: 20,
   /** The size of a shared request. Escaping can multiply the bytes by six; a node accepts 8 MiB by default. */
   sharedCallsMax: 1000,

@@ -3,7 +3,7 @@
  * event loop turn. A lone call is sent in a request of its own.
  *
  * Batches grow with the load, because calls are collected while a request to their node is in flight. A request stops
- * holding others back after a few milliseconds, so one that waits for a stalled partition delays only that lane.
+ * holding others back after a short `HoldTime`, so one that waits for a stalled partition delays only that lane.
  */
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
@@ -12,6 +12,7 @@ import { clientLimits } from '../limits.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import type { Sender, WriteSettings } from '../keys/sender.ts';
 import type { Sessions } from '../calls/sessions.ts';
+import { HoldTime } from './hold-time.ts';
 import { Lane } from './lane.ts';
 import { Pending, type Burst, type SharedCall, type SharedResult } from './pending.ts';
 import { SharedRequest, type SharedRequestParts } from './shared-request.ts';
@@ -37,6 +38,7 @@ export class Batcher {
   readonly #ready = new Set<Lane>();
   /** The number of recent requests in flight, by kind of lane and node. */
   readonly #recent = new Map<string, number>();
+  readonly #holds = new Map<string, HoldTime>();
   /** Pending while the session id and the partition map are being fetched. */
   #discovery: Promise<unknown> | undefined;
   #burst: Burst = { endedAtMs: -Infinity };
@@ -229,8 +231,20 @@ export class Batcher {
       this.#recent.set(gate, (this.#recent.get(gate) ?? 1) - 1);
       this.#wake();
     };
-    const timer = setTimeout(release, clientLimits.recentRequestMs);
-    void sent.then(release);
+    // A lone call shows that there is little to collect, and a slow transaction may be waiting for a lock.
+    const hold = calls === 1 || first.operation.op === 'txn' ? undefined : this.#holdOf(gate);
+    const timer = setTimeout(release, hold?.ms ?? clientLimits.recentRequestMs);
+    const sentAtMs = performance.now();
+    void sent.then(() => {
+      hold?.add(performance.now() - sentAtMs);
+      release();
+    });
+  }
+
+  #holdOf(gate: string): HoldTime {
+    const hold = this.#holds.get(gate) ?? new HoldTime();
+    this.#holds.set(gate, hold);
+    return hold;
   }
 
   /** The call counts against its lane until it ends, or starts to wait for a stalled transaction's lock. */
