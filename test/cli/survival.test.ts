@@ -110,7 +110,5 @@ it('doctor reports a zone that is configured but not in effect, and one that has
 
 it('doctor advises starting a leader zone whose replicas were rebuilt elsewhere', () => {
   const status = { ...statusOf(crowded, { c1: 'down' }), leaderZones: ['c'] };
-  expect(JSON.stringify(leaderZoneFindings({ status, stats: [] } as unknown as Observation))).toContain(
-    'Start or replace c1.',
-  );
+  expect(JSON.stringify(leaderZoneFindings({ status, stats: [] }))).toContain('Start or replace c1.');
 });
