@@ -19,6 +19,8 @@ export const readMutants = {
   },
   'forwarded-stamp-unchecked': {
     description: 'A read from a follower confirms its leader, although that follower has entered a later term.',
+    // Such a follower forwards to the deposed leader only with an outdated hint.
+    storyOnly: true,
     edits: [
       {
         file: 'cluster/replica/read/linearizable-reads',

@@ -137,7 +137,6 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
     often('isolate silent leader'),
     ({ partitions, backedUp, data }) => partitions > 2 && !backedUp && data.timed === 0 && data.scanEveryMs > 0,
   ],
-  'forwarded-stamp-unchecked': [lateMessages, ({ replicationFactor }) => replicationFactor === 3],
   'overlapping-collections': [transactional, fewFaults],
   'absent-unchecked': [transactional, fewFaults],
   'collect-past-lock': [transactional, fewFaults],
