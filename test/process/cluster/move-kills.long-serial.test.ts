@@ -181,10 +181,12 @@ async function remainsOn(node: TestNode): Promise<readonly string[]> {
   return found;
 }
 
-/** Puts new keys through any running node, and retries each until it is acknowledged. */
+/** Puts new keys through the running members in turn, and retries each until it is acknowledged. */
 class Writes {
   readonly #cluster: TestCluster;
   readonly #written = new Map<string, string>();
+  /** The drained node, once it has reported its removal. It keeps running, but refuses every put. */
+  #removed: TestNode | undefined;
   #named = 0;
   #countAtStart = 0;
   #isOver = false;
@@ -213,7 +215,8 @@ class Writes {
     this.#isOver = true;
     // Some writes were acknowledged during the moves.
     expect(this.#written.size).toBeGreaterThan(this.#countAtStart);
-    await this.some(1);
+    // Consecutive puts go to different nodes, so every member must accept one.
+    await this.some(this.#cluster.nodes.length);
   }
 
   async readAll(node: TestNode): Promise<void> {
@@ -228,16 +231,18 @@ class Writes {
 
   async #put(bytes: number): Promise<void> {
     this.#named += 1;
-    const key = `key-${this.#named}`;
+    const turn = this.#named;
+    const key = `key-${turn}`;
     const body = `${key} `.padEnd(bytes, '.');
     await vi.waitUntil(
       async () => {
-        const running = this.#cluster.nodes.filter(({ state }) => state === 'running');
-        const node = running[this.#named % running.length];
+        const members = this.#cluster.nodes.filter((node) => node.state === 'running' && node !== this.#removed);
+        const node = members[turn % members.length];
         const headers = { 'Flotilla-Route': 'forward' };
         const answer = await this.#cluster
           .request('PUT', `/v1/kv/${key}`, { ...(node && { node }), body, headers })
           .catch(() => undefined);
+        if (answer?.text().includes(`Node ${drained} was removed`) === true) this.#removed = node;
         return answer?.status === 200 || answer?.status === 201;
       },
       { timeout: withinMs, interval: 50 },
