@@ -1,4 +1,4 @@
-/** The nginx configuration in docs/operations/deployment.md, in front of a secure cluster. */
+/** The nginx configuration in docs/operations/proxies.md, in front of a secure cluster. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { freePorts } from '../../../src/testing/ports.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
 const patience = { timeout: 120_000 };
-const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/deployment.md').markdown)![1]!;
+const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/proxies.md').markdown)![1]!;
 
 describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', () => {
   let shell: PageShell;

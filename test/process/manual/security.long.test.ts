@@ -1,6 +1,6 @@
 /**
- * Follows security.md, tls.md and cluster.md of docs/operations on real nodes. The machine 10.0.0.N of the pages is the
- * address 127.0.0.N and a directory, to which a stand-in for scp copies.
+ * Follows security.md, tls.md, cluster.md and sizing.md of docs/operations on real nodes. The machine 10.0.0.N of the
+ * pages is the address 127.0.0.N and a directory, to which a stand-in for scp copies.
  * `test/process/security/tls-migration.long.test.ts` follows "Move a running cluster to TLS".
  */
 import { spawnSync } from 'node:child_process';
@@ -18,6 +18,7 @@ import { ManualPage, PageShell, type Background } from '../support/page-shell.ts
 const security = new ManualPage('docs/operations/security.md');
 const tls = new ManualPage('docs/operations/tls.md');
 const cluster = new ManualPage('docs/operations/cluster.md');
+const sizing = new ManualPage('docs/operations/sizing.md');
 const hasOpenssl = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout));
 const patiently = { timeout: 120_000, interval: 250 };
 /** For attempts that start a process, which slows the nodes that they wait for. */
@@ -201,7 +202,7 @@ describe('a cluster from the quick start', () => {
 test('several nodes per host keep the replicas of each partition on different hosts', async ({ onTestFinished }) => {
   const site = await Site.open();
   onTestFinished(() => site.shell.close());
-  await site.shell.run(security.block('Several nodes per host'));
+  await site.shell.run(sizing.block('Several nodes per host'));
   await Promise.all(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'].map((nodeId) => site.start(nodeId, 'cluster')));
   await site.exportVariables();
   const { nodes, partitions } = await site.status();
@@ -274,5 +275,5 @@ test('the cert-manager example fits kubernetes.yaml', async ({ onTestFinished })
 });
 
 test('every shell block of the pages has been run', () => {
-  expect([...security.unused(), ...tls.unused(), ...cluster.unused()]).toEqual([]);
+  expect([...security.unused(), ...tls.unused(), ...cluster.unused(), ...sizing.unused()]).toEqual([]);
 });
