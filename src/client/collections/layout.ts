@@ -1,6 +1,7 @@
 /**
- * The keys of a collection: a stored format, which `docs/guides/collections.md` describes. An index entry is a function
- * of the record's stored JSON, so it can be found and deleted even if the record no longer fits the schema.
+ * The keys of a collection: a stored format, which `docs/reference/collections.md` describes. An index entry is a
+ * function of the record's stored JSON, so it can be found and deleted even if the record no longer fits the
+ * schema.
  */
 import { isDate } from 'node:util/types';
 import { invalidArgument } from '../flotilla-error.ts';
