@@ -1,4 +1,4 @@
-/** The manual's links resolve and its reference tables match the code. `process/docs-*.test.ts` run its examples. */
+/** The manual's links resolve and its reference tables match the code. `process/manual/` runs its examples. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -95,11 +95,11 @@ test('errors.md lists every archive code', () => {
   expect(captures(section, /^\| `(\w+)`/gm).sort()).toEqual(captures(union!, /'(\w+)'/g).sort());
 });
 
-test('monitoring.md lists every metric', async () => {
+test('metrics.md lists every metric', async () => {
   const metrics = new Metrics(defaults.metrics);
   onTestFinished(() => metrics.close());
   const names = captures((await metrics.scrape()).text, /^# TYPE (\w+)/gm);
-  expect(captures(read('docs/operations/monitoring.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
+  expect(captures(read('docs/reference/metrics.md'), /^\| `(\w+)`/gm).sort()).toEqual(names.sort());
 });
 
 test('command-line.md lists every command', () => {
@@ -110,7 +110,7 @@ test('command-line.md lists every command', () => {
 });
 
 describe('the lists of names', () => {
-  const monitoring = read('docs/operations/monitoring.md');
+  const metrics = read('docs/reference/metrics.md');
 
   test('authentication.md lists every audited action', () => {
     const actions = captures(sourcesIn('src/server/'), /\baction(?::| =) '([\w.]+)'/g);
@@ -128,9 +128,9 @@ describe('the lists of names', () => {
     ['Operation', '- `operation`:'],
     ['BatchedOperation', '- `operation` inside a batch:'],
     ['RequestOutcome', '- `outcome`:'],
-  ])('monitoring.md lists every label value of the type %s', (type, item) => {
+  ])('metrics.md lists every label value of the type %s', (type, item) => {
     const values = quoted(between(read('src/server/metrics/ports.ts'), `type ${type} =`, ';'));
-    expectSameNames(codeSpans(between(monitoring, item, '.')), values);
+    expectSameNames(codeSpans(between(metrics, item, '.')), values);
   });
 
   test.each([
@@ -141,15 +141,15 @@ describe('the lists of names', () => {
     ['flotilla_auth_requests_total', 'server/service/auth/access-control.ts', 'requests'],
     ['flotilla_audit_suppressed_total', 'server/service/auth/audit-log.ts', 'suppressed'],
     ['flotilla_quota_refusals_total', 'base/quotas.ts', 'refusals'],
-  ])('monitoring.md lists every label value of %s', (metric, path, counters) => {
+  ])('metrics.md lists every label value of %s', (metric, path, counters) => {
     const values = captures(between(read(`src/${path}`), `readonly ${counters}`, ';'), /(\w+): 0/g);
-    const [_label, ...listed] = codeSpans(between(monitoring, `| \`${metric}\` |`, '\n'));
+    const [_label, ...listed] = codeSpans(between(metrics, `| \`${metric}\` |`, '\n'));
     expectSameNames(listed, values);
   });
 
   test('monitoring.md lists every check of doctor', () => {
     const checks = captures(between(read('src/cli/doctor/run.ts'), 'const checks =', ';'), /^ +'?([\w-]+)/gm);
-    expectSameNames(firstColumn(between(monitoring, '## Doctor', '\n#')), checks);
+    expectSameNames(firstColumn(between(read('docs/operations/monitoring.md'), '## Doctor', '\n#')), checks);
   });
 
   test('warnings.md lists every code of a process warning', () => {

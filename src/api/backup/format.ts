@@ -1,5 +1,5 @@
 /**
- * The backup file format, version 1: gzip-compressed NDJSON. `docs/operations/backup.md` describes it for users.
+ * The backup file format, version 1: gzip-compressed NDJSON. `docs/reference/backup-format.md` describes it for users.
  *
  *     {"format":"flotilla-backup","version":1,"id":…}                  the header
  *     {"keyBase64":…,"valueBase64":…,"contentType":…,"ttlMs":…}        one line per key, in no particular order

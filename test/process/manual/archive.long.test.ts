@@ -11,6 +11,7 @@ import { ManualPage, PageShell } from '../support/page-shell.ts';
 
 const page = new ManualPage('docs/operations/archive.md');
 const guide = new ManualPage('docs/guides/undo.md');
+const formats = new ManualPage('docs/reference/backup-format.md');
 const config = fileURLToPath(new URL('../../../config', import.meta.url));
 const small = { nodes: 1, partitions: 2 } as const;
 
@@ -122,10 +123,11 @@ test('the Kubernetes manifest keeps an archive', async () => {
   expect(await shell.run('flotilla backup kubernetes --verify')).toContain(`to ${point}`);
 });
 
-test('the programs print what the page shows', async () => {
+test('the programs print what the pages show', async () => {
   const terminal = ManualTerminal.withoutCluster();
   onTestFinished(() => terminal.close());
   expect(await terminal.runExamples(page.markdown)).toBeGreaterThanOrEqual(1);
+  expect(await terminal.runExamples(formats.markdown)).toBeGreaterThanOrEqual(1);
 });
 
 test('every procedure of the pages has run', () => {

@@ -18,6 +18,7 @@ interface Job {
 }
 
 const page = new ManualPage('docs/operations/backup.md');
+const formats = new ManualPage('docs/reference/backup-format.md');
 const config = fileURLToPath(new URL('../../../config', import.meta.url));
 const deployFile = (name: string): string => readFileSync(join(config, 'deploy', name), 'utf8');
 const installCommands = (text: string): string => text.match(/(?<=^# {3}).*/gm)!.join('\n');
@@ -170,7 +171,7 @@ test('a restore reads a pipe or an upload, and an interrupted one can be repeate
 });
 
 test('the example of the file format is a valid backup once its checksum is filled in', async () => {
-  const [, lines, last] = /```json\n(.*?)(\{"sha256".*?)```/s.exec(page.markdown)!;
+  const [, lines, last] = /```json\n(.*?)(\{"sha256".*?)```/s.exec(formats.markdown)!;
   const checksum = createHash('sha256').update(lines!).digest('hex');
   writeFileSync(join(shell.directory, 'example.ndjson'), lines! + last!.replace('…', checksum));
   expect(await shell.run('flotilla backup --verify example.ndjson')).toMatch(/^verified .*2 keys/);
