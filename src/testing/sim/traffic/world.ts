@@ -47,6 +47,13 @@ const recordsAtOnce = 512;
 /** Nodes begin an activity at different times within this span, so that their timers do not fire in step. */
 const beginWithinMs = 2500;
 
+export interface TrafficWorldOptions {
+  readonly nodes: number;
+  readonly partitions: number;
+  /** The exact round trip between any two nodes. By default, it varies below a millisecond. */
+  readonly roundTripMs?: number;
+}
+
 /** Its methods throw if the cluster does not settle, or if a node or a client fails. */
 export class TrafficWorld {
   /** The events that watches have received since the last measurement began. */
@@ -60,7 +67,7 @@ export class TrafficWorld {
   readonly #nodes = new Map<NodeId, ComposedNode>();
   #failure: unknown;
 
-  constructor({ nodes, partitions }: { readonly nodes: number; readonly partitions: number }) {
+  constructor({ nodes, partitions, roundTripMs }: TrafficWorldOptions) {
     this.#bootstrap = {
       partitions,
       replicationFactor: 3,
@@ -75,7 +82,10 @@ export class TrafficWorld {
       random: (stream) => new Random(seed, stream),
       trace: new Trace(() => this.#scheduler.now()),
       config: defaults.transport,
-      quality: goodQuality,
+      quality:
+        roundTripMs === undefined
+          ? goodQuality
+          : { ...goodQuality, delayMsMin: roundTripMs / 2, delayMsMax: roundTripMs / 2 },
       encoded: false,
     });
   }
@@ -85,7 +95,7 @@ export class TrafficWorld {
     for (const [number, { nodeId }] of this.#map.nodes.entries()) {
       this.#nodes.set(nodeId, await this.#compose(nodeId, number));
     }
-    await this.#until(() => [...this.#nodes.values()].every(({ admin }) => admin.readiness().ready));
+    await this.#until(() => this.nodes().every(({ admin }) => admin.readiness().ready));
   }
 
   /** Writes a directory record for every partition, as if each had moved once, so that there is a map to send. */
@@ -99,14 +109,14 @@ export class TrafficWorld {
 
   /** Activates all features, and moves replicas and leaders to where the controller wants them. */
   async settle(): Promise<void> {
-    const [{ admin }] = [...this.#nodes.values()] as [ComposedNode];
+    const [{ admin }] = this.nodes() as [ComposedNode];
     await this.awaitQuiescence();
     const options = { dryRun: false, deadlineAt: admin.nowMs() + defaults.limits.requestTimeoutMsDefault };
-    await this.#await(admin.finalizeUpgrade(options.deadlineAt));
-    const outcome = await this.#await(admin.changeCluster({ type: 'rebalance' }, options));
+    await this.complete(admin.finalizeUpgrade(options.deadlineAt));
+    const outcome = await this.complete(admin.changeCluster({ type: 'rebalance' }, options));
     if (outcome.type !== 'accepted') throw new Error(`the rebalance failed: ${outcome.detail}`);
     await this.awaitQuiescence();
-    const left = await this.#await(admin.operations(admin.nowMs() + defaults.limits.requestTimeoutMsDefault));
+    const left = await this.complete(admin.operations(admin.nowMs() + defaults.limits.requestTimeoutMsDefault));
     if (left.type !== 'operations' || left.operations.length > 0) {
       throw new Error(`the rebalance has stalled: ${JSON.stringify(left)}`);
     }
@@ -124,11 +134,11 @@ export class TrafficWorld {
 
   /** Begins one of `activities.ts` on every node. */
   async begin(activity: (world: TrafficWorld, node: ComposedNode) => Promise<void>): Promise<void> {
-    const begun = [...this.#nodes.values()].map(async (node) => {
-      await new Promise<void>((resolve) => this.#soon(this.#phases.between(0, beginWithinMs), resolve));
+    const begun = this.nodes().map(async (node) => {
+      await this.sleep(this.#phases.between(0, beginWithinMs));
       await activity(this, node);
     });
-    await this.#await(Promise.all(begun));
+    await this.complete(Promise.all(begun));
   }
 
   /** Runs for `seconds`, and returns each node's traffic per second. */
@@ -148,8 +158,26 @@ export class TrafficWorld {
     this.#soon(this.#phases.between(0, intervalMs), () => repeat(0));
   }
 
+  /** Advances time until `work` has settled. */
+  async complete<Result>(work: Promise<Result>): Promise<Result> {
+    let isSettled = false;
+    const settle = (): void => void (isSettled = true);
+    work.then(settle, settle);
+    await this.#until(() => isSettled);
+    return work;
+  }
+
+  /** Waits for virtual time, without advancing it. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#soon(ms, resolve));
+  }
+
+  nodes(): readonly ComposedNode[] {
+    return [...this.#nodes.values()];
+  }
+
   leaderOf(key: Uint8Array): ComposedNode {
-    const leader = [...this.#nodes.values()].find(({ admin }) => admin.locate(key).leader === admin.nodeId);
+    const leader = this.nodes().find(({ admin }) => admin.locate(key).leader === admin.nodeId);
     if (leader === undefined) throw new Error('a partition has no leader');
     return leader;
   }
@@ -160,14 +188,6 @@ export class TrafficWorld {
 
   #rates(seconds: number): readonly LoadByKind[] {
     return [...this.#nodes.keys()].map((nodeId) => this.#meter.perSecond(nodeId, seconds));
-  }
-
-  async #await<Result>(work: Promise<Result>): Promise<Result> {
-    let isSettled = false;
-    const settle = (): void => void (isSettled = true);
-    work.then(settle, settle);
-    await this.#until(() => isSettled);
-    return work;
   }
 
   async #write(records: readonly MetadataRecord[]): Promise<void> {

@@ -1,0 +1,81 @@
+import { describe, expect, it } from 'vitest';
+import type { Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { KvService } from '../../../../src/server/service/kv-service.ts';
+import { formatMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
+import { context, fill, getOf, putOf, scanPage } from './calls.ts';
+import { startTripCounter } from './harness.ts';
+
+const tripsOf = await startTripCounter();
+
+async function commit(kv: KvService, then: readonly Operation[], marks: readonly string[] = []): Promise<void> {
+  const outcome = await kv.transaction({ type: 'transaction', compare: [], then, otherwise: [] }, context, marks);
+  expect(outcome).toMatchObject({ result: { type: 'transaction', succeeded: true } });
+}
+
+async function markOfTenKeys(kv: KvService, prefix: string): Promise<string> {
+  await fill(kv, prefix, 10);
+  const { mark } = await scanPage(kv, prefix, 100, { marked: true });
+  return formatMark(mark as Mark);
+}
+
+describe('round trips of transactions', () => {
+  it('writes with one tag', async () => {
+    const trips = await tripsOf(
+      ({ kv, home }) =>
+        () =>
+          commit(kv, [putOf(`${home}a`), putOf(`${home}b`)]),
+    );
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 2] });
+  });
+
+  it('writes with two tags', async () => {
+    const trips = await tripsOf(
+      ({ kv, home, away }) =>
+        () =>
+          commit(kv, [putOf(home), putOf(away)]),
+    );
+    expect(trips).toEqual({ one: [1, 2], twelve: [3, 6] });
+  });
+
+  it('reads with one tag', async () => {
+    const trips = await tripsOf(
+      ({ kv, home }) =>
+        () =>
+          commit(kv, [getOf(`${home}a`), getOf(`${home}b`)]),
+    );
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
+  });
+
+  it('reads with two tags', async () => {
+    const trips = await tripsOf(
+      ({ kv, home, away }) =>
+        () =>
+          commit(kv, [getOf(home), getOf(away)]),
+    );
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
+  });
+
+  it('a write and a range with one tag', async () => {
+    const trips = await tripsOf(async ({ kv, home }) => {
+      const mark = await markOfTenKeys(kv, home);
+      return () => commit(kv, [putOf(home)], [mark]);
+    });
+    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+  });
+
+  it('a write and a range without a tag', async () => {
+    const trips = await tripsOf(async ({ kv, name, home }) => {
+      const mark = await markOfTenKeys(kv, name);
+      return () => commit(kv, [putOf(home)], [mark]);
+    });
+    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+  });
+
+  it('a read and a range', async () => {
+    const trips = await tripsOf(async ({ kv, name, home }) => {
+      const mark = await markOfTenKeys(kv, name);
+      return () => commit(kv, [getOf(home)], [mark]);
+    });
+    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
+  });
+});
