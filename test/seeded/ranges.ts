@@ -1,6 +1,15 @@
 /** Stories for the seeded bugs in range comparisons. */
 import { CheckedPartition } from '../cluster/replica/read/checked-partition.ts';
 import { put, touch, transaction } from '../core/kv/partition.ts';
+import {
+  commitBeforeFinish,
+  expireWhileHeld,
+  forwardOutdated,
+  insertTogether,
+  insertWhileLocked,
+  retryCommitted,
+  splitWhileQueued,
+} from '../server/node/one-entry-world.ts';
 import { insertTwice, validateBeforeFinish, validateOnDeposedLeader } from '../server/node/range-world.ts';
 import type { Story } from './story.ts';
 
@@ -52,5 +61,54 @@ export const stories: readonly Story[] = [
     },
     without: 'changed',
     planted: 'unchanged',
+  },
+  {
+    bug: 'guard-skips-unapplied',
+    title: 'two inserts into an empty range reach the leader in one turn',
+    run: insertTogether,
+    without: [true, false],
+    planted: [true, true],
+  },
+  {
+    bug: 'guard-past-lock',
+    title: 'an acknowledged transaction has not yet written its key into the range',
+    run: commitBeforeFinish,
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'guard-lost-in-queue',
+    title: 'a key is inserted into the range while the transaction waits for a locked key',
+    run: insertWhileLocked,
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'guard-ignores-expiry',
+    title: 'a scanned key expires while the writes of its partition are held',
+    run: expireWhileHeld,
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'guard-ignores-split',
+    title: 'the child of a split gets a key of the range while the transaction is queued',
+    run: splitWhileQueued,
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'guard-not-forwarded',
+    title: 'a follower receives a transaction whose range has changed',
+    run: forwardOutdated,
+    without: false,
+    planted: true,
+  },
+  {
+    bug: 'failure-unrecorded',
+    title: 'a transaction that has changed its own range is retried',
+    run: retryCommitted,
+    without: [true, true],
+    planted: [true, false],
   },
 ];

@@ -28,6 +28,7 @@ import { LockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
+import { RangeGuards } from './write/range-guards.ts';
 import { SplitAccess } from './write/split-access.ts';
 import { TransactionIds } from './write/transaction-ids.ts';
 import { tryFinishing, WriteHold, type HeldState } from './write/write-hold.ts';
@@ -48,6 +49,7 @@ export interface Components {
   readonly applier: Applier;
   readonly reads: LinearizableReads;
   readonly gate: PrefetchGate;
+  readonly guards: RangeGuards;
   readonly freshness: Freshness;
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
@@ -118,7 +120,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     farthestMs: () => options.farthestMs?.() ?? 0,
     onWait: options.onLockWait,
-    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+    propose: (body, deadlineAt, answer, guard) => proposals.admit(body, deadlineAt, answer, guard),
   });
   const { onTransactionOverdue } = options;
   const { limitFactor } = limits;
@@ -284,6 +286,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     applier,
     reads,
     gate,
+    guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
     freshness,
     readStale: (key) => readStale(staleSources, key),
     readApplied: (key, lease) =>

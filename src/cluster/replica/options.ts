@@ -3,7 +3,7 @@ import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { Quotas } from '../../base/quotas.ts';
 import type { TransactionRecord } from '../../core/kv/intents.ts';
 import type { LeaseRecord } from '../../core/kv/leases.ts';
-import type { Verdict } from '../../core/kv/range-comparisons.ts';
+import type { RangeRefusal, Verdict } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
@@ -175,6 +175,7 @@ export type ReplicaOutcome =
   | { readonly type: 'restoring' }
   /** A transaction has locked `key`, and the request cannot get it in time. See `Waiting.failOnStall` for `stalled`. */
   | { readonly type: 'conflict'; readonly key?: Uint8Array; readonly stalled?: true }
+  | { readonly type: 'conflict'; readonly ranges: RangeRefusal; readonly stalled?: never }
   | { readonly type: 'overloaded'; readonly detail: string }
   | { readonly type: 'disk_full'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string }

@@ -53,6 +53,7 @@ export class Replica implements Driven {
   readonly writeHold: Pick<WriteHold, 'begin'>;
   readonly split: Omit<SplitAccess, 'applied'>;
   readonly transactionIds: TransactionIds;
+  readonly guards: Components['guards'];
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
   readonly #earlyCampaign: EarlyCampaign;
@@ -83,6 +84,7 @@ export class Replica implements Driven {
     this.writeHold = this.#parts.writeHold;
     this.split = this.#parts.split;
     this.transactionIds = this.#parts.transactionIds;
+    this.guards = this.#parts.guards;
     this.#earlyCampaign = new EarlyCampaign({
       raft: this.#parts.raft,
       partition,

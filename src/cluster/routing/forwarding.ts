@@ -16,7 +16,13 @@ import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import { decodeLineage } from '../replica/lineage.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from './collect-messages.ts';
 import { decodeLeaseQuery } from './lease-queries.ts';
-import { decodeUnchangedQuery, encodeUnchangedQuery, isVerdict } from './unchanged-queries.ts';
+import {
+  decodeCondition,
+  decodeUnchangedQuery,
+  encodeCondition,
+  encodeUnchangedQuery,
+  isVerdict,
+} from './unchanged-queries.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
@@ -67,7 +73,8 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf' | 'partition'>)
     encodeRequest: encodeForward,
     decodeRequest: (payload) => decodeForward(payload, roots),
     encodeResponse: encodeOutcome,
-    decodeResponse: (payload, { request }) => decodeOutcome(payload, request.type),
+    decodeResponse: (payload, { request }) =>
+      decodeUnsupported(payload, request) ?? decodeOutcome(payload, request.type),
     shutdownReply: () => ({ type: 'shutting_down' }),
   };
 }
@@ -93,6 +100,11 @@ function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields
     return { hops, remainingMs, partition: request.partition, ...encodeUnchangedQuery(request) };
   }
   if (request.type === 'collect') return { hops, remainingMs, partition: request.partition, ...encodeCollect(request) };
+  if ('ifUnchanged' in request) {
+    const { partition, body, ifUnchanged } = request;
+    // Safety: it has a type of its own, because an older node would ignore a new field and append the write unchecked.
+    return { hops, remainingMs, type: 'write_if', partition, body, ifUnchanged: encodeCondition(ifUnchanged) };
+  }
   if (!('key' in request)) {
     if (request.type !== 'write') return { hops, remainingMs, ...request };
     return { hops, remainingMs, type: request.type, partition: request.partition, body: request.body };
@@ -159,8 +171,12 @@ function decodeKeyless(payload: Fields, roots: Roots): KvRequest | undefined {
     const query = decodeLeaseQuery(payload.query);
     return query && { type, partition, query };
   }
-  if (type !== 'write' || !isBytes(body) || partition === metadataPartition) return undefined;
-  return isCommandOf(asBuffer(body), { root }, roots) ? { type, partition, body: asBuffer(body) } : undefined;
+  if ((type !== 'write' && type !== 'write_if') || !isBytes(body) || partition === metadataPartition) return undefined;
+  const write = { type: 'write', partition, body: asBuffer(body) } as const;
+  if (!isCommandOf(write.body, { root }, roots)) return undefined;
+  if (type === 'write') return write;
+  const ifUnchanged = decodeCondition(payload['ifUnchanged']);
+  return ifUnchanged && { ifUnchanged, ...write };
 }
 
 function decodePointRequest(partition: PartitionId, payload: Fields): KvRequest | undefined {
@@ -297,6 +313,12 @@ export function decodeOutcome(payload: unknown, asked: KvRequest['type']): KvOut
   }
 }
 
+/** An older node finds a `write_if` malformed, and so has not run it. */
+function decodeUnsupported(payload: unknown, request: KvRequest): KvOutcome | undefined {
+  if (!('ifUnchanged' in request) || !isFields(payload) || payload['type'] !== 'malformed') return undefined;
+  return { type: 'conflict', partition: request.partition, ranges: 'uncertain' };
+}
+
 function decodeNoLeader({ partition, detail, moved }: Fields): KvOutcome | undefined {
   if (!isPartitionId(partition) || typeof detail !== 'string') return undefined;
   const lineage = decodeLineage(moved);
@@ -394,8 +416,9 @@ function decodeBytes(bytes: unknown): CommandResult | undefined {
   }
 }
 
-function decodeConflict({ partition, key, stalled }: Fields): KvOutcome | undefined {
+function decodeConflict({ partition, key, stalled, ranges }: Fields): KvOutcome | undefined {
   if (!isPartitionId(partition)) return undefined;
+  if (ranges === 'changed' || ranges === 'uncertain') return { type: 'conflict', partition, ranges };
   return { type: 'conflict', partition, ...(isBytes(key) && { key }), ...(stalled === true && { stalled }) };
 }
 

@@ -1,7 +1,7 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
-import type { UnchangedQuery, Verdict } from '../../core/kv/range-comparisons.ts';
+import type { RangeRefusal, UnchangedQuery, Verdict } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
@@ -10,6 +10,7 @@ import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery } from '../replica/pending.ts';
 import type { Collected, CollectQuery } from '../replica/read/collections.ts';
+import type { RangeCondition } from '../replica/write/range-guards.ts';
 
 export type KvRequest =
   | ({ readonly type: 'read'; readonly key: Uint8Array } & LockWait)
@@ -28,7 +29,12 @@ export type KvRequest =
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
   | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait)
   /** A command that need not name a key. Nodes below feature level 2 reject it. */
-  | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait);
+  | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait & Conditional);
+
+interface Conditional {
+  /** The leader appends the write only if these ranges hold. Otherwise the outcome is a `conflict` with `ranges`. */
+  readonly ifUnchanged?: RangeCondition;
+}
 
 interface LockWait {
   /** Fails with a `stalled` conflict instead of waiting for a stalled transaction. Nodes of 0.1 ignore it. */
@@ -126,6 +132,8 @@ export type KvOutcome =
       readonly key?: Uint8Array;
       /** The request did not wait, because of `failOnStall`. */
       readonly stalled?: true;
+      /** The write did not wait for a key, but was refused because of its `ifUnchanged`. */
+      readonly ranges?: RangeRefusal;
     }
   | { readonly type: 'shutting_down' }
   /** The write may be applied once, now or later, or never. */

@@ -1,18 +1,13 @@
-/** The wire form of the `unchanged` read. Nodes below feature level 3 reject it. */
-import { decodeAll, isCount, isFields, type Fields } from '../../base/shapes.ts';
+/** The wire form of the `unchanged` read, which nodes below feature level 3 reject, and of a write's ranges. */
+import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { verdicts, type ComparedRange, type UnchangedQuery, type Verdict } from '../../core/kv/range-comparisons.ts';
 import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
+import type { RangeCondition } from '../replica/write/range-guards.ts';
 
 export function encodeUnchangedQuery({ type, ranges, own }: UnchangedQuery): Fields {
   return {
     type,
-    ranges: ranges.map(({ from, to, incarnation, index, expiresAt }) => [
-      from,
-      to ?? null,
-      incarnation,
-      index,
-      expiresAt,
-    ]),
+    ranges: ranges.map(encodeRange),
     own: own === undefined ? null : { home: own.home, revision: own.revision },
   };
 }
@@ -23,6 +18,20 @@ export function decodeUnchangedQuery({ ranges: encoded, own }: Fields): Unchange
   if (own === null) return { type: 'unchanged', ranges };
   if (!isFields(own) || !isPartitionId(own.home) || !isCount(own.revision)) return undefined;
   return { type: 'unchanged', ranges, own: { home: own.home, revision: own.revision } };
+}
+
+export function encodeCondition({ ranges, splits = 0 }: RangeCondition): Fields {
+  return { ranges: ranges.map(encodeRange), splits };
+}
+
+export function decodeCondition(condition: unknown): RangeCondition | undefined {
+  const { ranges: encoded, splits } = fieldsOf(condition);
+  const ranges = decodeAll(encoded, decodeRange);
+  return ranges !== undefined && ranges.length > 0 && isCount(splits) ? { ranges, splits } : undefined;
+}
+
+function encodeRange({ from, to, incarnation, index, expiresAt }: ComparedRange): unknown[] {
+  return [from, to ?? null, incarnation, index, expiresAt];
 }
 
 function decodeRange(range: unknown): ComparedRange | undefined {

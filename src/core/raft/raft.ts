@@ -230,6 +230,10 @@ export class Raft implements RaftCore {
     return this.#member.log.firstIndex;
   }
 
+  get lastIndex(): LogIndex {
+    return this.#member.log.lastIndex;
+  }
+
   /** Like `LogReader.entries`, but includes entries that are not durable, and reads cached ones from memory. */
   entries(from: LogIndex, to: LogIndex, bytesMax: number): readonly Entry[] {
     return this.#member.log.entries(from, to, bytesMax);

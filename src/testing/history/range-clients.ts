@@ -267,9 +267,10 @@ export class RangeClients {
     return outcome;
   }
 
-  /** The prefix of the two sets that are in use. */
+  /** The prefix of the two sets that are in use. Every second pair has a tag, and so lies in one partition. */
   #sets(): string {
-    return `set/${Math.floor(this.#appends / appendsPerSets)}/`;
+    const pair = Math.floor(this.#appends / appendsPerSets);
+    return pair % 2 === 0 ? `set/{${pair}}/` : `set/${pair}/`;
   }
 
   #pick<Item>(items: readonly Item[]): Item | undefined {

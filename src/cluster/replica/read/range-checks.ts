@@ -1,5 +1,6 @@
 /**
  * Answers the `unchanged` read once leadership is confirmed. `server/service/transactions/ranges.ts` has the protocol.
+ * It is also the first check of a write with ranges (`../write/range-guards.ts`).
  *
  * Safety: it compares log positions. Revisions would miss a touch, and a prepared write, which has the revision of its
  * prepare. Counts or digests would miss an insert that was deleted again. Unknown history never counts as unchanged.
@@ -10,7 +11,7 @@ import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { formatTransactionId, type Intent, type TransactionId } from '../../../core/kv/intents.ts';
-import type { UnchangedQuery, Verdict } from '../../../core/kv/range-comparisons.ts';
+import type { ComparedRange, UnchangedQuery, Verdict } from '../../../core/kv/range-comparisons.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
@@ -84,7 +85,7 @@ export class RangeChecks {
     // Safety: this alone finds an expiry, because a sweep can be much later, and also removes keys that the scan
     // omitted. The log does show a touch, so the scan's expiry times are the current ones if the rest passes.
     if (ranges.some(({ expiresAt }) => expiresAt !== 0 && expiresAt <= now())) return respond('changed');
-    const names = ranges.map(({ from, to, index }) => ({ from: lockName(from), to: to && lockName(to), index }));
+    const names = ranges.map(nameRangeOf);
     const locks = this.#checkLocks(names, own);
     if (locks === 'locked') return respond(locks);
     const history = await this.#checkLog(names, applied, deadlineAt);
@@ -139,7 +140,11 @@ export class RangeChecks {
   }
 }
 
-function contains({ from, to }: NameRange, name: string): boolean {
+export function nameRangeOf({ from, to, index }: ComparedRange): NameRange {
+  return { from: lockName(from), to: to && lockName(to), index };
+}
+
+export function contains({ from, to }: NameRange, name: string): boolean {
   return name >= from && (to === undefined || name < to);
 }
 

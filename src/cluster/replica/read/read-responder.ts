@@ -25,21 +25,21 @@ const restoring: ReplicaOutcome = { type: 'restoring' };
 const moved: ReplicaOutcome = { type: 'moved' };
 
 export class ReadResponder {
+  readonly checks: RangeChecks;
   readonly #options: ReadResponderOptions;
   readonly #ranges: RangeReads;
-  readonly #checks: RangeChecks;
 
   constructor(options: ReadResponderOptions) {
     this.#options = options;
     this.#ranges = new RangeReads(options);
-    this.#checks = new RangeChecks(options);
+    this.checks = new RangeChecks(options);
   }
 
   answer(read: WaitingRead<ReplicaOutcome>): void {
     const { query } = read;
     if (query.type === 'key') return this.#answerKey(query.key, read);
     if (query.type === 'point') return this.#answerPoint(query, read);
-    if (query.type === 'unchanged') return this.#checks.answer(query, read);
+    if (query.type === 'unchanged') return this.checks.answer(query, read);
     if (query.type === 'collect') return collect(this.#options, query, read);
     this.#ranges.answer(query, read);
   }

@@ -7,6 +7,7 @@
  */
 import { batchCommands, batchableKey } from '../../../core/kv/write-batching.ts';
 import type { ReplicaOutcome } from '../options.ts';
+import type { Guard } from './range-guards.ts';
 
 export interface Proposed {
   readonly body: Buffer;
@@ -15,6 +16,8 @@ export interface Proposed {
   readonly answer: (outcome: ReplicaOutcome) => void;
   /** The number of requests that wait for its outcome. */
   readonly requests: number;
+  /** A write with a guard has an entry of its own. */
+  readonly guard?: Guard | undefined;
 }
 
 export interface ProposalBatchLimits {
@@ -44,8 +47,8 @@ export function batchProposals(
     bytes = 0;
   };
   for (const proposal of proposals) {
-    const { body, deadlineAt } = proposal;
-    const key = body.length > joinedBytesMax / batchSharesMin ? undefined : batchableKey(body);
+    const { body, deadlineAt, guard } = proposal;
+    const key = guard !== undefined || body.length > joinedBytesMax / batchSharesMin ? undefined : batchableKey(body);
     const isApart = Math.abs(deadlineAt - (group[0]?.deadlineAt ?? deadlineAt)) > tickMs;
     if (key === undefined || isApart || keys.has(key) || bytes + body.length > joinedBytesMax) close();
     if (key === undefined) {

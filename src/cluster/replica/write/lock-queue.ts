@@ -18,6 +18,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
 import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
+import type { Guard } from './range-guards.ts';
 
 export interface LockQueueOptions {
   readonly state: Pick<StateReader, 'transactions'>;
@@ -28,7 +29,7 @@ export interface LockQueueOptions {
   readonly limits: Pick<ReplicaLimits, 'tickMs' | 'limitFactor'>;
   readonly farthestMs: () => number;
   readonly onWait: () => void;
-  readonly propose: (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
+  readonly propose: (body: Buffer, deadlineAt: number, answer: Request['answer'], guard?: Guard) => void;
 }
 
 /** The node's count of writes that wait for its disk. A write is not counted while it waits for a lock. */
@@ -41,6 +42,7 @@ export interface WriteOptions {
   readonly load?: DiskLoad | undefined;
   /** See `Waiting`. */
   readonly failOnStall?: boolean | undefined;
+  readonly guard?: Guard | undefined;
 }
 
 type Request = Waiting<ReplicaOutcome>;
@@ -131,10 +133,11 @@ export class LockQueue {
       const name = this.#blockedOn(waiter);
       if (name !== undefined) return this.#enqueue(waiter, name);
     }
-    propose(body, deadlineAt, (outcome) => {
+    const settle = (outcome: ReplicaOutcome): void => {
       if (isLocked(outcome)) this.#wait(this.#writer(body, { arrival, deadlineAt, answer }, options));
       else answer(outcome);
-    });
+    };
+    propose(body, deadlineAt, settle, options?.guard);
   }
 
   /** This and the next two methods call `resume` when the state may be read, or else respond to `request`. */
@@ -190,11 +193,11 @@ export class LockQueue {
     const names = anyCommand.keys(command).map(lockName).sort();
     const resume = (): void => {
       // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
-      if (prepare === undefined) return propose(Buffer.from(body), request.deadlineAt, settle);
+      if (prepare === undefined) return propose(Buffer.from(body), request.deadlineAt, settle, options?.guard);
       // The coordinator gives up at the deadline, so a longer timeout would only keep the keys locked.
       const leftMs = Math.max(0, Math.ceil(request.deadlineAt - clock.monotonicMs()));
       const timeoutMs = Math.min(prepare.timeoutMs, leftMs + limits.tickMs);
-      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), request.deadlineAt, settle);
+      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), request.deadlineAt, settle, options?.guard);
     };
     const settle = (outcome: ReplicaOutcome): void => {
       if (waiter.inFlight === true) this.#remove(waiter);

@@ -22,6 +22,7 @@ import { PendingProposals, type Waiting } from '../pending.ts';
 import { type ProposalBatchLimits, batchProposals, type Proposed } from './batch-proposals.ts';
 import type { IdempotentRequests, WriteRefusal } from './idempotent-requests.ts';
 import type { OwnerQuotas } from './owner-quotas.ts';
+import { rangesUncertain, type Guard } from './range-guards.ts';
 
 export interface ProposalsOptions {
   /** The range epoch: see `PartitionDescriptor.epoch`. */
@@ -68,7 +69,7 @@ export class Proposals {
   }
 
   /** Queues the write or rejects it. See `Replica.propose`. */
-  admit(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
+  admit(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, guard?: Guard): void {
     const { leadership, idempotency, quotas, wake } = this.#options;
     if (!leadership.leads) return answer(notLeader);
     const refusal = this.#refusal(body);
@@ -77,7 +78,7 @@ export class Proposals {
     if (typeof settle === 'string') return answer(this.#refuse(body, { type: 'overloaded', detail: settle }));
     const waiting = idempotency.admit(body, { deadlineAt, answer: settle });
     if ('refused' in waiting) return settle(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
-    const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1 };
+    const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1, guard };
     this.#queued = appended(this.#queued, proposed);
     wake();
   }
@@ -96,7 +97,12 @@ export class Proposals {
     const limitFactor = limits.stampedFactor();
     // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
     const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation, limitFactor };
-    for (const { body, deadlineAt, answer, requests } of proposals) {
+    for (const { body, deadlineAt, answer, requests, guard } of proposals) {
+      // Safety: the guard runs after the earlier writes of this turn were appended, so it sees them too.
+      if (guard?.(stamp.logTime) === false) {
+        answer(rangesUncertain);
+        continue;
+      }
       stampCommand(body, stamp);
       const result = raft.propose(EntryKind.command, body);
       switch (result.type) {

@@ -168,7 +168,10 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     this.#count(replica, request);
     if (request.type === 'write') {
       const { body, failOnStall } = request;
-      return this.#write(replica, { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission });
+      const write = { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission };
+      if (!('ifUnchanged' in request)) return this.#write(replica, write);
+      const waiting = { deadlineAt, answer: settle };
+      return replica.guards.admit(request.ifUnchanged, waiting, (guard) => this.#write(replica, { guard, ...write }));
     }
     replica.readWithStamp(waitingRead(request, deadlineAt, settle), undefined);
   }
@@ -284,7 +287,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const isUrgent = isLeaseRenewal(body) || settlesTransaction(body) || isSplitStep(body);
     if (replica.partition === metadataPartition || !replica.leads || isUrgent) {
       replica.split.follower?.charge(body);
-      return replica.propose(body, deadlineAt, respond);
+      return replica.propose(body, deadlineAt, respond, { guard: write.guard });
     }
     const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) });
     if (isHeld !== true) this.#admit(replica, write);

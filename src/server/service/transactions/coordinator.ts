@@ -20,7 +20,7 @@
  *
  * An attempt waits for locks only in ascending order of hashes, so no cycle forms. With several other partitions,
  * the first attempt prepares them in parallel and does not wait. On the home's leader, it usually also combines steps 1
- * and 3 (`two-rounds.ts`).
+ * and 3 (`two-rounds.ts`). A transaction whose keys and ranges share a partition first tries `one-entry.ts`.
  *
  * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a
  * prepare is late, the intent's timeout ends with the deadline, and its leader releases it.
@@ -33,6 +33,7 @@ import type { Decision, TransactionId } from '../../../core/kv/intents.ts';
 import type { Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
+import { attemptOneEntry } from './one-entry.ts';
 import type { RangesOutcome } from './ranges.ts';
 import type { Resolver } from './resolver.ts';
 import {
@@ -66,6 +67,9 @@ export class Coordinator {
 
   /** Returns the same kinds of outcome as a single-partition transaction. */
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
+    const direct =
+      transaction.localRanges && (await attemptOneEntry(this.#ports, transaction, transaction.localRanges));
+    if (direct !== undefined) return this.#counted(direct);
     const { backend, clock, farthestMs } = this.#ports;
     const { deadlineAt, failOnStall } = transaction;
     let timeoutMs = firstTimeoutMs + shareRoundTrips * transaction.shares.length * (farthestMs?.() ?? 0);

@@ -11,6 +11,7 @@
 import { rangesMax } from '../../../api/limits.ts';
 import { sleep } from '../../../base/clock.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
+import type { RangeCondition } from '../../../cluster/replica/write/range-guards.ts';
 import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
@@ -25,6 +26,13 @@ export interface Validation {
   readonly deadlineAt: number;
   /** The transaction, once all its shares are prepared. */
   readonly own?: TransactionId | undefined;
+}
+
+/** Ranges that lie in the one partition of their transaction's keys, whose leader can check them (`one-entry.ts`). */
+export interface LocalRanges {
+  readonly condition: RangeCondition;
+  /** Counts the leader's check as a validation. */
+  readonly count: (result: 'unchanged' | 'changed') => void;
 }
 
 interface Check extends Validation {
@@ -101,6 +109,14 @@ export class RangeValidator {
     return { type: 'compared', holds: result === 'unchanged', ...(result === 'too_old' && { markExpired: true }) };
   }
 
+  /** Undefined unless the marks cover this partition and no other. */
+  localTo(partition: PartitionId, marks: readonly Mark[], layout: Layout): LocalRanges | undefined {
+    const byPartition = this.#byPartition(marks, layout);
+    const ranges = byPartition?.size === 1 ? byPartition.get(partition) : undefined;
+    if (ranges === undefined) return undefined;
+    return { condition: { ranges, ...wholeRangeOf(layout, partition) }, count: (result) => (this.counts[result] += 1) };
+  }
+
   /**
    * Safety: the partitions follow from the range, so a mark cannot omit one. Undefined for another cluster's mark, and if
    * a split has changed the range's partitions.
@@ -144,7 +160,7 @@ export class RangeValidator {
         ({ type: 'unchanged', partition, ranges, own, ...wholeRangeOf(layout, partition) }) as const,
     );
     // Each read repeats its ranges, and the reads for one node share a frame.
-    const bytesEach = Math.max(1, ...reads.map(({ ranges }) => boundBytesOf(ranges) + ranges.length * positionBytes));
+    const bytesEach = Math.max(1, ...reads.map(({ ranges }) => requestBytesOf(ranges)));
     const atOnce = Math.max(1, Math.floor(frameBytesMax / 2 / bytesEach));
     for (let at = 0; at < reads.length; at += atOnce) {
       let unavailable: KvOutcome | undefined;
@@ -158,6 +174,10 @@ export class RangeValidator {
     }
     return queries.size === 0 ? 'unchanged' : 'contended';
   }
+}
+
+export function requestBytesOf(ranges: readonly ComparedRange[]): number {
+  return boundBytesOf(ranges) + ranges.length * positionBytes;
 }
 
 function boundBytesOf(ranges: readonly KeyBounds[]): number {

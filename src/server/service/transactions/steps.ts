@@ -7,7 +7,7 @@ import { isReplay } from '../../../core/kv/idempotency.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import type { RangesOutcome, Validation } from './ranges.ts';
+import type { LocalRanges, RangesOutcome, Validation } from './ranges.ts';
 import { Resolver } from './resolver.ts';
 import type { PreparedShare, Share } from './shares.ts';
 
@@ -16,6 +16,8 @@ export interface SpanningTransaction {
   readonly shares: readonly Share[];
   /** Compares the transaction's ranges, if it has any. Safety: call it only while every share is prepared. */
   readonly validate?: ((validation: Validation) => Promise<RangesOutcome>) | undefined;
+  /** Only with a single share. */
+  readonly localRanges?: LocalRanges | undefined;
   readonly dedup: Dedup | undefined;
   readonly deadlineAt: number;
   readonly failOnStall?: boolean | undefined;

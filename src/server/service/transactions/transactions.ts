@@ -1,6 +1,6 @@
 /**
- * Runs a transaction: as one log entry if its keys share a partition, and otherwise by two-phase commit. One that only
- * reads usually needs neither.
+ * Runs a transaction: as one log entry if its keys and ranges share a partition, and otherwise by two-phase commit. One
+ * that only reads usually needs neither.
  */
 import { featureRefusal } from '../../../base/feature-levels.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
@@ -28,6 +28,10 @@ export type TransactionOutcome = (KvOutcome | Refusal | { readonly type: 'empty'
 };
 
 type Validate = SpanningTransaction['validate'];
+
+interface SpanPlan extends Pick<SpanningTransaction, 'dedup' | 'validate' | 'localRanges'> {
+  readonly layout: Layout;
+}
 
 /** Runs a transaction through the log. */
 type Commit = (context: RequestContext) => Promise<KvOutcome> | Refusal;
@@ -63,13 +67,15 @@ export class Transactions {
         ? undefined
         : withMarks(dedupFor(idempotencyKey, principal.id)(transaction), marks.map(formatMark));
     const partition = layout.ownerOf(key);
-    const spans = marks.length > 0 || keys.some((one) => layout.ownerOf(one) !== partition);
+    const isLocal = keys.every((one) => layout.ownerOf(one) === partition);
+    const spans = marks.length > 0 || !isLocal;
+    const localRanges = spans && isLocal ? this.ranges.localTo(partition, marks, layout) : undefined;
     let compared: RangesOutcome | undefined;
     const validate: Validate =
       marks.length === 0 ? undefined : async (validation) => (compared = await this.ranges.validate(marks, validation));
     const commit: Commit = (within) =>
       spans
-        ? this.#span(transaction, { dedup, validate, layout }, within)
+        ? this.#span(transaction, { dedup, validate, localRanges, layout }, within)
         : this.#send(transaction, { key, partition, dedup }, within);
     // Safety: a request with an idempotency key stays in the log, so that its retries get the same result.
     const isPlainRead = dedup === undefined && this.#needsNoLog(transaction);
@@ -144,11 +150,7 @@ export class Transactions {
 
   #span(
     transaction: TransactionCommand,
-    {
-      dedup,
-      validate,
-      layout,
-    }: { readonly dedup: Dedup | undefined; readonly validate: Validate; readonly layout: Layout },
+    { dedup, validate, localRanges, layout }: SpanPlan,
     context: RequestContext,
   ): Promise<KvOutcome> | Refusal {
     const { backend } = this.#ports;
@@ -166,6 +168,7 @@ export class Transactions {
       this.coordinator.run({
         shares,
         validate,
+        localRanges,
         dedup,
         deadlineAt: deadlineOf(this.#ports, context),
         failOnStall: context.failOnStall,

@@ -49,4 +49,56 @@ export const rangeMutants = {
     description: 'A range check ignores touches, so it holds for a key whose new TTL has already passed.',
     edits: [{ file: 'cluster/replica/change-log', find: ', ...touched]', replace: ']' }],
   },
+  'guard-skips-unapplied': {
+    description: 'A leader appends a transaction after checking its ranges only against the applied entries.',
+    edits: [{ file: 'cluster/replica/write/range-guards', find: 'names.some(isCompared)', replace: 'false' }],
+  },
+  'guard-past-lock': {
+    description: 'A leader appends a transaction although another has locked a key in its range.',
+    storyOnly: true,
+    edits: [
+      {
+        file: 'cluster/replica/write/range-guards',
+        find: "checked.verdict !== 'unchanged'",
+        replace: "checked.verdict === 'too_old'",
+      },
+    ],
+  },
+  'guard-lost-in-queue': {
+    description: 'A transaction that has waited for a locked key is appended without another check of its ranges.',
+    storyOnly: true,
+    edits: [
+      {
+        file: 'cluster/replica/write/lock-queue',
+        find: 'Buffer.from(body), request.deadlineAt, settle, options?.guard',
+        replace: 'Buffer.from(body), request.deadlineAt, settle',
+      },
+    ],
+  },
+  'guard-ignores-expiry': {
+    description: 'A transaction is appended although a key of its range has expired while it was queued.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/replica/write/range-guards', find: 'expiresAt > appliedAt', replace: 'true' }],
+  },
+  'guard-ignores-split': {
+    description: 'A transaction is appended although a split has moved a part of its range while it was queued.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/replica/write/range-guards', find: "case 'split':", replace: '$& return [];' }],
+  },
+  'guard-not-forwarded': {
+    description: 'A leader ignores the ranges of a forwarded transaction.',
+    edits: [
+      { file: 'cluster/routing/forwarding', find: "if (type === 'write') return write;", replace: 'return write;' },
+    ],
+  },
+  'failure-unrecorded': {
+    description: 'A transaction whose range has changed fails without a look at the result of an earlier attempt.',
+    edits: [
+      {
+        file: 'server/service/transactions/one-entry',
+        find: 'asFailed(transaction), dedup',
+        replace: 'asFailed(transaction)',
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

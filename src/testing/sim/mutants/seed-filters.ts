@@ -55,6 +55,8 @@ const leased: Filter = (swarm) => swarm.leased;
 const backedUp: Filter = (swarm) => swarm.backedUp;
 const archived: Filter = (swarm) => swarm.archived && swarm.logBytesMax > 4000;
 const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions > 2;
+/** Every transaction with ranges first tries to commit as one entry. */
+const oneEntry: Filter = (swarm) => swarm.transactional && swarm.partitions === 1;
 const slowCopies: Filter = (swarm) => swarm.snapshotBytesPerSecondMax < 8000;
 const cancelling: Filter = (swarm) => swarm.cancelsSplits && !swarm.cannotAbandon;
 
@@ -130,6 +132,9 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'cut-ignores-commits': [transactional, backedUp, fewFaults],
   'validate-before-prepare': [transactional, fewFaults, longLogs],
   'validate-past-lock': [transactional, fewFaults, longLogs],
+  'guard-skips-unapplied': [oneEntry, longLogs, ({ quality }) => quality.delayMsMax > 4],
+  'guard-not-forwarded': [oneEntry, fewFaults],
+  'failure-unrecorded': [oneEntry, longLogs],
   'touch-unchecked': [transactional, fewFaults, longLogs],
   'lease-marks-read-later': [transactional, fewFaults, ({ keyIndex }) => !keyIndex],
   'stale-term-stamp': [

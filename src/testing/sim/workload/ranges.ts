@@ -80,7 +80,7 @@ async function commit(
   trace.note(() => `range client sends ${JSON.stringify(request)} as ${idempotencyKey}`);
   const response = await call(options, {
     node: pickReady(random, nodes),
-    ...delayOfOne(random, ['prepare', 'unchanged', 'decide', 'finish']),
+    ...delayOfOne(random, ['write', 'prepare', 'unchanged', 'decide', 'finish']),
     // A client that gives up early retries while its first attempt is in flight.
     waitMs: random.chance(0.1) ? random.between(0, delayMsMax / 4) : 2 * timeoutMs,
     run: (kv) => kv.transaction(transaction, clientContext(timeoutMs, idempotencyKey), request.ranges),

@@ -60,7 +60,7 @@ describe('round trips of transactions', () => {
       const mark = await markOfTenKeys(kv, home);
       return () => commit(kv, [putOf(home)], [mark]);
     });
-    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 2] });
   });
 
   it('a write and a range without a tag', async () => {
@@ -68,7 +68,7 @@ describe('round trips of transactions', () => {
       const mark = await markOfTenKeys(kv, name);
       return () => commit(kv, [putOf(home)], [mark]);
     });
-    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [3, 5] });
   });
 
   it('a read and a range', async () => {
