@@ -1,5 +1,5 @@
 /**
- * The examples with output in cluster.md and upgrade.md. They change the membership, so they have their own cluster.
+ * The examples with output in cluster.md, partitions.md and upgrade.md. Each test changes its own cluster.
  * `security.long.test.ts` runs the blocks of cluster.md for a cluster from `flotilla init`.
  */
 import { readFileSync } from 'node:fs';
@@ -40,4 +40,8 @@ test('nodes join, leave and move, and the replication factor changes', async () 
     examples += await terminal.runExamples(section);
   }
   expect(examples).toBeGreaterThanOrEqual(8);
+});
+
+test('partitions split', async () => {
+  expect(await terminal.runExamples(read('partitions.md'))).toBe(1);
 });

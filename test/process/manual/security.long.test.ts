@@ -69,6 +69,12 @@ class Site {
     await this.shell.run(security.block('Quick start', 3).split('\n')[0]!);
   }
 
+  async kill(nodeId: string): Promise<void> {
+    const node = this.#nodes.get(nodeId)!;
+    node.child.kill('SIGKILL');
+    await node.finished;
+  }
+
   async stop(nodeId: string): Promise<void> {
     const node = this.#nodes.get(nodeId)!;
     node.child.kill('SIGTERM');
@@ -132,9 +138,16 @@ describe('a cluster from the quick start', () => {
     await run(security.block('Quick start', 0));
     await run(security.block('Quick start', 1));
     await Promise.all(['n1', 'n2', 'n3'].map((nodeId) => site.start(nodeId)));
-    await run(security.block('Quick start', 3));
+    await site.exportVariables();
   });
   afterAll(() => site.shell.close());
+
+  async function expectFaultTolerance(): Promise<void> {
+    const [, shown] = /```text\n +(.*)/.exec(security.markdown)!;
+    await expect.poll(() => run(security.block('Quick start', 3)), sparingly).toContain(shown);
+  }
+
+  test('may lose any one zone', expectFaultTolerance);
 
   test("serves an application's token", async () => {
     await run(security.block('Quick start', 4));
@@ -148,9 +161,10 @@ describe('a cluster from the quick start', () => {
     await run('flotilla node drain n4');
     await site.expectState('n4', 'removed');
     await site.stop('n4');
-    await run(cluster.block('Remove a node'));
+    await run(cluster.block('Remove a node').replace('n3', 'n4'));
     expect(await run('flotilla cert issue n5=10.0.0.4 --dir cluster')).toContain('Created n5');
-    await run(cluster.block('Remove a node').replaceAll('n4', 'n5'));
+    await run(cluster.block('Remove a node').replace('n3', 'n5'));
+    await run('rm -r cluster/n4 cluster/n5');
   });
 
   // Before any renewal, so that the open connections of n2 use the certificate in its directory.
@@ -196,6 +210,21 @@ describe('a cluster from the quick start', () => {
     await site.expectDoctor(/^FAIL .* n2 cannot load the TLS files on disk/);
     await renewAndCopy();
     await site.expectDoctor(/^ok/);
+  });
+
+  test('replaces a dead node', async () => {
+    // The id n4 was removed above.
+    const step = (index: number) => cluster.block('Replace a node', index).replaceAll('4', '6');
+    await site.kill('n3');
+    await run(cluster.block('Cluster changes'));
+    await run(step(0));
+    const node = site.shell.start(step(1), 'machines/127.0.0.6');
+    await vi.waitFor(() => expect(node.output()).toMatch(/^ready /m), patiently);
+    await run(step(2));
+    await expectFaultTolerance();
+    await site.expectState('n3', 'removed');
+    await site.expectWrites(6);
+    expect((await site.status()).partitions).toHaveLength(1);
   });
 });
 

@@ -9,16 +9,17 @@ import { ManualPage, PageShell } from '../support/page-shell.ts';
 const page = new ManualPage('docs/operations/zones.md');
 
 test('the cluster in three zones says what it survives, and serves without a leader zone', async () => {
-  const block = (index: number) => page.block('Create a cluster in three zones', index);
+  const security = new ManualPage('docs/operations/security.md');
+  const quickStart = (step: number) => security.block('Quick start', step - 1);
   const shell = await PageShell.open();
   onTestFinished(() => shell.close());
   const port = await freePortBlock([0, 100]);
   shell.replace(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${port}:${port + 100}`);
   shell.replace('10.0.0.1:7001', `127.0.0.1:${port}`);
-  await shell.run(block(0));
-  const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(block(1).replace('n1', nodeId), 'cluster'));
+  await shell.run(page.block('Create a cluster in three zones'));
+  const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(quickStart(3).replace('n1', nodeId), 'cluster'));
   const [, shown] = /```text\n(.*?)```/s.exec(page.markdown)!;
-  await expect.poll(() => shell.run(block(2)), { timeout: 120_000, interval: 1000 }).toContain(shown);
+  await expect.poll(() => shell.run(quickStart(4)), { timeout: 120_000, interval: 1000 }).toContain(shown);
 
   nodes[1]!.child.kill('SIGKILL');
   await nodes[1]!.finished;
