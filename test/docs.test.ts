@@ -64,6 +64,31 @@ test('every link in a message, an alert, a help text or a comment resolves', () 
   expect(links.filter(({ link }) => !resolves('README.md', link))).toEqual([]);
 });
 
+test('the sections that released messages and alerts name still exist', () => {
+  const links = [
+    'archive.md#monitor-it',
+    'authentication.md#enable-tokens-on-a-running-cluster',
+    'authentication.md#lost-admin-token',
+    'authentication.md#rotate-a-token',
+    'backup.md#if-a-restore-is-interrupted',
+    'backup.md#schedule-backups',
+    'cluster.md#leader-placement',
+    'monitoring.md#alerts-and-dashboard',
+    'recovery.md#a-node-is-down-or-not-ready',
+    'recovery.md#a-partition-has-no-leader',
+    'recovery.md#free-disk-space',
+    'recovery.md#quarantined-data',
+    'recovery.md#recover-from-a-lost-majority',
+    'recovery.md#requests-are-slow-or-fail',
+    'recovery.md#restore-a-quarantined-majority',
+    'tls.md#move-a-running-cluster-to-tls',
+    'tls.md#renew-certificates',
+    'tls.md#rotate-the-ca',
+    'upgrade.md#restart-and-upgrade',
+  ];
+  expect(links.filter((link) => !resolves('README.md', `docs/operations/${link}`))).toEqual([]);
+});
+
 test('the benchmarks and flags that the manual names exist', () => {
   const commands = captures(read('docs/reference/benchmarks.md'), /npm run bench -- ([a-z][^`#\n]*)/g);
   expect(commands.length).toBeGreaterThan(5);

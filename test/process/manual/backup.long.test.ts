@@ -164,7 +164,7 @@ test('a restore reads a pipe or an upload, and an interrupted one can be repeate
   await operator.run(page.block('If a restore is interrupted'));
   expect(await status('GET')).toBe(404);
   await interrupt();
-  for (const command of page.block('Restore a backup', 1).trim().split('\n')) {
+  for (const command of page.block('Pipes and HTTP').trim().split('\n')) {
     await operator.run(command);
     expect(await status('DELETE')).toBeLessThan(300);
   }
