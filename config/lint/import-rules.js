@@ -79,7 +79,7 @@ const modules = {
   client: { values: ['api', ...shared], packages: ['node:'] },
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'client/adapters': {
-    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/real-timers'],
+    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/bytes', 'base/real-timers'],
     packages: ['node:', 'abstract-level', 'express-session'],
   },
   /** What collections and queues share. */
@@ -108,6 +108,7 @@ const modules = {
       'base/zone-advice',
       'api/limits',
       'client/queue/jobs',
+      'client/flotilla-error',
       'client/library/errors',
     ],
     types: ['api'],

@@ -141,3 +141,7 @@ export class FlotillaError extends Error {
 export function invalidArgument(detail: string): FlotillaError {
   return new FlotillaError({ code: 'invalid_argument', detail, outcome: 'not_applied', retryable: false });
 }
+
+export function hasCode(error: unknown, code: FlotillaError['code']): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === code;
+}

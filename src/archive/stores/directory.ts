@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, open, readdir, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
-import { canSyncDirectories } from '../../base/platform.ts';
+import { syncDirectoryAsync } from '../../base/sync-directory.ts';
 import { ArchiveError } from '../archive-error.ts';
 import type { FileStore, ListedFile } from './file-store.ts';
 
@@ -70,7 +70,7 @@ export class DirectoryStore implements FileStore {
       await rm(partial, { force: true }).catch(() => undefined);
       throw error;
     }
-    await writing(syncDirectory(folder));
+    await writing(syncDirectoryAsync(folder));
   }
 
   async remove(path: string): Promise<void> {
@@ -123,11 +123,5 @@ async function createDurably(directory: string): Promise<void> {
     // Another write may have created it meanwhile.
     if ((await stat(directory).catch(() => undefined))?.isDirectory() !== true) throw error;
   });
-  await syncDirectory(parent);
-}
-
-async function syncDirectory(directory: string): Promise<void> {
-  if (!canSyncDirectories) return;
-  const handle = await open(directory, 'r');
-  await handle.sync().finally(() => handle.close());
+  await syncDirectoryAsync(parent);
 }

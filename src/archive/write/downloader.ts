@@ -4,7 +4,8 @@ import { openBackup, type OpenBackup } from '../../api/backup/reader.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Store } from '../../client/connect.ts';
 import { libraryHooks, type StoreHooks } from '../../client/library-hooks.ts';
-import { hasCode, refusal } from '../../client/library/errors.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
+import { refusal } from '../../client/library/errors.ts';
 import { clockErrorMsMax } from '../limits.ts';
 
 export interface DownloadSettings {

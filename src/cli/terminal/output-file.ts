@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { open, realpath, rename, rm, stat, type FileHandle } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { canSyncDirectories } from '../../base/platform.ts';
+import { syncDirectoryAsync } from '../../base/sync-directory.ts';
 import { interruptSignals } from './hang-up.ts';
 
 export type Write = (chunk: Uint8Array) => Promise<void>;
@@ -36,7 +36,7 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
         return filled;
       });
       await rename(temporary, target);
-      if (canSyncDirectories) await closing(await open(directory, 'r'), (handle) => handle.sync());
+      await syncDirectoryAsync(directory);
       return result;
     } catch (error) {
       await rm(temporary, { force: true }).catch(() => undefined);

@@ -1,4 +1,5 @@
 /** Level's ranges, whose bounds may each be inclusive or exclusive, on top of the client's scan. */
+import { prefixEnd } from '../../base/bytes.ts';
 import { FlotillaError, type ScanEntry, type ScanKey, type Store } from '../connect.ts';
 
 /** As `abstract-level` passes them: encoded, and with a `limit` of -1 for none. */
@@ -42,7 +43,8 @@ export function rangeOf(prefix: Buffer, { gt, gte, lt, lte, reverse }: RangeOpti
   const [low, high] = [gte ?? gt, lte ?? lt];
   return {
     lower: low === undefined ? { key: prefix, inclusive: true } : bound(low, gte !== undefined),
-    upper: high === undefined ? { key: prefixEnd(prefix), inclusive: false } : bound(high, lte !== undefined),
+    // The prefix starts with text, so not all of its bytes are 0xff, and it has an end.
+    upper: high === undefined ? { key: prefixEnd(prefix) as Buffer, inclusive: false } : bound(high, lte !== undefined),
     reverse,
   };
 }
@@ -67,7 +69,7 @@ export async function* readRange(store: Store, range: Range, options: ReadOption
     if (!(error instanceof FlotillaError) || error.code !== 'invalid_key') throw error;
     // The first page was refused, because the extra byte exceeds the cluster's key size limit. Then no stored key
     // extends `key`, so the end of that prefix is an equivalent bound.
-    yield* readUntil(store, range, prefixEnd(key), options);
+    yield* readUntil(store, range, prefixEnd(key) as Buffer, options);
   }
 }
 
@@ -96,10 +98,4 @@ function entryOf(item: ScanKey | ScanEntry): RangeEntry {
 
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
-/** The first key after all keys with `prefix`. A stored key starts with text, so not all of its bytes are 0xff. */
-function prefixEnd(prefix: Buffer): Buffer {
-  const last = prefix.findLastIndex((byte) => byte !== 0xff);
-  return Buffer.concat([prefix.subarray(0, last), Buffer.of(prefix.readUInt8(last) + 1)]);
 }

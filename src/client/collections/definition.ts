@@ -1,9 +1,9 @@
 /** A declared collection, and the conversion between its values and their stored JSON. */
 import type { Store } from '../connect.ts';
-import type { FlotillaError } from '../flotilla-error.ts';
+import { hasCode } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
-import { hasCode, invalid, type Issues } from '../library/errors.ts';
+import { invalid, type Issues } from '../library/errors.ts';
 import { omittedSizeOf } from './fields.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
@@ -77,7 +77,7 @@ export async function maybeItemOf<Value>(
     return { id: record.id, value: await deadline.wait(decodeRecord(definition, record)) };
   } catch (error) {
     if (onInvalid === undefined || !hasCode(error, 'invalid_record')) throw error;
-    await onInvalid(error as FlotillaError, record.id);
+    await onInvalid(error, record.id);
     return undefined;
   }
 }

@@ -1,7 +1,7 @@
 /** Writes any number of records, in transactions that are as large as their bytes, keys and conflicts allow. */
 import { operationsMax } from '../../api/limits.ts';
 import type { CallOptions, Tx } from '../connect.ts';
-import { hasCode } from '../library/errors.ts';
+import { hasCode } from '../flotilla-error.ts';
 import { allOf } from './change.ts';
 import type { Definition } from './definition.ts';
 

@@ -3,9 +3,9 @@
  * indexed field from a default, or passes a new transform. A build then stores the field as the schema gives it.
  */
 import type { ScanEntry, Tx } from '../connect.ts';
-import type { FlotillaError } from '../flotilla-error.ts';
+import { type FlotillaError, hasCode } from '../flotilla-error.ts';
 import { maybeDecode } from '../library/codec.ts';
-import { hasCode, invalid } from '../library/errors.ts';
+import { invalid } from '../library/errors.ts';
 import { inOrder } from '../library/in-order.ts';
 import { maybeJson } from '../library/json.ts';
 import { duplicateIn, readAgain, type BuildStep } from './add-entries.ts';
@@ -65,6 +65,6 @@ async function rewrite(step: BuildStep, tx: Tx, id: string): Promise<Rewrite> {
     return 'rewritten';
   } catch (error) {
     if (!hasCode(error, 'duplicate')) throw error;
-    return duplicateIn(id, error as FlotillaError);
+    return duplicateIn(id, error);
   }
 }

@@ -3,9 +3,8 @@
  * records, so it cannot keep the transaction's turn while it runs. It holds only its own record.
  */
 import type { Tx } from '../connect.ts';
-import { invalidArgument } from '../flotilla-error.ts';
+import { invalidArgument, hasCode } from '../flotilla-error.ts';
 import { Deadline } from '../library/deadline.ts';
-import { hasCode } from '../library/errors.ts';
 import { inOrderUntil } from '../library/in-order.ts';
 
 export interface Turn {

@@ -1,5 +1,5 @@
 /** Watches the records of a collection. */
-import { hasCode } from '../library/errors.ts';
+import { hasCode } from '../flotilla-error.ts';
 import type { WatchEvent } from '../options/watch.ts';
 import { maybeItemOf, type Definition } from './definition.ts';
 import { watchCall } from './options.ts';

@@ -9,12 +9,12 @@ import { abortedRefusal, onAbort } from '../abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import type { LeaseConnection } from './connection.ts';
-import { FlotillaError } from '../flotilla-error.ts';
+import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 import type { LockName } from './lock-names.ts';
 import type { LockOptions } from '../options/leases.ts';
-import { change, hasCode } from './requests.ts';
+import { change } from './requests.ts';
 import type { Ticket } from './waiting-lines.ts';
 
 export interface Grant {

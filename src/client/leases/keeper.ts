@@ -5,12 +5,12 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { closedRefusal, jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
-import { FlotillaError } from '../flotilla-error.ts';
+import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import { RetryWarning } from '../calls/retry-warning.ts';
 import { leaseLimits } from './limits.ts';
 import { ttlText } from '../calls/request-parts.ts';
 import { LeaseState } from './lease-state.ts';
-import { anyPartition, change, hasCode, homeOf } from './requests.ts';
+import { anyPartition, change, homeOf } from './requests.ts';
 
 type KeepAliveResult = ResponseBody<'leaseRenewals'>['results'][number];
 

@@ -3,7 +3,7 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { isLeaseId, optionCheckers } from '../arguments/arguments.ts';
 import type { LeaseConnection } from './connection.ts';
-import { invalidArgument } from '../flotilla-error.ts';
+import { invalidArgument, hasCode } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
@@ -12,7 +12,7 @@ import { leasePath } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { Lease } from './lease.ts';
 import type { GetLeaseOptions, LeaseInfo, LeaseOptions, LeaseTerm } from '../options/leases.ts';
-import { anyPartition, change, hasCode, homeOf, list, read } from './requests.ts';
+import { anyPartition, change, homeOf, list, read } from './requests.ts';
 
 type ListedLease = ResponseBody<'leases'>['leases'][number];
 

@@ -3,7 +3,7 @@ import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
 import type { LeaseConnection } from './connection.ts';
-import { FlotillaError } from '../flotilla-error.ts';
+import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
@@ -11,7 +11,7 @@ import { leaseLimits } from './limits.ts';
 import { lockNameOf, lockNamespaceOf } from './lock-names.ts';
 import { Lock, type LockWork } from './lock.ts';
 import type { ListLocksOptions, LockInfo, LockOptions, TryLockOptions } from '../options/leases.ts';
-import { hasCode, list, read } from './requests.ts';
+import { list, read } from './requests.ts';
 
 type LockBody = ResponseBody<'lock'>;
 type ListedLock = ResponseBody<'locks'>['locks'][number];

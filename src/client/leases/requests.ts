@@ -2,7 +2,6 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
-import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 
 const headers = { 'Content-Type': 'application/json' };
@@ -49,8 +48,4 @@ export async function list<Item>(
     if (page.cursor === undefined) return items;
     query.set('cursor', page.cursor);
   }
-}
-
-export function hasCode(error: unknown, code: FlotillaError['code']): error is FlotillaError {
-  return error instanceof FlotillaError && error.code === code;
 }

@@ -23,7 +23,3 @@ export function invalid(code: 'invalid_value' | 'invalid_record', key: string, i
 function describeIssue({ path, message }: Issues[number]): string {
   return path.length === 0 ? message : `Field ${path.join('.')}: ${message}`;
 }
-
-export function hasCode(error: unknown, code: FlotillaError['code']): boolean {
-  return error instanceof FlotillaError && error.code === code;
-}

@@ -5,7 +5,7 @@
  * commit was certainly not applied.
  */
 import type { ResponseBody } from '../../api/schemas.ts';
-import { hasCode } from '../../client/library/errors.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
 import type { KeyRange, QueueStore, QueueTx, StoredValue } from '../../client/queue/jobs/port.ts';
 import { errorCode, requestJson } from '../api/http.ts';
 import type { Key } from '../keys/key.ts';

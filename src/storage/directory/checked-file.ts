@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { retryWhileInUse } from '../../base/platform.ts';
-import { syncDirectory } from './data-directory.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
 import { giveToOwner } from './ownership.ts';
 
 /** Undefined when the file is corrupt. Throws when it can't be read. */

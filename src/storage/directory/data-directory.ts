@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { canSyncDirectories } from '../../base/platform.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
 import { errorMessage } from '../../base/errors.ts';
 
 export type DataDirectoryProblem =
@@ -58,15 +58,4 @@ function makeDirectory(directory: string): void {
     if (!fs.existsSync(directory)) throw error;
   }
   syncDirectory(parent);
-}
-
-/** Makes the creation, renaming and removal of a directory's entries durable. */
-export function syncDirectory(directory: string): void {
-  if (!canSyncDirectories) return;
-  const handle = fs.openSync(directory, 'r');
-  try {
-    fs.fsyncSync(handle);
-  } finally {
-    fs.closeSync(handle);
-  }
 }

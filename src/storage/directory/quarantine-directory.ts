@@ -12,7 +12,8 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { errorMessage } from '../../base/errors.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
-import { exists, prepareDirectory, syncDirectory } from './data-directory.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
+import { exists, prepareDirectory } from './data-directory.ts';
 import { lockDirectory } from './directory-lock.ts';
 import {
   databaseFiles,

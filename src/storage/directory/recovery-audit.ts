@@ -4,7 +4,7 @@
  */
 import fs from 'node:fs';
 import path from 'node:path';
-import { syncDirectory } from './data-directory.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
 
 const fileName = 'recovery-audit.jsonl';
 

@@ -16,7 +16,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { readChecked, writeChecked } from '../directory/checked-file.ts';
-import { syncDirectory } from '../directory/data-directory.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
 import { PinnedFile } from '../directory/pinned-file.ts';
 import { checkRoundMs } from './live-tables.ts';
 import type { LiveTable } from './manifest.ts';

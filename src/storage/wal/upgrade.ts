@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
-import { syncDirectory } from '../directory/data-directory.ts';
+import { syncDirectory } from '../../base/sync-directory.ts';
 import { openLevelDatabase } from '../leveldb/level-database.ts';
 import { checkTables } from '../leveldb/table-check.ts';
 import { openWriteAheadLog } from './write-ahead-log.ts';

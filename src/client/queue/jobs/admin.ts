@@ -2,7 +2,7 @@
  * The calls that inspect and repair a queue. The library, the command line and the console all use these, and they
  * touch no key outside the queue's prefix. Arguments are checked by the caller.
  */
-import { hasCode } from '../../library/errors.ts';
+import { hasCode } from '../../flotilla-error.ts';
 import { maybeJson } from '../../library/json.ts';
 import { clearJobs, jobIds, retryDeadLetters, type BulkScope, type ClearedState, type ClearScope } from './bulk.ts';
 import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';

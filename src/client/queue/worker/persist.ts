@@ -1,6 +1,6 @@
 /** Repeats a worker's requests, so that it outlasts outages. */
 import { sleep } from '../../../base/real-timers.ts';
-import { hasCode } from '../../library/errors.ts';
+import { hasCode } from '../../flotilla-error.ts';
 import { workerLimits } from './limits.ts';
 import type { Report } from './reporter.ts';
 

@@ -8,7 +8,7 @@
  */
 import { hostname } from 'node:os';
 import type { Entry, Lease, Page, ScanEntry, WatchChange } from '../../connect.ts';
-import { hasCode } from '../../library/errors.ts';
+import { hasCode } from '../../flotilla-error.ts';
 import { leaveWaiting } from '../jobs/due-hints.ts';
 import { idOfKey, put, stateOf, type ShardKeys } from '../jobs/layout.ts';
 import { Backlog, type Candidate } from './backlog.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { clearTimeout, setImmediate, setTimeout } from '../../../base/real-timers.ts';
 import type { Lease } from '../../connect.ts';
-import { hasCode } from '../../library/errors.ts';
+import { hasCode } from '../../flotilla-error.ts';
 import type { Candidate } from './backlog.ts';
 import { Chooser } from './chooser.ts';
 import { workerLimits } from './limits.ts';

@@ -1,6 +1,6 @@
 /** Workers whose handlers return, throw or commit further changes. A job must end as its handler has decided. */
 import assert from 'node:assert/strict';
-import { hasCode } from '../../../../src/client/library/errors.ts';
+import { hasCode } from '../../../../src/client/flotilla-error.ts';
 import type { Job, Worker } from '../../../../src/client/queue/queue.ts';
 import { randomChanges, type Change } from './calls.ts';
 import type { ModelJob } from './model.ts';
