@@ -23,7 +23,8 @@ export async function buildConsole() {
     output: {
       format: 'esm',
       minify: true,
-      banner: '/*! Includes Preact, uPlot, CodeMirror, Croner and jsonc-parser. See LICENSES.txt in the package. */',
+      banner:
+        '/*! Includes Preact, uPlot, CodeMirror, Croner, noble-hashes and jsonc-parser. See LICENSES.txt in the package. */',
     },
     write: false,
     logLevel: 'warn',

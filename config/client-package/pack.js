@@ -20,7 +20,7 @@ const entries = Object.entries(main.exports).flatMap(([subpath, target]) => {
 });
 
 /** They are copied into the package with their licenses, so that it installs no other. */
-const bundledPackages = ['croner'];
+const bundledPackages = ['croner', '@noble/hashes'];
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-client-'));
 try {
@@ -30,7 +30,10 @@ try {
   write('package.json', `${JSON.stringify(manifest(), undefined, 2)}\n`);
   cpSync(join(root, 'LICENSE'), join(directory, 'LICENSE'));
   for (const name of bundledPackages) {
-    cpSync(join(root, 'node_modules', name, 'LICENSE'), join(directory, `LICENSE-${name}`));
+    cpSync(
+      join(root, 'node_modules', name, 'LICENSE'),
+      join(directory, `LICENSE-${name.replace('@', '').replace('/', '-')}`),
+    );
   }
   cpSync(new URL('README.md', import.meta.url), join(directory, 'README.md'));
   const words = [process.env.npm_execpath, 'pack', '--silent', '--pack-destination', root];
@@ -45,7 +48,7 @@ async function bundle(format, extension) {
     input: Object.fromEntries(entries.map(({ name, module }) => [name, join(root, 'dist', `${module}.js`)])),
     cwd: root,
     platform: 'node',
-    external: (id) => /^[^./](?!:\\)/.test(id) && !bundledPackages.includes(id),
+    external: (id) => /^[^./](?!:\\)/.test(id) && !bundledPackages.some((name) => `${id}/`.startsWith(`${name}/`)),
     output: {
       dir: directory,
       format,

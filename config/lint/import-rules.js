@@ -93,7 +93,7 @@ const modules = {
   'client/queue': {
     values: ['client/library', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],
-    packages: ['node:', 'croner'],
+    packages: ['node:', 'croner', '@noble/hashes'],
   },
   'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
   /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */

@@ -4,11 +4,10 @@ import { fileURLToPath } from 'node:url';
 import fc from 'fast-check';
 import { build } from 'rolldown';
 import { expect, it } from 'vitest';
-import { firstWordOfSha256 } from '../../../src/client/queue/jobs/sha256.ts';
+import { shardOfId } from '../../../src/client/queue/jobs/layout.ts';
 
-it('hashes ids as SHA-256 does', () => {
-  const agrees = (text: string) =>
-    firstWordOfSha256(text) === createHash('sha256').update(text).digest().readUInt32BE();
+it('selects a shard by the first four bits of SHA-256', () => {
+  const agrees = (text: string) => shardOfId(text) === createHash('sha256').update(text).digest().readUInt8() >>> 4;
   for (let length = 0; length < 200; length += 1) expect(agrees('x'.repeat(length)), `${length} bytes`).toBe(true);
   fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees));
 });
@@ -17,7 +16,13 @@ it('bundles without any part of Node.js', async () => {
   const input = ['admin', 'discovery', 'schedules'].map((name) =>
     fileURLToPath(new URL(`../../../src/client/queue/jobs/${name}.ts`, import.meta.url)),
   );
-  const { output } = await build({ input, platform: 'browser', external: 'croner', write: false, logLevel: 'silent' });
+  const { output } = await build({
+    input,
+    platform: 'browser',
+    external: ['croner', /^@noble/],
+    write: false,
+    logLevel: 'silent',
+  });
   const code = output.map((file) => (file.type === 'chunk' ? file.code : '')).join('\n');
   expect(code).toContain('QueueAdmin');
   expect(code.match(/["']node:\w+|\bBuffer\b|\bprocess\.\w+/g)).toBeNull();

@@ -7,10 +7,10 @@
  * that, so the state keys of such a job have `chained/` before the id. Its workers skip such a waiting key as malformed,
  * and its other transitions compare a key that does not exist.
  */
+import { sha256 } from '@noble/hashes/sha2.js';
 import { ttlMsMax } from '../../../api/ttl.ts';
 import { asJson, isObject, maybeJson } from '../../library/json.ts';
 import type { ErrorDetails } from './records.ts';
-import { firstWordOfSha256 } from './sha256.ts';
 
 /** A job's key, and its place in the line of that key's jobs. */
 export interface Place {
@@ -122,8 +122,11 @@ export class QueueKeys {
   }
 }
 
+const idEncoder = new TextEncoder();
+
+/** The console runs this too, and browsers offer their own SHA-256 only asynchronously and over HTTPS. */
 export function shardOfId(id: string): number {
-  return firstWordOfSha256(id) >>> 28;
+  return (sha256(idEncoder.encode(id))[0] as number) >>> 4;
 }
 
 /** NaN for a key without a tag. */
