@@ -156,16 +156,14 @@ describe('imports', () => {
 describe('import cycles', () => {
   const path = 'src/core/kv/byte-reader.ts';
   const others = { 'src/core/kv/machine.ts': uses('./command.ts'), 'src/core/kv/command.ts': uses('./byte-reader.ts') };
-  for (const code of [
-    uses('./machine.ts'),
-    "import './machine.ts';\n",
-    "export { thing } from './machine.ts';\n",
-    "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n",
-  ]) {
-    check(`are refused: ${code}`, path, code, ['flotilla(cycles)'], others);
+  for (const code of [uses('./machine.ts'), "import './machine.ts';\n", "export { thing } from './machine.ts';\n"]) {
+    check(`are refused: ${code}`, path, code, ['import(no-cycle)'], others);
   }
+  // The compiler keeps this import, although the rule against cycles ignores it.
+  const inlineType = "import { type Thing } from './machine.ts';\nexport type Same = Thing;\n";
+  check('cannot hide in an inline type import', path, inlineType, ['typescript(no-import-type-side-effects)'], others);
   check('are allowed for types, which are erased', path, usesType('./machine.ts'), [], others);
-  check('are refused for types in the client', 'src/client/keys/page.ts', usesType('./scan.ts'), ['flotilla(cycles)'], {
+  check('are refused for types in the client', 'src/client/keys/page.ts', usesType('./scan.ts'), ['import(no-cycle)'], {
     'src/client/keys/scan.ts': usesType('./page.ts'),
   });
 });

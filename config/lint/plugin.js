@@ -1,5 +1,4 @@
 /** The project's own lint rules. `.oxlintrc.json` says where each applies, and `test/lint.long.test.ts` tests them. */
-import { importCyclesRule } from './import-cycles.js';
 import { importsOnlyTypes, importsRule, sourcePath } from './import-rules.js';
 
 /** Replicas agree and simulations replay only if the core is deterministic. */
@@ -75,7 +74,6 @@ export default {
   meta: { name: 'flotilla' },
   rules: {
     imports: importsRule,
-    cycles: importCyclesRule,
     purity: purityRule,
     sockets: socketsRule,
     'no-skipped-tests': noSkippedTestsRule,

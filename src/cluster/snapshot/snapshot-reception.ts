@@ -8,14 +8,14 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { refused } from '../../network/rpc/refusal.ts';
-import {
-  type BeginResponse,
-  type ChunkResponse,
-  type EndResponse,
-  type SnapshotBegin,
-  type SnapshotChunk,
-  type SnapshotEnd,
-  type SnapshotFragment,
+import type {
+  BeginResponse,
+  ChunkResponse,
+  EndResponse,
+  SnapshotBegin,
+  SnapshotChunk,
+  SnapshotEnd,
+  SnapshotFragment,
 } from './snapshot-messages.ts';
 
 export interface ReceptionOptions {
