@@ -7,6 +7,7 @@ const storyFiles = [
   () => import('./seeded/data.ts'),
   () => import('./seeded/restore.ts'),
   () => import('./seeded/locks.ts'),
+  () => import('./seeded/prefix-deletes.ts'),
   () => import('./seeded/cluster.ts'),
   () => import('./seeded/watch.ts'),
   () => import('./seeded/backup.ts'),

@@ -1,6 +1,7 @@
 /** Stories for the seeded bugs in leases. */
 import { Partition, put } from '../core/kv/partition.ts';
-import { revokeWhileCleanupsFail } from '../server/node/lease-world.ts';
+import { putPastDeposedHome, revokePastDeposedLeader } from '../server/node/deposed-world.ts';
+import { revokeDuringPut, revokeWhileCleanupsFail } from '../server/node/lease-world.ts';
 import type { Story } from './story.ts';
 
 const id = { home: 1, revision: 1 };
@@ -40,9 +41,30 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'failed-cleanup-counted',
-    title: 'two revocations share a cleanup, which fails',
+    title: 'three revocations share a cleanup, which fails',
     run: revokeWhileCleanupsFail,
     without: { outcomes: ['refused', 'refused', 'refused'], keysLeft: 3 },
-    planted: { outcomes: ['refused', 'revoked', 'revoked'], keysLeft: 3 },
+    planted: { outcomes: ['revoked', 'revoked', 'revoked'], keysLeft: 3 },
+  },
+  {
+    bug: 'revoke-trusts-guess',
+    title: 'a put is committed between the first listing and the end of its lease',
+    run: revokeDuringPut,
+    without: { outcome: 'revoked', keysLeft: 0 },
+    planted: { outcome: 'revoked', keysLeft: 1 },
+  },
+  {
+    bug: 'revoke-lists-anywhere',
+    title: 'the end of a lease reaches the new leader, and its listing the deposed one',
+    run: revokePastDeposedLeader,
+    without: { outcome: 'revoked', keysLeft: 0 },
+    planted: { outcome: 'revoked', keysLeft: 1 },
+  },
+  {
+    bug: 'lease-absent-tentatively',
+    title: 'a put asks the deposed leader of the home for a new lease',
+    run: putPastDeposedHome,
+    without: 'put',
+    planted: 'rejected',
   },
 ];

@@ -29,4 +29,19 @@ export const stories: readonly Story[] = [
     without: 'lease_not_found',
     planted: 'granted',
   },
+  {
+    bug: 'free-lock-unchecked',
+    title: 'a lock seems free to its leader while the key of another contender is being committed',
+    async run() {
+      const { nodes, ask, lease } = await start();
+      const [one, other] = [await lease(), await lease()];
+      const { lastIndex } = nodes.replica('n1').status();
+      const first = ask(one, {}, 'n2');
+      await nodes.untilEvent(() => nodes.replica('n1').status().lastIndex > lastIndex, 1000);
+      const second = ask(other, { waitMs: 0 });
+      return [await first.done(), await second.done()].map((token) => (typeof token === 'number' ? 'granted' : token));
+    },
+    without: ['granted', 'lock_held'],
+    planted: ['granted', 'granted'],
+  },
 ];

@@ -233,6 +233,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     stamps: termStamps,
     roundTripMs: (peer) => options.transport.roundTripMs(peer),
     leads: () => leadership.leads,
+    term: () => leadership.term,
     appliedIndex: () => applier.state.appliedIndex,
     wake,
     onDue: (read) => responder.answer(read),

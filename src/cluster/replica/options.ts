@@ -198,3 +198,10 @@ export interface StaleRead {
  * TimeoutNow and may still take over, or this replica no longer leads the term in which the transfer began.
  */
 export type TransferState = 'in_flight' | 'abandoned' | 'uncertain';
+
+/** The last entry of a replica's log, which may be uncommitted. */
+export interface LogEnd {
+  readonly term: number;
+  /** At most that entry's revision. */
+  readonly revision: number;
+}

@@ -107,11 +107,24 @@ export class PendingProposals<Outcome> {
 
 export type ReadQuery =
   | { readonly type: 'key'; readonly key: Uint8Array }
-  | ({ readonly type: 'range'; readonly range: KeyRange } & WholeRange)
-  | ({ readonly type: 'leases'; readonly query: LeaseQuery } & WholeRange)
+  | ({ readonly type: 'range'; readonly range: KeyRange } & WholeRange & Tentative)
+  | ({ readonly type: 'leases'; readonly query: LeaseQuery } & WholeRange & Tentative)
   | (UnchangedQuery & WholeRange)
   | CollectQuery
   | PointQuery;
+
+/**
+ * A tentative read skips the round that confirms the leader. It shows a committed state, which is outdated if the leader
+ * has been deposed. A write confirms the read if both were sent after a call began and have the same origin: the read
+ * then includes every write that was acknowledged before that call.
+ *
+ * Safety: the leader has applied all that it and its predecessors committed. Its new entry is in the committed log, where
+ * it precedes all entries of later terms, so none of those was committed before the call.
+ */
+export interface Tentative {
+  /** Older leaders ignore it, and it is not forwarded with a range. Such a read is linearizable. */
+  readonly isTentative?: boolean;
+}
 
 /**
  * Asks for a log position. By default it waits for all existing intents, so the position includes the writes of every

@@ -7,6 +7,7 @@
 import { appended, emptyList } from '../../base/lists.ts';
 import { ownsKey, type RangeRecord } from '../../core/kv/range-record.ts';
 import type { RestoreRecord } from '../../core/kv/restore-record.ts';
+import { revisionOf } from '../../core/kv/revision.ts';
 import type { TransactionId } from '../../core/kv/intents.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import type { MachineState } from '../../core/kv/types.ts';
@@ -34,7 +35,7 @@ import type { AppliedRead } from './read/applied-read.ts';
 import { observe, type Observation } from './read/collections.ts';
 import type { PeerStamp } from './read/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
-import type { Driven, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
+import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
 import type { WriteOptions } from './write/lock-queue.ts';
 import type { SplitAccess } from './write/split-access.ts';
@@ -345,6 +346,13 @@ export class Replica implements Driven {
 
   status(): RaftStatus {
     return this.#parts.raft.status();
+  }
+
+  /** Throws a StorageCorruption. */
+  logEnd(): LogEnd {
+    const { raft } = this.#parts;
+    const revision = revisionOf(raft.incarnation, this.range().revisionBase + raft.status().lastIndex);
+    return { term: raft.lastTerm, revision };
   }
 
   machineState(): MachineState {

@@ -169,7 +169,7 @@ function decodeKeyless(payload: Fields, roots: Roots): KvRequest | undefined {
   }
   if (type === 'leases') {
     const query = decodeLeaseQuery(payload.query);
-    return query && { type, partition, query };
+    return query && { type, partition, query, ...(payload['isTentative'] === true && { isTentative: true }) };
   }
   if ((type !== 'write' && type !== 'write_if') || !isBytes(body) || partition === metadataPartition) return undefined;
   const write = { type: 'write', partition, body: asBuffer(body) } as const;
@@ -406,7 +406,8 @@ function decodeDone({ origin, result, logTime, replayed, collected }: Fields): K
   return observation === undefined ? done : { collected: observation, ...done };
 }
 
-function decodeBytes(bytes: unknown): CommandResult | undefined {
+/** Decodes a result in its storage encoding. */
+export function decodeBytes(bytes: unknown): CommandResult | undefined {
   if (!isBytes(bytes)) return undefined;
   try {
     return decodeResult(asBuffer(bytes));

@@ -12,6 +12,6 @@ export function decodeLeaseQuery(query: unknown): LeaseQuery | undefined {
   return type === 'keys' && typeof includeObsolete === 'boolean' ? { type, ids, includeObsolete } : undefined;
 }
 
-function isLeaseId(id: unknown): id is LeaseId {
+export function isLeaseId(id: unknown): id is LeaseId {
   return isFields(id) && isPartitionId(id.home) && isCount(id.revision);
 }

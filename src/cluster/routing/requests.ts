@@ -8,7 +8,7 @@ import type { Term } from '../../core/raft/types.ts';
 import type { PeerStamp } from '../replica/read/confirmers.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
-import type { PointQuery } from '../replica/pending.ts';
+import type { PointQuery, Tentative } from '../replica/pending.ts';
 import type { Collected, CollectQuery } from '../replica/read/collections.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 
@@ -17,7 +17,9 @@ export type KvRequest =
   /** Reads from any replica whose state is at most `stalenessMsMax` old. */
   | { readonly type: 'stale'; readonly key: Uint8Array; readonly stalenessMsMax: number }
   /** Reads one partition's share of a key range. Keys are placed by hash, so every partition may have a share. */
-  | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait & WholeRange)
+  | ({ readonly type: 'range'; readonly partition: PartitionId; readonly range: KeyRange } & LockWait &
+      WholeRange &
+      Tentative)
   /** Asks for a log position at or after every write that was acknowledged before this request. */
   | (PointQuery & { readonly partition: PartitionId })
   /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */
@@ -25,7 +27,7 @@ export type KvRequest =
   /** Evaluates a share of a read-only transaction. The outcome is `done`. Nodes below feature level 3 reject it. */
   | (CollectQuery & { readonly partition: PartitionId } & LockWait)
   /** Reads lease records. The outcome is `done`. */
-  | ({ readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery } & WholeRange)
+  | ({ readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery } & WholeRange & Tentative)
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
   | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait)
   /** A command that need not name a key. Nodes below feature level 2 reject it. */
@@ -68,6 +70,10 @@ export interface Origin {
   readonly term: Term;
   /** The leader, except for stale reads. */
   readonly nodeId: NodeId;
+}
+
+export function isSameLeadership(one: Origin, other: Origin): boolean {
+  return one.partition === other.partition && one.term === other.term && one.nodeId === other.nodeId;
 }
 
 /** The outcome of a request. A write was certainly not applied unless it is `done`, `unknown` or `in_progress`. */

@@ -257,6 +257,10 @@ export class Raft implements RaftCore {
     return role.name === 'follower' && role.verifiedIndex === 0 && commitIndex > 0;
   }
 
+  get lastTerm(): Term {
+    return this.#member.log.lastTerm;
+  }
+
   status(): RaftStatus {
     const { replicaId, hardState, commitIndex, appliedIndex, log, membership, role, quiesced, removed } = this.#member;
     return {

@@ -2,7 +2,9 @@
 import { featureLevels } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
+import type { LogEnd } from '../../cluster/replica/options.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
+import type { Delegated, Delegation, LeaderTask, TaskScope } from '../../cluster/routing/delegation.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Router } from '../../cluster/routing/router.ts';
 import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
@@ -22,6 +24,7 @@ export interface NodeKvBackendOptions {
   readonly map: LiveMap;
   readonly router: Router;
   readonly sharedReads: SharedReads;
+  readonly delegation: Delegation;
   readonly levels: NodeLevels;
   readonly watches: WatchHub;
   readonly admission: Pick<WriteAdmission, 'isFull'>;
@@ -31,6 +34,8 @@ export interface NodeKvBackendOptions {
   readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
   readonly observe: KvBackend['observe'];
   readonly leaderOf: KvBackend['leaderOf'];
+  readonly leads: KvBackend['leads'];
+  readonly logEnd: KvBackend['logEnd'];
 }
 
 export class NodeKvBackend implements KvBackend {
@@ -54,6 +59,14 @@ export class NodeKvBackend implements KvBackend {
 
   readShared(reads: readonly ReadRequest[], options: SharedReadOptions): Promise<SharedOutcomes> {
     return this.#shuttingDown ? Promise.resolve([]) : this.#options.sharedReads.read(reads, options);
+  }
+
+  delegate<Input, Result extends object>(
+    task: LeaderTask<Input, Result>,
+    input: Input,
+    scope: TaskScope,
+  ): Promise<Delegated<Result>> {
+    return this.#shuttingDown ? Promise.resolve('declined') : this.#options.delegation.send(task, input, scope);
   }
 
   refusal(key: Uint8Array): KvOutcome | undefined {
@@ -87,6 +100,14 @@ export class NodeKvBackend implements KvBackend {
 
   leaderOf(partition: PartitionId): NodeId | undefined {
     return this.#options.leaderOf(partition);
+  }
+
+  leads(partition: PartitionId): boolean {
+    return this.#options.leads(partition);
+  }
+
+  logEnd(partition: PartitionId): LogEnd | undefined {
+    return this.#options.logEnd(partition);
   }
 
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {

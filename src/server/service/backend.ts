@@ -3,6 +3,8 @@ import type { Quotas } from '../../base/quotas.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, Origin, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { ReadRequest, SharedOutcomes } from '../../cluster/routing/shared-read-messages.ts';
 import type { SharedReadOptions } from '../../cluster/routing/shared-reads.ts';
+import type { Delegation } from '../../cluster/routing/delegation.ts';
+import type { LogEnd } from '../../cluster/replica/options.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import type { IssuedId } from '../../cluster/replica/write/transaction-ids.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
@@ -24,6 +26,8 @@ export interface KvBackend {
   perform(request: KvRequest, options: RequestOptions, caller: OutcomeCallbacks): void;
   /** Tries reads with one request per node. Resolves when the slowest has ended, so pass only those of one call. */
   readShared(reads: readonly ReadRequest[], options: SharedReadOptions): Promise<SharedOutcomes>;
+  /** Tries to run a task on the peer that leads a partition. */
+  readonly delegate: Delegation['send'];
   /** The outcome of any write of `key`, if this node is certain to refuse it now. */
   refusal(key: Uint8Array): KvOutcome | undefined;
   /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
@@ -36,6 +40,10 @@ export interface KvBackend {
   partitions(): readonly PartitionId[];
   /** The partition's leader, as far as this node knows. It may be outdated. */
   leaderOf(partition: PartitionId): NodeId | undefined;
+  /** Whether this node believes that it leads the partition. */
+  leads(partition: PartitionId): boolean;
+  /** Undefined if this node has no replica of the partition. */
+  logEnd(partition: PartitionId): LogEnd | undefined;
   /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
   /** The versions of a partition's keys in this node's replica, if it has one. They may be outdated. */

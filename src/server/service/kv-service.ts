@@ -31,7 +31,7 @@ import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.t
 import { LoadShedder } from './load-shedder.ts';
 import { Locks } from './locks/locks.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
-import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete.ts';
+import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete/prefix-delete.ts';
 import { isRefusal, refusal, type Refusal } from './refusal.ts';
 import { countKeys, type CountOutcome, type CountRequest } from './scan/count.ts';
 import { readPage, streamScan, type PageOutcome, type ScanEvent, type ScanRequest } from './scan/delivery.ts';

@@ -158,6 +158,9 @@ export class FakeNode implements KvBackend, Admin {
   issueTransactionId: KvBackend['issueTransactionId'] = () => undefined;
   appliedRead: KvBackend['appliedRead'] = () => undefined;
 
+  delegate: KvBackend['delegate'] = () => Promise.resolve('declined');
+  leads: KvBackend['leads'] = () => false;
+  logEnd: KvBackend['logEnd'] = () => undefined;
   observe: KvBackend['observe'] = () => undefined;
   leaderOf: KvBackend['leaderOf'] = () => undefined;
 

@@ -20,6 +20,8 @@ export class Client {
   before: (step: string) => Promise<void> | undefined = () => undefined;
   /** May return an outcome for a request, which is then not sent. */
   instead: (step: string) => KvOutcome | undefined = () => undefined;
+  /** The steps of a delegated task run on another node, where they are not intercepted. */
+  delegates = true;
   readonly kv: KvService;
   readonly #nodes: Nodes;
   readonly #backend: KvBackend;
@@ -36,7 +38,12 @@ export class Client {
     const perform: KvBackend['perform'] = (request, options, { answer, fail }) => {
       execute(request, options).then(answer, fail);
     };
-    const own: Partial<KvBackend> = { execute, perform };
+    const own: Partial<KvBackend> = {
+      execute,
+      perform,
+      delegate: (task, input, scope) =>
+        this.delegates ? backend.delegate(task, input, scope) : Promise.resolve('declined'),
+    };
     const intercepted = new Proxy(backend, {
       get: (target, method: keyof KvBackend) => own[method] ?? target[method].bind(target),
     });
@@ -103,7 +110,7 @@ export async function start(): Promise<[Nodes, Client]> {
   return [nodes, new Client(nodes)];
 }
 
-/** Three leases are revoked at once while no key can be deleted. The last two share a cleanup. */
+/** Three leases are revoked at once while no key can be deleted. They share a cleanup. */
 export async function revokeWhileCleanupsFail(): Promise<{ outcomes: string[]; keysLeft: number | undefined }> {
   const [, client] = await start();
   const { kv } = client;
@@ -113,8 +120,27 @@ export async function revokeWhileCleanupsFail(): Promise<{ outcomes: string[]; k
     await client.done(kv.batch([put(key, '', { lease })], context, new RequestMemory(kv.memory)));
     ids.push(lease);
   }
+  client.delegates = false;
   client.instead = (step) => (step === 'detach' ? { type: 'no_leader', partition: p1, detail: 'lost' } : undefined);
   const outcomes = await client.done(Promise.all(ids.map((id) => kv.leases.revoke(id, context))));
   const [keysLeft] = await client.contents(p1);
   return { outcomes: outcomes.map(({ type }) => type), keysLeft };
+}
+
+/** A lease with one key gets another while its leader has listed the keys and not proposed the end yet. */
+export async function revokeDuringPut(): Promise<{ outcome: string; keysLeft: number | undefined }> {
+  const [nodes, client] = await start();
+  await nodes.lead('n1');
+  const { kv } = client;
+  const lease = await client.grant();
+  await client.done(client.put(p1, lease));
+  const held: (() => void)[] = [];
+  client.before = (step) => (['end', 'detach'].includes(step) ? new Promise((send) => held.push(send)) : undefined);
+  const revoking = client.start(kv.leases.revoke(lease, context));
+  await nodes.until(() => held.length === 2);
+  client.before = () => undefined;
+  await client.done(kv.batch([put(client.keysIn(p1, 2)[1]!, '', { lease })], context, new RequestMemory(kv.memory)));
+  for (const send of held) send();
+  const { type } = await client.done(revoking);
+  return { outcome: type, keysLeft: nodes.replica('n1').machineState().keys };
 }

@@ -39,11 +39,14 @@ test('a stub of a live lease survives its checks, and a later put completes an i
   expect(await client.contents(p2)).toEqual([1, 1, 1]);
 });
 
-test.each([1, 2, 3, 4])('the leader finishes a revocation that stopped after %i requests', async (count) => {
+test.each([1, 2, 3, 4, 5, 6])('the leader finishes a revocation that stopped after %i requests', async (count) => {
   const [nodes, client] = await start();
   const lease = await client.grant();
   for (const partition of [p1, p2]) await client.done(client.put(partition, lease));
-  let sent = 0;
+  await nodes.lead('n1');
+  client.delegates = false;
+  // The listing before the end changes nothing, and is not counted.
+  let sent = -1;
   client.before = () => ((sent += 1) > count ? never : undefined);
   void client.start(client.kv.leases.revoke(lease, context));
   await nodes.run(3000);

@@ -91,6 +91,7 @@ describe('a lock', () => {
     const waiter = ask(id);
     await nodes.run(500);
     const execute = backend('n2').execute.bind(backend('n2'));
+    vi.spyOn(backend('n2'), 'delegate').mockResolvedValue('declined');
     // The revocation fails at listing the lease's keys.
     vi.spyOn(backend('n2'), 'execute').mockImplementation((request, options) =>
       request.type === 'leases' ? Promise.resolve({ type: 'shutting_down' }) : execute(request, options),

@@ -110,6 +110,8 @@ describe('idempotency records', () => {
 
 test('the watches of a token include those of its locks, and closing one makes space', async () => {
   const { world, greedy, other, kv, done, refusals } = await start({ settings: { watch: { watchersMax: 10 } } });
+  // At its leader, a free lock needs no watch.
+  await world.nodes.lead('n2');
   for (let n = 0; n < 8; n += 1) await world.watch('n1', greedy);
   const lock = (name: string, token: string) =>
     done(
@@ -172,7 +174,11 @@ test('an administrator revokes the leases of a revoked token, which releases its
   // A clock that races makes each request stop after one page.
   const ports = world.nodes.node('n1').servicePorts() ?? expect.unreachable();
   let aheadMs = 0;
-  const clock = { ...ports.clock, monotonicMs: () => ports.clock.monotonicMs() + (aheadMs += 5000) };
+  const clock = {
+    ...ports.clock,
+    after: ports.clock.after.bind(ports.clock),
+    monotonicMs: () => ports.clock.monotonicMs() + (aheadMs += 5000),
+  };
   const first = await done(revokeAll({ ...ports, clock }, request, 5000));
   expect(first).toMatchObject({ type: 'revoked', last: { home: 1 } });
   const { count, last } = first as RevokedLeases;

@@ -4,7 +4,7 @@ import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import type { PrefixDeleteRequest } from '../../../src/server/service/prefix-delete.ts';
+import type { PrefixDeleteRequest } from '../../../src/server/service/prefix-delete/prefix-delete.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
 import type { ScanEvent } from '../../../src/server/service/scan/delivery.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
@@ -214,13 +214,18 @@ describe('across a split', () => {
     const { client } = world;
     let [total, parts] = [0, 0];
     for (let cursor: string | undefined = '0'; cursor !== undefined; parts += 1) {
-      const request: PrefixDeleteRequest = { prefix: Buffer.from('a/'), cursor, mayBeAbandoned: () => false };
-      const part = await client.done(client.kv.deletePrefix(request, clientContext(8)));
+      const request: PrefixDeleteRequest = {
+        prefix: Buffer.from('a/'),
+        cursor,
+        mayBeAbandoned: () => false,
+        keysAtOnce: 50,
+      };
+      const part = await client.done(client.kv.deletePrefix(request, clientContext(30)));
       if (part.type !== 'deleted') return expect.unreachable(JSON.stringify(part));
       [total, cursor] = [total + part.deleted, part.cursor];
       if (parts < 2) await world.split();
     }
-    expect([total, await world.scan(), parts > 1]).toEqual([2700, [], true]);
+    expect([total, await world.scan(), parts > 2]).toEqual([2700, [], true]);
   });
 
   test('a mark from before it fails its comparison, and one from after it works', async () => {

@@ -14,11 +14,12 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 
 export interface LinearizableReadsOptions {
   readonly self: NodeId;
-  readonly raft: Pick<Raft, 'readIndex' | 'readIndexWith'>;
+  readonly raft: Pick<Raft, 'readIndex' | 'readIndexWith' | 'committedBound'>;
   readonly limits: Pick<ReplicaLimits, 'pendingRequestsMax'>;
   readonly stamps: TermStampService | undefined;
   readonly roundTripMs: (nodeId: NodeId) => number | undefined;
   readonly leads: () => boolean;
+  readonly term: () => number;
   readonly appliedIndex: () => number;
   readonly wake: () => void;
   /** The read may be served now. */
@@ -58,6 +59,7 @@ export class LinearizableReads {
   add(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
     if (!this.#options.leads()) return read.answer(notLeader);
     if (stamp !== undefined && this.#isConfirmedBy(stamp)) return this.#options.onDue(read);
+    if (this.#maybeServeTentatively(read)) return;
     const { pendingRequestsMax } = this.#options.limits;
     if (this.size >= pendingRequestsMax) {
       return read.answer({
@@ -88,6 +90,17 @@ export class LinearizableReads {
     if (this.#stopped || confirmer === undefined) return false;
     const index = raft.readIndexWith(confirmer.replicaId);
     return index !== undefined && index <= appliedIndex();
+  }
+
+  /** See `Tentative`. A leader that has not applied enough yet confirms the read like any other. */
+  #maybeServeTentatively(read: WaitingRead<ReplicaOutcome>): boolean {
+    const { raft, appliedIndex, term, onDue } = this.#options;
+    if (!('isTentative' in read.query && read.query.isTentative) || this.#stopped) return false;
+    if ((raft.committedBound() ?? Infinity) > appliedIndex()) return false;
+    const readIn = term();
+    // Safety: an outcome names the term in which the read ended, and a write in a later term must not confirm it.
+    onDue({ ...read, answer: (outcome) => read.answer(term() === readIn ? outcome : notLeader) });
+    return true;
   }
 
   #hasOlderStamp(stamp: PeerStamp | undefined): boolean {

@@ -13,7 +13,7 @@ import { isLeaseRenewal, isSplitStep, settlesTransaction } from '../../../core/k
 import type { RaftStatus, Term } from '../../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
-import type { ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
+import type { LogEnd, ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
 import type { WaitingRead } from '../../../cluster/replica/pending.ts';
 import type { Observation } from '../../../cluster/replica/read/collections.ts';
 import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
@@ -120,6 +120,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
     try {
       return this.#readable(partition)?.observe(keys);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  logEnd(partition: PartitionId): LogEnd | undefined {
+    try {
+      return this.#readable(partition)?.logEnd();
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;

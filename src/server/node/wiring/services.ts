@@ -1,11 +1,17 @@
 /** Builds the services that the HTTP server calls, on top of a node's subsystems. */
 import { shareReports } from '../../../cluster/admin/shared-reports.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
+import { Delegation } from '../../../cluster/routing/delegation.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
 import { createAdmin, type Admin } from '../../service/admin.ts';
 import type { ServicePorts } from '../../service/backend.ts';
+import { endLeasesTask } from '../../service/leases/end-messages.ts';
+import { LeasePartitions } from '../../service/leases/partitions.ts';
 import { LeaseReaper } from '../../service/leases/reaper.ts';
+import { SharedCleanups } from '../../service/leases/shared-cleanups.ts';
+import { deletePageTask } from '../../service/prefix-delete/page-messages.ts';
+import { deletePageForPeer } from '../../service/prefix-delete/page.ts';
 import { createServices, type Services } from '../../service/services.ts';
 import { Resolver } from '../../service/transactions/resolver.ts';
 import { NodeHealth } from '../health.ts';
@@ -38,15 +44,19 @@ export function buildServices(
   const { parts, map, levels, transport, disks, hints, records, quotas, host } = subsystems;
   const { ports, router, watches, audit, metadata, backups } = subsystems;
   const { config, advertised, clock, identity, storage } = parts;
+  const delegation = new Delegation({ ...ports, termStamp: () => host.termStamp });
   const backend = new NodeKvBackend({
     map,
     levels,
     router,
     sharedReads: subsystems.sharedReads,
+    delegation,
     watches,
     admission: parts.admission,
     refusal: (partition) => host.replicas.refusal(partition),
     leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
+    leads: (partition) => host.replicas.replica(partition)?.leads === true,
+    logEnd: (partition) => host.replicas.logEnd(partition),
     observe: (partition, keys) => host.replicas.observe(partition, keys),
     issueTransactionId: (partition, share, dedup) => host.replicas.issueTransactionId(partition, share, dedup),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),
@@ -65,6 +75,7 @@ export function buildServices(
     quotas,
     limitAdvice: () => (stampedFactor() < limitFactor ? limitAdvice(deployment) : undefined),
   };
+  serveTasks(server, delegation, servicePorts);
   const resolver = new Resolver(servicePorts);
   const reaper = new LeaseReaper(servicePorts);
   const { auth } = metadata;
@@ -97,4 +108,13 @@ export function buildServices(
   restore.register(server);
   const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
   return { services, servicePorts, backend, admin, health, resolver, reaper };
+}
+
+/** The peer that delegates a task has authorized it. */
+function serveTasks(server: RpcServer, delegation: Delegation, ports: ServicePorts): void {
+  const cleanups = new SharedCleanups(ports);
+  delegation.register(server, endLeasesTask, (leases, { partition, deadlineAt }) =>
+    cleanups.end(new LeasePartitions(ports, deadlineAt), partition, leases),
+  );
+  delegation.register(server, deletePageTask, (page, scope, stamp) => deletePageForPeer(ports, page, scope, stamp));
 }

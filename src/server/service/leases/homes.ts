@@ -1,10 +1,20 @@
-/** Chooses the home of a lease that may live anywhere: each partition in turn, except those that do not respond. */
+/**
+ * Chooses the home of a lease that may live anywhere. The partitions that this node leads take turns, because they need
+ * no forwarding. The others take over for those that are full or do not respond.
+ */
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
 import type { Records } from './partitions.ts';
 
 const attemptsMax = 3;
 const avoidMs = 10_000;
+/** After these, another partition may still grant the lease. */
+const partitionFailures: ReadonlySet<Refusal['code']> = new Set([
+  'no_leader',
+  'partition_stopped',
+  'overloaded',
+  'disk_full',
+]);
 
 export class Homes {
   readonly #ports: ServicePorts;
@@ -16,7 +26,7 @@ export class Homes {
   }
 
   /**
-   * A grant that is slow or finds no leader is repeated in another partition, and the first to succeed counts.
+   * A grant that is slow or fails is repeated in another partition, and the first to succeed counts.
    * A slow one is not given up, because the whole cluster may be slow. A surplus lease expires unused.
    */
   grant(timeoutMs: number, grantIn: (home: number) => Promise<Records | Refusal>): Promise<Records | Refusal> {
@@ -25,13 +35,13 @@ export class Homes {
     return new Promise((resolve, reject) => {
       let [left, pending] = [Math.min(attemptsMax, backend.partitions().length), 0];
       let failure: Refusal | undefined;
-      const attempt = (): void => {
-        const home = this.#next();
+      const attempt = (isLocal: boolean): void => {
+        const home = this.#next(isLocal);
         [left, pending] = [left - 1, pending + 1];
         let hasMovedOn = false;
         const moveOn = (): void => {
           this.#avoidedUntil.set(home, clock.monotonicMs() + avoidMs);
-          if (!hasMovedOn && left > 0 && clock.monotonicMs() < deadlineAt) attempt();
+          if (!hasMovedOn && left > 0 && clock.monotonicMs() < deadlineAt) attempt(false);
           hasMovedOn = true;
         };
         const cancelTimer = clock.after(Math.ceil(timeoutMs / attemptsMax), moveOn);
@@ -43,20 +53,21 @@ export class Homes {
             return resolve(result);
           }
           if (failure?.code !== 'outcome_unknown') failure = result;
-          if (result.code === 'no_leader' || result.code === 'partition_stopped') moveOn();
+          if (partitionFailures.has(result.code)) moveOn();
           if (pending === 0) resolve(failure);
         }, reject);
       };
-      attempt();
+      attempt(true);
     });
   }
 
-  #next(): number {
+  #next(isLocal: boolean): number {
     const { backend, clock } = this.#ports;
+    const nowMs = clock.monotonicMs();
     const all = backend.partitions();
-    for (let skipped = 0; ; skipped += 1) {
-      const home = all[this.#turn++ % all.length] as number;
-      if (skipped === all.length || (this.#avoidedUntil.get(home) ?? -Infinity) <= clock.monotonicMs()) return home;
-    }
+    const usable = all.filter((home) => (this.#avoidedUntil.get(home) ?? -Infinity) <= nowMs);
+    const preferred = usable.filter((home) => backend.leads(home) === isLocal);
+    const homes = [preferred, usable].find(({ length }) => length > 0) ?? all;
+    return homes[this.#turn++ % homes.length] as number;
   }
 }

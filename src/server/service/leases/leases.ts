@@ -13,8 +13,10 @@ import { deadlineOf, timeoutOf, type RequestContext } from '../context.ts';
 import { hasSplitSince, withDescendants, type Layout } from '../layout.ts';
 import { checkCount, checkKey } from '../limits.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
+import { endLeases } from './cleanup.ts';
 import { Homes } from './homes.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
+import { inOrder, recordPages } from './listings.ts';
 import { revokeAll, type RevokeAllRequest, type RevokedLeases } from './revoke-all.ts';
 import { SharedCleanups } from './shared-cleanups.ts';
 import { Stubs, type Target } from './stubs.ts';
@@ -128,8 +130,8 @@ export class Leases {
     if (isRefusal(found)) return found;
     const keys: Uint8Array[] = [];
     let moreKeys = false;
-    for (const partition of withDescendants(partitions.layout, [id.home, ...found.stubs])) {
-      const page = await partitions.keys(partition, [id], false);
+    const holders = withDescendants(partitions.layout, [id.home, ...found.stubs]);
+    for await (const [, page] of inOrder(holders, (partition) => partitions.keys(partition, [id]))) {
       if (isRefusal(page)) return page;
       keys.push(...page.keys);
       moreKeys = page.more || keys.length > listedKeysMax;
@@ -144,12 +146,11 @@ export class Leases {
     const refused =
       this.#admit(context) ?? (partitions.exists(id.home) ? undefined : await partitions.unknownHome(id.home));
     if (refused !== undefined) return refused;
-    const ended = await partitions.write(id.home, { step: 'end', ids: [id], owner: this.#requiredOwner(context) });
-    if (isRefusal(ended)) return ended;
-    const [record] = ended.records;
-    if (record === undefined) return notFound;
+    const leases = { ids: [id], owner: this.#requiredOwner(context) };
+    const { records, failure } = await endLeases(partitions, id.home, leases, this.#cleanups.end);
+    const [record] = records;
+    if (record === undefined) return failure ?? notFound;
     if (record.state !== 'ended') return this.#checkOwner(record.owner, context) ?? notOwner;
-    const failure = await this.#cleanups.cleanUp(partitions, record);
     if (failure === undefined) return { type: 'revoked' };
     const detail =
       'The lease has ended, but some of its keys are still being deleted. Repeat the request to wait for them.';
@@ -182,17 +183,12 @@ export class Leases {
   ): Promise<LeasePage | Refusal> {
     const owner = this.#requiredOwner(context);
     const leases: Lease[] = [];
-    for (const home of partitions.layout.partitions.map(({ id }) => id).sort((a, b) => a - b)) {
-      if (after !== undefined && home < after.home) continue;
-      for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
-        const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
-        if (isRefusal(page)) return page;
-        for (const record of page.records) {
-          if (isStub(record) || record.state !== 'active' || (owner !== undefined && record.owner !== owner)) continue;
-          if (leases.length === limit) return { type: 'page', leases, last: leases.at(-1)?.id };
-          leases.push(leaseOf(record, page.logTime));
-        }
-        from = page.records[operationsMax - 1]?.revision;
+    for await (const [, page] of recordPages(() => partitions, after)) {
+      if (isRefusal(page)) return page;
+      for (const record of page.records) {
+        if (isStub(record) || record.state !== 'active' || (owner !== undefined && record.owner !== owner)) continue;
+        if (leases.length === limit) return { type: 'page', leases, last: leases.at(-1)?.id };
+        leases.push(leaseOf(record, page.logTime));
       }
     }
     return { type: 'page', leases, last: undefined };

@@ -5,7 +5,9 @@ import { sleep } from '../../../base/clock.ts';
 import { isQuotaRefusal } from '../../../base/quotas.ts';
 import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
 import { splitKey } from '../../../cluster/map/split-records.ts';
-import type { KvOutcome, KvRequest } from '../../../cluster/routing/requests.ts';
+import type { Tentative } from '../../../cluster/replica/pending.ts';
+import type { Delegated, LeaderTask } from '../../../cluster/routing/delegation.ts';
+import type { KvOutcome, KvRequest, Origin } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { LeaseStep } from '../../../core/kv/commands/lease.ts';
 import type { LeaseId, LeaseQuery, LeaseRecord } from '../../../core/kv/leases.ts';
@@ -20,26 +22,31 @@ export interface Records {
   readonly type: 'leases';
   readonly records: readonly LeaseRecord[];
   readonly logTime: number;
+  readonly origin: Origin;
 }
 
-export type Keys = Extract<CommandResult, { type: 'keys' }>;
+export type Keys = Extract<CommandResult, { type: 'keys' }> & { readonly origin: Origin };
 
 const retryDelayMs = 50;
 
 export class LeasePartitions {
   /** A listing of leases or of their current keys fails if it is older than the partition that is asked. */
   readonly layout: Layout;
+  readonly deadlineAt: number;
   readonly #ports: ServicePorts;
-  readonly #deadlineAt: number;
 
   constructor(ports: ServicePorts, deadlineAt: number, layout = ports.backend.layout()) {
     this.layout = layout;
     this.#ports = ports;
-    this.#deadlineAt = deadlineAt;
+    this.deadlineAt = deadlineAt;
   }
 
   get maySplit(): boolean {
     return this.#ports.backend.maySplit();
+  }
+
+  leads(partition: number): boolean {
+    return this.#ports.backend.leads(partition as PartitionId);
   }
 
   /** Whether this node knows a data partition with this id. If not, `unknownHome` has the response. */
@@ -68,13 +75,31 @@ export class LeasePartitions {
     return this.#send(() => ({ type: 'write', partition: partition as PartitionId, body: body() }), 'leases');
   }
 
-  records(partition: number, query: Exclude<LeaseQuery, { type: 'keys' }>): Promise<Records | Refusal> {
-    const whole = query.type === 'list' && wholeRangeOf(this.layout, partition);
-    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...whole }), 'leases');
+  delegate<Input, Result extends object>(
+    partition: number,
+    task: LeaderTask<Input, Result>,
+    input: Input,
+  ): Promise<Delegated<Result>> {
+    return this.#ports.backend.delegate(task, input, {
+      partition: partition as PartitionId,
+      deadlineAt: this.deadlineAt,
+    });
   }
 
-  async record(partition: number, id: LeaseId): Promise<LeaseRecord | undefined | Refusal> {
-    const found = await this.records(partition, { type: 'records', ids: [id] });
+  records(
+    partition: number,
+    query: Exclude<LeaseQuery, { type: 'keys' }>,
+    how?: Tentative,
+  ): Promise<Records | Refusal> {
+    const whole = query.type === 'list' && wholeRangeOf(this.layout, partition);
+    return this.#send(
+      () => ({ type: 'leases', partition: partition as PartitionId, query, ...whole, ...how }),
+      'leases',
+    );
+  }
+
+  async record(partition: number, id: LeaseId, how?: Tentative): Promise<LeaseRecord | undefined | Refusal> {
+    const found = await this.records(partition, { type: 'records', ids: [id] }, how);
     return isRefusal(found) ? found : found.records[0];
   }
 
@@ -86,10 +111,17 @@ export class LeasePartitions {
     return revisionOf(outcome.point.incarnation, (outcome.lineage?.revisionBase ?? 0) + outcome.point.index);
   }
 
-  keys(partition: number, ids: readonly LeaseId[], includeObsolete: boolean): Promise<Keys | Refusal> {
-    const query = { type: 'keys', ids, includeObsolete } as const;
-    const whole = !includeObsolete && wholeRangeOf(this.layout, partition);
+  /** A page of the keys whose current values belong to the leases. */
+  keys(partition: number, ids: readonly LeaseId[]): Promise<Keys | Refusal> {
+    const query = { type: 'keys', ids, includeObsolete: false } as const;
+    const whole = wholeRangeOf(this.layout, partition);
     return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...whole }), 'keys');
+  }
+
+  /** Like `keys`, but also lists the obsolete attachments, which a cleanup must remove. */
+  attachments(partition: number, ids: readonly LeaseId[], how?: Tentative): Promise<Keys | Refusal> {
+    const query = { type: 'keys', ids, includeObsolete: true } as const;
+    return this.#send(() => ({ type: 'leases', partition: partition as PartitionId, query, ...how }), 'keys');
   }
 
   /**
@@ -98,7 +130,7 @@ export class LeasePartitions {
    */
   async waitFor<Result>(work: Promise<Result>, waitMsMax = Infinity): Promise<Result | undefined> {
     const { clock } = this.#ports;
-    const waitMs = Math.max(1, Math.min(waitMsMax, Math.ceil((this.#deadlineAt - clock.monotonicMs()) / 2)));
+    const waitMs = Math.max(1, Math.min(waitMsMax, Math.ceil((this.deadlineAt - clock.monotonicMs()) / 2)));
     let cancel: (() => void) | undefined;
     const result = await new Promise<Result | undefined>((resolve) => {
       cancel = clock.after(waitMs, () => resolve(undefined));
@@ -109,7 +141,7 @@ export class LeasePartitions {
   }
 
   #execute(request: KvRequest): Promise<KvOutcome> {
-    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.#deadlineAt });
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.deadlineAt });
   }
 
   async #send<Type extends 'leases' | 'keys'>(
@@ -117,15 +149,15 @@ export class LeasePartitions {
     type: Type,
   ): Promise<Extract<Records | Keys, { type: Type }> | Refusal> {
     const { clock } = this.#ports;
-    const deadlineAt = this.#deadlineAt;
+    const { deadlineAt } = this;
     let unknown: Refusal | undefined;
     for (;;) {
       const outcome = await this.#execute(request());
       if (outcome.type === 'done') {
-        const { result, logTime } = outcome;
+        const { result, logTime, origin } = outcome;
         if (result.type === 'rejected') return rejectionOf(result.reason, this.#ports.limitAdvice?.());
         assert(result.type === type, 'a lease request has a result of its kind');
-        return { ...result, logTime } as unknown as Extract<Records | Keys, { type: Type }>;
+        return { ...result, logTime, origin } as unknown as Extract<Records | Keys, { type: Type }>;
       }
       if (outcome.type === 'unknown') unknown = refusalOf(outcome);
       const mayPass = outcome.type === 'unknown' || (outcome.type === 'overloaded' && !isQuotaRefusal(outcome.detail));

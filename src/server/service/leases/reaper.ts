@@ -34,9 +34,9 @@ export class LeaseReaper {
 
   async #expire(partitions: LeasePartitions, home: number, overdue: readonly LeaseRecord[]): Promise<void> {
     const result = await partitions.write(home, { step: 'expire', ids: overdue.map(({ id }) => id) });
-    const ended = isRefusal(result) ? [] : result.records.filter(({ state }) => state === 'ended');
-    this.expired += ended.length;
-    if (ended.length > 0) await cleanUp(partitions, home, ended);
+    if (isRefusal(result)) return;
+    this.expired += result.records.filter(({ state }) => state === 'ended').length;
+    await cleanUp(partitions, home, result.records, { endedBy: result.origin });
   }
 }
 

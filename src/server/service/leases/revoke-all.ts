@@ -1,9 +1,9 @@
 /** Ends all leases of one owner, a page of records at a time. */
-import { operationsMax } from '../../../api/limits.ts';
 import { isStub, type LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
-import { cleanUp } from './cleanup.ts';
+import { endLeases } from './cleanup.ts';
+import { recordPages } from './listings.ts';
 import { LeasePartitions } from './partitions.ts';
 
 export interface RevokeAllRequest {
@@ -32,25 +32,18 @@ export async function revokeAll(
   const stopAt = clock.monotonicMs() + Math.min(workMsMax, timeoutMs / 2);
   let count = 0;
   const layout = backend.layout();
-  for (const home of layout.partitions.map(({ id }) => id).sort((a, b) => a - b)) {
-    if (after !== undefined && home < after.home) continue;
-    for (let from: number | undefined = home === after?.home ? after.revision : 0; from !== undefined;) {
-      const partitions = new LeasePartitions(ports, clock.monotonicMs() + timeoutMs, layout);
-      const page = await partitions.records(home, { type: 'list', after: from, limit: operationsMax });
-      if (isRefusal(page)) return count === 0 ? page : unfinished(page);
-      const leases = page.records.filter((record) => record.owner === owner && !isStub(record));
-      if (leases.length > 0) {
-        const ended = await partitions.write(home, { step: 'end', ids: leases.map(({ id }) => id), owner });
-        if (isRefusal(ended)) return count === 0 ? ended : unfinished(ended);
-        const failure = await cleanUp(partitions, home, ended.records);
-        if (failure !== undefined) return unfinished(failure);
-        count += leases.filter(({ state }) => state === 'active').length;
-      }
-      const revision = page.records.at(-1)?.revision;
-      if (revision !== undefined && clock.monotonicMs() >= stopAt) {
-        return { type: 'revoked', count, last: { home, revision } };
-      }
-      from = page.records.length === operationsMax ? revision : undefined;
+  const partitions = (): LeasePartitions => new LeasePartitions(ports, clock.monotonicMs() + timeoutMs, layout);
+  for await (const [home, page] of recordPages(partitions, after)) {
+    if (isRefusal(page)) return count === 0 ? page : unfinished(page);
+    const leases = page.records.filter((record) => record.owner === owner && !isStub(record));
+    if (leases.length > 0) {
+      const { records, failure } = await endLeases(partitions(), home, { ids: leases.map(({ id }) => id), owner });
+      if (failure !== undefined) return count === 0 && records.length === 0 ? failure : unfinished(failure);
+      count += leases.filter(({ state }) => state === 'active').length;
+    }
+    const revision = page.records.at(-1)?.revision;
+    if (revision !== undefined && clock.monotonicMs() >= stopAt) {
+      return { type: 'revoked', count, last: { home, revision } };
     }
   }
   return { type: 'revoked', count, last: undefined };

@@ -1,70 +1,84 @@
 /**
- * Lets concurrent revokes share the read and the log entry that delete their keys. The leases of a home collect while a
- * cleanup runs there, so a lone revoke does not wait.
+ * Lets concurrent revokes share their listings and log entries. They collect while the previous ones of their partition
+ * list their keys. That involves no other node, so a revoke never waits for the round trip of another.
  *
  * Safety: a revoke succeeds only if a cleanup that included its lease has succeeded. One that is slow or fails may be
  * held up by another lease, so the revoke then runs a cleanup of its own, which any number of nodes may do at once.
  */
 import { operationsMax } from '../../../api/limits.ts';
-import { formatLeaseId, type LeaseRecord } from '../../../core/kv/leases.ts';
+import type { LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
-import type { Refusal } from '../refusal.ts';
-import { cleanUp } from './cleanup.ts';
-import { LeasePartitions } from './partitions.ts';
+import { isRefusal, type Refusal } from '../refusal.ts';
+import { beginEnding, cleanUp, guessKeys, type Ending } from './cleanup.ts';
+import type { EndedLeases, LeasesToEnd } from './end-messages.ts';
+import type { LeasePartitions } from './partitions.ts';
 
-/** How long a cleanup may hold back the next one, and how long a revoke waits for the cleanup that it shares. */
-const holdMsMax = 50;
+/** How long a revoke waits for the cleanup that it shares, and the round trips that it allows in addition. */
 const shareMsMax = 200;
+const shareRoundTrips = 3;
+/** A group has the deadline of its first revoke, from which those of the others differ by at most this. */
+const deadlineSlackMs = 25;
 
-/** The leases that wait for the next cleanup of their home. */
 interface Group {
-  readonly leases: Map<string, LeaseRecord>;
-  /** Resolves to whether all their keys are deleted. */
-  readonly isDone: Promise<boolean>;
+  readonly ids: LeaseId[];
+  readonly deadlineAt: number;
+  /** Set until the group lists its keys. */
+  isOpen: boolean;
+  readonly listing: Promise<unknown>;
+  readonly ending: Promise<Ending | Refusal>;
 }
 
 export class SharedCleanups {
   readonly #ports: ServicePorts;
-  readonly #collecting = new Map<number, Group>();
-  /** By home: resolves when the next cleanup may start. */
-  readonly #turns = new Map<number, Promise<void>>();
+  /** By partition and owner: the newest group, until it has listed its keys. */
+  readonly #groups = new Map<string, Group>();
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
   }
 
-  /** Deletes the keys of a lease that has ended. `partitions` has the caller's deadline. */
-  async cleanUp(partitions: LeasePartitions, lease: LeaseRecord): Promise<Refusal | undefined> {
-    const { home } = lease.id;
-    const turn = this.#turns.get(home);
-    if (turn === undefined) return this.#run(partitions, home, [lease]);
-    const group = this.#collecting.get(home) ?? this.#collect(home, turn);
-    if (group.leases.size < operationsMax) {
-      group.leases.set(formatLeaseId(lease.id), lease);
-      if ((await partitions.waitFor(group.isDone, shareMsMax)) === true) return undefined;
-    }
-    return cleanUp(partitions, home, [lease]);
-  }
+  /** Ends the leases and deletes their keys. `partitions` has the caller's deadline. */
+  readonly end = async (partitions: LeasePartitions, partition: number, leases: LeasesToEnd): Promise<EndedLeases> => {
+    const group = this.#groupFor(partitions, partition, leases);
+    group.ids.push(...leases.ids);
+    const ending = await group.ending;
+    if (isRefusal(ending)) return { records: [], failure: ending };
+    if (group.ids.length === leases.ids.length) return { records: ending.records, failure: await ending.cleaning };
 
-  #collect(home: number, turn: Promise<void>): Group {
-    const { clock, limits } = this.#ports;
-    const leases = new Map<string, LeaseRecord>();
-    const isDone = turn.then(async () => {
-      this.#collecting.delete(home);
-      const partitions = new LeasePartitions(this.#ports, clock.monotonicMs() + limits.requestTimeoutMsDefault);
-      return (await this.#run(partitions, home, [...leases.values()])) === undefined;
+    const records = ending.records.filter((record) => leases.ids.some((id) => isSameLease(id, record.id)));
+    const isClean = ending.cleaning.then((failure) => failure === undefined);
+    const waitMs = shareMsMax + shareRoundTrips * (this.#ports.farthestMs?.() ?? 0);
+    if ((await partitions.waitFor(isClean, Math.ceil(waitMs))) === true) return { records, failure: undefined };
+    return { records, failure: await cleanUp(partitions, partition, records) };
+  };
+
+  #groupFor(partitions: LeasePartitions, partition: number, leases: LeasesToEnd): Group {
+    const { owner } = leases;
+    const name = JSON.stringify([partition, owner]);
+    const newest = this.#groups.get(name);
+    if (newest?.isOpen === true && fits(newest, leases, partitions.deadlineAt)) return newest;
+
+    const ids: LeaseId[] = [];
+    // A group does not queue after one that still waits itself, so it waits for at most one listing.
+    const turn = newest?.isOpen === false ? newest.listing : Promise.resolve();
+    const listing = turn.then(() => {
+      group.isOpen = false;
+      return guessKeys(partitions, partition, { ids, owner });
     });
-    const group = { leases, isDone };
-    this.#collecting.set(home, group);
+    const ending = listing.then((keys) => {
+      if (this.#groups.get(name) === group) this.#groups.delete(name);
+      return beginEnding(partitions, partition, { ids, owner }, keys);
+    });
+    const group: Group = { ids, deadlineAt: partitions.deadlineAt, isOpen: true, listing, ending };
+    this.#groups.set(name, group);
     return group;
   }
+}
 
-  #run(partitions: LeasePartitions, home: number, leases: readonly LeaseRecord[]): Promise<Refusal | undefined> {
-    const cleaning = cleanUp(partitions, home, leases);
-    const turn = partitions.waitFor(cleaning, holdMsMax).then(() => {
-      if (this.#turns.get(home) === turn) this.#turns.delete(home);
-    });
-    this.#turns.set(home, turn);
-    return cleaning;
-  }
+function isSameLease(one: LeaseId, other: LeaseId): boolean {
+  return one.revision === other.revision && one.home === other.home;
+}
+
+function fits(group: Group, { ids }: LeasesToEnd, deadlineAt: number): boolean {
+  return group.ids.length + ids.length <= operationsMax && Math.abs(deadlineAt - group.deadlineAt) <= deadlineSlackMs;
 }

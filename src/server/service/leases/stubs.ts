@@ -8,6 +8,9 @@
  *
  * Safety: an active stub existed when the lease registered its partition, and so before the lease ended. The cleanup
  * therefore finds and closes it. A stub that is opened later is never activated.
+ *
+ * The first reads are tentative. An outdated record has the right owner, and the log checks its state at every step.
+ * Only the absence of a lease needs a linearizable read.
  */
 import { formatLeaseId, type LeaseId, type LeaseRecord } from '../../../core/kv/leases.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -68,7 +71,7 @@ export class Stubs {
       // A split may yet create a partition with this id.
       return refused.code === 'lease_not_found' ? 'unissued' : refused;
     }
-    const stub = partition === id.home ? undefined : await partitions.record(partition, id);
+    const stub = partition === id.home ? undefined : await partitions.record(partition, id, { isTentative: true });
     if (isRefusal(stub)) return stub;
     const record = stub !== undefined && stub.state !== 'pending' ? stub : await findLease(partitions, id);
     if (record === 'unissued') return record;
@@ -105,7 +108,7 @@ async function findLease(
   partitions: LeasePartitions,
   id: LeaseId,
 ): Promise<LeaseRecord | 'gone' | 'unissued' | Refusal> {
-  const lease = await partitions.record(id.home, id);
+  const lease = await partitions.record(id.home, id, { isTentative: true });
   if (lease !== undefined) return lease;
   const revision = await partitions.revision(id.home);
   if (typeof revision !== 'number') return revision;

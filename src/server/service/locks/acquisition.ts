@@ -9,6 +9,7 @@ import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/
 import type { Renewals } from '../leases/renewals.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { Contender } from './contender.ts';
+import { glance } from './glance.ts';
 import { contenderKey, lockPrefix } from './names.ts';
 import type { LockQueue, Place } from './queue.ts';
 import type { LockQueues } from './queues.ts';
@@ -34,6 +35,8 @@ export interface AcquisitionOptions {
   /** Set if the lease was granted for this request, which then renews it, and revokes it unless it gets the lock. */
   readonly ownTtlMs: number | undefined;
   readonly stay: boolean;
+  /** The request first tries without a copy of the queue. */
+  readonly seemsFree: boolean;
   /** On the monotonic clock. */
   readonly waitUntil: number;
 }
@@ -50,13 +53,15 @@ export class Acquisition {
   #waitUntil: number;
   #denied: Refusal | undefined;
   /** Set while the contender is known to have joined the queue and not to have left it. */
-  #queued: { readonly place: Place; readonly queue: LockQueue } | undefined;
+  #queued: { readonly place: Place; readonly ahead: () => Iterable<Place> } | undefined;
+  #seemsFree: boolean;
   #resume: (() => void) | undefined;
 
   constructor(options: AcquisitionOptions) {
     const { ports, context, name, lease, waitUntil } = options;
     this.#options = options;
     this.#waitUntil = waitUntil;
+    this.#seemsFree = options.seemsFree;
     this.#deadlineAt = waitUntil + timeoutOf(ports, context);
     const key = contenderKey(name, formatLeaseId(lease));
     this.#contender = new Contender(ports, key, () => this.#now() + this.#stepContext().timeoutMs);
@@ -95,29 +100,62 @@ export class Acquisition {
   }
 
   async #attempt(): Promise<Grant | Refusal> {
-    const { leases, queues, context, name, lease, value } = this.#options;
+    if (!this.#seemsFree) return this.#attemptWithCopy(undefined);
+    this.#seemsFree = false;
+    const { ports, name, lease, value } = this.#options;
+    const place = (await this.#prepare()) ?? this.#denied ?? (await this.#contender.enqueue(lease, value, undefined));
+    if (isRefusal(place)) return place;
+    const seen = await glance(ports, lockPrefix(name), this.#now() + this.#stepContext().timeoutMs);
+    const ahead = seen?.places.filter(({ revision }) => revision < place.revision) ?? [];
+    this.#queued = { place, ahead: () => ahead };
+    // Safety: the leader that applied the contender's key has every earlier one, and revisions only rise.
+    const isFirst = seen !== undefined && this.#contender.wasServedBy(seen.origin) && ahead.length === 0;
+    const outcome = isFirst ? await this.#confirm(place, place.revision) : undefined;
+    return outcome === undefined || outcome === 'outdated' ? this.#attemptWithCopy(place) : outcome;
+  }
+
+  /** `taken` is the contender's place if it has joined the queue already. */
+  async #attemptWithCopy(taken: Place | undefined): Promise<Grant | Refusal> {
+    const { queues, context, name } = this.#options;
     const { queue, release } = queues.open(lockPrefix(name), context.principal.id);
     const unsubscribe = queue.subscribe(this.#contender.key, () => this.#resume?.());
     try {
-      const put = this.#contender.putOf(lease, value);
-      const prepared = await leases.prepare([put], this.#stepContext());
-      if (isRefusal(prepared)) return prepared;
-      if (prepared.checked(put) !== put) return rejections.lease_not_found;
-      this.#contender.preparedIn = prepared.layout.ownerOf(put.key);
+      const refused = await this.#prepare();
+      if (refused !== undefined) return refused;
       // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
       while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
-      for (let outdated: number | undefined; ;) {
-        const place = this.#obstacle(queue) ?? (await this.#join(queue, outdated));
-        if (isRefusal(place)) return place;
-        this.#queued = { place, queue };
-        const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place, queue));
+      let place = this.#obstacle(queue) ?? (await (taken ? this.#recheck(taken, queue) : this.#join(queue, undefined)));
+      while (!isRefusal(place)) {
+        const own = place;
+        this.#queued = { place, ahead: () => queue.ahead(own) };
+        const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place, queue.revision));
         if (outcome !== 'outdated') return outcome;
-        outdated = place.revision;
+        place = this.#obstacle(queue) ?? (await this.#join(queue, place.revision));
       }
+      return place;
     } finally {
       unsubscribe();
       release();
     }
+  }
+
+  async #prepare(): Promise<Refusal | undefined> {
+    const { leases, lease, value } = this.#options;
+    const put = this.#contender.putOf(lease, value);
+    const prepared = await leases.prepare([put], this.#stepContext());
+    if (isRefusal(prepared)) return prepared;
+    if (prepared.checked(put) !== put) return rejections.lease_not_found;
+    this.#contender.preparedIn = prepared.layout.ownerOf(put.key);
+    return undefined;
+  }
+
+  /** The copy never shows a key that was deleted before it was synced, so a read decides about one that it lacks. */
+  async #recheck(place: Place, queue: LockQueue): Promise<Place | Refusal> {
+    const presence = queue.standing(place) === 'unseen' ? await this.#contender.presence(place) : 'present';
+    if (presence !== 'gone') return typeof presence === 'string' ? place : presence;
+    this.#queued = undefined;
+    const lease = await this.#readLease();
+    return isRefusal(lease) ? lease : removed;
   }
 
   /** A repeated request finds its place by reading, so that waiting commits nothing. */
@@ -162,9 +200,9 @@ export class Acquisition {
    * Safety: the copy of the queue may lag, and a lease ends before its key is deleted. So the key and the lease are
    * read after the wait. Neither comes back once it is gone, so both existed when the first of the reads took effect.
    */
-  async #confirm(place: Place, queue: LockQueue): Promise<Grant | Refusal | 'outdated'> {
+  async #confirm(place: Place, firstSince: number): Promise<Grant | Refusal | 'outdated'> {
     const { lease: id, ownTtlMs } = this.#options;
-    const local = ownTtlMs === undefined ? this.#contender.confirmLocally(place, id, queue.revision) : undefined;
+    const local = ownTtlMs === undefined ? this.#contender.confirmLocally(place, id, firstSince) : undefined;
     if (local !== undefined) return this.#grant(place, local);
     for (;;) {
       const [presence, lease] = await Promise.all([this.#contender.presence(place), this.#readLease()]);
@@ -204,8 +242,8 @@ export class Acquisition {
       return failure;
     }
     if (this.#queued === undefined || failure.code === 'lease_not_found' || (stay && !isDenied)) return failure;
-    const { place, queue } = this.#queued;
-    if ((await contender.leave(place, queue.ahead(place))) === 'left' || isDenied) return failure;
+    const { place, ahead } = this.#queued;
+    if ((await contender.leave(place, ahead())) === 'left' || isDenied) return failure;
     const advice =
       'The contender may still be in the queue, or hold the lock. Repeat the request, or release the lock.';
     return refusal('outcome_unknown', `${advice} ${failure.detail}`);

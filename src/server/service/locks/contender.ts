@@ -1,6 +1,6 @@
 /** The reads and writes of one contender for a lock. The caller has authorized them. */
 import { assert } from '../../../base/assert.ts';
-import type { KvOutcome, KvRequest, Origin } from '../../../cluster/routing/requests.ts';
+import { isSameLeadership, type KvOutcome, type KvRequest, type Origin } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
@@ -107,13 +107,15 @@ export class Contender {
     const state = this.#ports.backend.appliedRead(place.key, id);
     if (state === undefined || state.revision < firstSince) return undefined;
     const { origin, header, lease, incarnation, logTime } = state;
-    const last = this.#lastLeader;
-    if (origin.partition !== last?.partition || origin.nodeId !== last.nodeId || origin.term !== last.term)
-      return undefined;
+    if (!this.wasServedBy(origin)) return undefined;
     if (header?.revision !== place.revision || header.incarnation !== incarnation) return undefined;
     // Only a lease's home knows its deadline.
     if (id.home !== origin.partition || lease?.state !== 'active' || lease.expiresAt <= logTime) return undefined;
     return { type: 'lease', id, ttlMs: lease.ttlMs, remainingMs: lease.expiresAt - logTime, owner: lease.owner };
+  }
+
+  wasServedBy(leader: Origin): boolean {
+    return this.#lastLeader !== undefined && isSameLeadership(leader, this.#lastLeader);
   }
 
   /**
@@ -144,7 +146,7 @@ export class Contender {
   async #isLeased(record: ValueRecord, lease: LeaseId): Promise<boolean | Refusal> {
     if (record.contentType !== contentType) return false;
     const partitions = new LeasePartitions(this.#ports, this.#deadlineAt());
-    const attached = await partitions.keys(partitions.layout.ownerOf(this.key), [lease], false);
+    const attached = await partitions.keys(partitions.layout.ownerOf(this.key), [lease]);
     return isRefusal(attached) ? attached : attached.more || attached.keys.some((key) => this.key.equals(key));
   }
 

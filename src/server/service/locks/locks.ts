@@ -17,6 +17,7 @@ import { resumeScan } from '../scan/cursor.ts';
 import { prefixBounds } from '../scan/merge.ts';
 import { Acquisition, type Grant } from './acquisition.ts';
 import { Contender } from './contender.ts';
+import { glance, type Glance } from './glance.ts';
 import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
 import { checkName, contenderKey, lockPrefix } from './names.ts';
 import { probe } from './probe.ts';
@@ -58,6 +59,8 @@ export class Locks {
   readonly #memory: MemoryBudget;
   readonly #queues: LockQueues;
   readonly #renewals: Renewals;
+  /** In flight, by name. Later contenders wait for them too, and so join in order of arrival. */
+  readonly #glances = new Map<string, Promise<Glance | undefined>>();
   readonly #waitersByName = new Usage();
   readonly #waitersByOwner = new Usage();
 
@@ -149,7 +152,8 @@ export class Locks {
     const { name, value, stay, waitMs } = request;
     const [ports, leases, queues] = [this.#ports, this.#leases, this.#queues];
     const waitUntil = ports.clock.monotonicMs() + waitMs;
-    if (waitMs === 0 && !stay) {
+    const seemsFree = await this.#seemsFree(name, context);
+    if (waitMs === 0 && !stay && !seemsFree) {
       const lease = 'ttlMs' in request.lease ? undefined : request.lease;
       const refused = await probe({ ports, leases, queues, context, name, lease });
       if (refused !== undefined) return refused;
@@ -159,7 +163,7 @@ export class Locks {
         ? await leases.grant({ ttlMs: request.lease.ttlMs, near: lockPrefix(name) }, context)
         : { id: request.lease, ttlMs: undefined };
     if (isRefusal(granted)) return granted;
-    const contender = { name, value, stay, waitUntil, lease: granted.id, ownTtlMs: granted.ttlMs };
+    const contender = { name, value, stay, waitUntil, seemsFree, lease: granted.id, ownTtlMs: granted.ttlMs };
     const acquisition = new Acquisition({ ports, leases, renewals: this.#renewals, queues, context, ...contender });
     const recheck = (): void => {
       const denied = this.#mayContend(name, context);
@@ -174,6 +178,20 @@ export class Locks {
       for (const cancel of subscriptions) cancel?.();
       request.onWaited?.(acquisition.waitedMs);
     }
+  }
+
+  /** Only a hint. Contenders that arrive together need a copy of the queue, and one that exists is as fast. */
+  async #seemsFree(name: string, context: RequestContext): Promise<boolean> {
+    const prefix = lockPrefix(name);
+    const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && !this.#queues.has(prefix);
+    if (isAlone()) {
+      const glancing = glance(this.#ports, prefix, deadlineOf(this.#ports, context));
+      this.#glances.set(
+        name,
+        glancing.finally(() => this.#glances.delete(name)),
+      );
+    }
+    return (await this.#glances.get(name))?.places.length === 0 && isAlone();
   }
 
   /** The outcome shows whether others contend, so a contender needs read access too. */

@@ -36,6 +36,10 @@ export class LockQueues {
     return { queue: shared.queue, release: () => this.#release(shared) };
   }
 
+  has(prefix: Buffer): boolean {
+    return this.#shared.has(prefix.toString('latin1'));
+  }
+
   #start(name: string, prefix: Buffer, owner: string): Shared {
     const shared: Shared = { name, queue: new LockQueue(() => this.#forget(shared)), users: 0 };
     this.#shared.set(name, shared);

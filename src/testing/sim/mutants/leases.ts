@@ -17,8 +17,34 @@ export const leaseMutants = {
     edits: [
       {
         file: 'server/service/leases/shared-cleanups',
-        find: '[...leases.values()])) === undefined',
-        replace: '$& || true',
+        find: '(failure) => failure === undefined',
+        replace: '() => true',
+      },
+    ],
+    storyOnly: true,
+  },
+  'revoke-trusts-guess': {
+    description: 'A revocation deletes only the keys that it listed before the end, and misses a put in between.',
+    edits: [
+      {
+        file: 'server/service/leases/cleanup',
+        find: 'if (page.keys.length === 0) break;',
+        replace: 'if (guessed !== undefined) break; $&',
+      },
+    ],
+  },
+  'revoke-lists-anywhere': {
+    description: 'A revocation accepts the listing of a deposed leader that has not applied the end of the lease.',
+    edits: [{ file: 'server/service/leases/cleanup', find: 'isSameLeadership(page.origin, endedBy)', replace: 'true' }],
+    storyOnly: true,
+  },
+  'lease-absent-tentatively': {
+    description: 'A put believes a deposed leader that does not know its lease, and creates no stub.',
+    edits: [
+      {
+        file: 'server/service/leases/stubs',
+        find: 'if (lease !== undefined) return lease;',
+        replace: '$& if (lease === undefined) return "gone";',
       },
     ],
     storyOnly: true,

@@ -25,4 +25,8 @@ export const lockMutants = {
       },
     ],
   },
+  'free-lock-unchecked': {
+    description: 'A lock that seemed free is granted without a look at the contenders that joined meanwhile.',
+    edits: [{ file: 'server/service/locks/acquisition', find: '&& ahead.length === 0', replace: '' }],
+  },
 } satisfies Record<string, Mutant>;

@@ -3,6 +3,7 @@ import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
 import { lockMutants } from './locks.ts';
+import { prefixDeleteMutants } from './prefix-deletes.ts';
 import { raftMutants } from './raft.ts';
 import { rangeMutants } from './ranges.ts';
 import { readMutants } from './reads.ts';
@@ -23,6 +24,7 @@ export const mutants = {
   ...backupMutants,
   ...leaseMutants,
   ...lockMutants,
+  ...prefixDeleteMutants,
   ...transactionMutants,
   ...rangeMutants,
   ...readMutants,

@@ -6,7 +6,6 @@
  * is then one successful delete of each key, and any other is one delete of unknown outcome. Later reads show whether
  * the keys are gone and whether their neighbours on both sides have survived.
  */
-import type { KvRequest } from '../../../cluster/routing/requests.ts';
 import type { Operation } from '../../history/types.ts';
 import type { Trace } from '../trace.ts';
 import { Violation } from '../violation.ts';
@@ -24,12 +23,24 @@ export interface PrefixDeletesOptions extends ServiceCallOptions {
   /** The clock of the history. */
   readonly now: () => number;
   /** Runs and records a single-key operation. */
-  readonly once: (request: Pick<Operation, 'op' | 'key'>, done: (operation: Operation) => void) => void;
+  readonly once: (
+    request: Pick<Operation, 'op' | 'key'>,
+    done: (operation: Operation) => void,
+    nodes?: readonly SimNode[],
+  ) => void;
   /** Announces a prefix delete. The returned function records its operations. */
   readonly begin: () => (operations: readonly Operation[]) => void;
 }
 
+/** A leader that was cut off, and a key of its partition. */
+export interface IsolatedLeader {
+  readonly node: SimNode;
+  readonly key: string;
+}
+
 interface Round {
+  /** Set for an extra round, which writes through the other nodes and starts its delete at this one. */
+  readonly isolated: IsolatedLeader | undefined;
   readonly prefix: string;
   readonly keys: readonly string[];
   /** The sum of the counts reported so far. */
@@ -57,7 +68,16 @@ export class PrefixDeletes {
     const { scheduler, random, everyMs } = this.#options;
     if (everyMs === 0) return;
     scheduler.after(random.exponential(everyMs), () => {
-      if (!this.#stopped) this.#write();
+      if (!this.#stopped) this.#write(undefined);
+    });
+  }
+
+  /** After `delayMs`, the leader may have a successor without knowing. */
+  testIsolated(isolated: IsolatedLeader, delayMs: number): void {
+    const { scheduler, everyMs, nodes } = this.#options;
+    if (everyMs === 0 || nodes.length === 1) return;
+    scheduler.after(delayMs, () => {
+      if (!this.#stopped) this.#write(isolated);
     });
   }
 
@@ -65,22 +85,27 @@ export class PrefixDeletes {
     this.#stopped = true;
   }
 
-  #write(): void {
-    const { random, once } = this.#options;
+  #write(isolated: IsolatedLeader | undefined): void {
+    const { random, once, nodes } = this.#options;
     this.#rounds += 1;
-    const stem = `prefix-${this.#rounds}:`;
+    const stem = `prefix-${this.#rounds}:${isolated === undefined ? '' : `{${isolated.key}}`}`;
     const prefix = `${stem}/`;
     const keys = Array.from({ length: random.whole(1, keysMax) }, (_, index) => prefix + 'k'.repeat(index));
     // "0" follows "/", so the second neighbour is the exclusive end of the range.
     const written = [...keys, stem, `${stem}0`];
     const outcomes: Operation['outcome'][] = [];
-    for (const key of written) {
-      once({ op: 'put', key }, ({ outcome }) => {
-        if (outcomes.push(outcome) < written.length || this.#stopped) return;
-        if (outcomes.every((one) => one === 'ok')) this.#delete({ prefix, keys, deleted: 0, requests: 0 });
-        else this.start();
-      });
-    }
+    const round = { isolated, prefix, keys, deleted: 0, requests: 0 };
+    const onPut = ({ outcome }: Operation): void => {
+      if (outcomes.push(outcome) < written.length || this.#stopped) return;
+      if (outcomes.every((one) => one === 'ok')) this.#delete(round);
+      else this.#end(round);
+    };
+    const writers = nodes.filter((node) => node !== isolated?.node);
+    for (const key of written) once({ op: 'put', key }, onPut, writers);
+  }
+
+  #end({ isolated }: Round): void {
+    if (isolated === undefined) this.start();
   }
 
   #delete(round: Round): void {
@@ -93,14 +118,14 @@ export class PrefixDeletes {
         ? ({ outcome: 'ok', output: { deleted: true } } as const)
         : ({ outcome: 'unknown', output: null } as const);
       record(round.keys.map((key) => ({ ...common, ...result, key })));
-      if (!this.#stopped) once({ op: 'get', key: random.pick(round.keys) }, () => this.start());
+      if (!this.#stopped) once({ op: 'get', key: random.pick(round.keys) }, () => this.#end(round));
     });
   }
 
   #send(round: Round, cursor: string | undefined, done: (complete: boolean) => void): void {
     const { scheduler, random, nodes, trace, timeoutMs, violated } = this.#options;
-    const node = random.pick(nodes);
-    const request = { prefix: Buffer.from(round.prefix), cursor, mayBeAbandoned: () => false };
+    const node = round.requests === 0 && round.isolated !== undefined ? round.isolated.node : random.pick(nodes);
+    const request = { prefix: Buffer.from(round.prefix), cursor, mayBeAbandoned: () => false, keysAtOnce: pageKeysMax };
     round.requests += 1;
     trace.note(() => `prefix delete of ${round.prefix} by ${node.nodeId} from ${cursor ?? 'the start'}`);
     callService(
@@ -108,7 +133,7 @@ export class PrefixDeletes {
       {
         node,
         waitMs: 2 * timeoutMs,
-        intercept: (step) => (random.chance(refusedShare) ? undefined : shortened(step)),
+        intercept: (step) => (random.chance(refusedShare) ? undefined : step),
         run: (kv) => kv.deletePrefix(request, clientContext(timeoutMs)),
       },
       (reply) => {
@@ -129,9 +154,4 @@ export class PrefixDeletes {
       },
     );
   }
-}
-
-/** A partition may return fewer keys than were asked for. */
-function shortened(step: KvRequest): KvRequest {
-  return step.type === 'range' ? { ...step, range: { ...step.range, limit: pageKeysMax } } : step;
 }

@@ -97,6 +97,10 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
       node.servicePorts() === ports && reads.every((read) => intercept(read) === read)
         ? backend.readShared(reads, options)
         : Promise.resolve([]),
+    delegate: (task, input, scope) =>
+      node.servicePorts() === ports ? backend.delegate(task, input, scope) : Promise.resolve('declined'),
+    leads: (partition) => backend.leads(partition),
+    logEnd: (partition) => (node.servicePorts() === ports ? backend.logEnd(partition) : undefined),
     refusal: (key) => backend.refusal(key),
     maySplit: () => backend.maySplit(),
     layout: () => backend.layout(),

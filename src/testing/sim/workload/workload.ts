@@ -92,7 +92,7 @@ export class Workload {
       everyMs: scansPerPrefixDelete * swarm.data.scanEveryMs,
       timeoutMs: swarm.requestTimeoutMs,
       now: () => this.#now(),
-      once: (request, done) => this.once('prefix', request, done),
+      once: (request, done, nodes) => this.once('prefix', request, done, nodes),
       begin: () => {
         this.#waiting += 1;
         return (operations) => {
@@ -127,8 +127,11 @@ export class Workload {
     const led = new Set(map.partitions.filter((partition) => leader.leads(partition)));
     const isLed = (key: string): boolean => led.has(map.partitionOf(keyHash(Buffer.from(key))));
     const keys = [...this.#hotKeys, ...this.#coldKeys].filter(isLed).slice(0, focusKeysMax);
-    if (keys.length > 0)
-      this.#focuses = focusesForIsolatedLeader(random, leader, { keys, nodes, now: scheduler.now() });
+    const [key] = keys;
+    if (key === undefined) return;
+    const focuses = focusesForIsolatedLeader(random, leader, { keys, nodes, now: scheduler.now() });
+    this.#focuses = focuses;
+    this.#prefixDeletes.testIsolated({ node: leader, key }, focuses[0].endsAt - scheduler.now());
   }
 
   /** The number of operations in flight. */
@@ -137,8 +140,13 @@ export class Workload {
   }
 
   /** Runs and records one operation in addition to those of the regular clients. */
-  once(process: string, request: Pick<Operation, 'op' | 'key'>, done: (operation: Operation) => void): void {
-    this.#begin(process, this.#requests.plain(request.op, request.key), this.#options.nodes, ([operation]) => {
+  once(
+    process: string,
+    request: Pick<Operation, 'op' | 'key'>,
+    done: (operation: Operation) => void,
+    nodes: readonly SimNode[] = this.#options.nodes,
+  ): void {
+    this.#begin(process, this.#requests.plain(request.op, request.key), nodes, ([operation]) => {
       if (operation !== undefined) done(operation);
     });
   }

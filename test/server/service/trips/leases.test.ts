@@ -32,7 +32,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
         () =>
           expectType('lease', kv.leases.grant({ ttlMs }, context)),
     );
-    expect(trips).toEqual({ one: [1, 2], twelve: [2, 2] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 1] });
   });
 
   it('a grant near a key', async () => {
@@ -65,7 +65,15 @@ describe('round trips of leases, locks and prefix deletes', () => {
       const lease = await grant(kv, home);
       return () => put(kv, { ...putOf(away), lease });
     });
-    expect(trips).toEqual({ one: [1, 2], twelve: [9, 10] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [8, 10] });
+  });
+
+  it("the first put in another partition, at the key's leader", async () => {
+    const trips = await tripsOf(async ({ kv, home, away }) => {
+      const lease = await grant(kv, away);
+      return () => put(kv, { ...putOf(home), lease });
+    });
+    expect(trips).toEqual({ one: [1, 2], twelve: [6, 10] });
   });
 
   it('a later put in another partition', async () => {
@@ -92,7 +100,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await batch(kv, puts, 'put');
       return () => expectType('lease', kv.leases.getWithKeys(lease, context));
     });
-    expect(trips).toEqual({ one: [2, 2], twelve: [13, 13] });
+    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
   });
 
   it('a list of leases', async () => {
@@ -100,7 +108,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await grant(kv, home);
       return () => expectType('page', kv.leases.list({ limit: 100, after: undefined }, context));
     });
-    expect(trips).toEqual({ one: [1, 1], twelve: [12, 12] });
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
   });
 
   it('a revoke without keys', async () => {
@@ -108,7 +116,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       const lease = await grant(kv, home);
       return () => expectType('revoked', kv.leases.revoke(lease, context));
     });
-    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 2] });
   });
 
   it("a revoke with a key in the lease's partition", async () => {
@@ -117,7 +125,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await put(kv, { ...putOf(home), lease });
       return () => expectType('revoked', kv.leases.revoke(lease, context));
     });
-    expect(trips).toEqual({ one: [3, 5], twelve: [3, 5] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 2] });
   });
 
   it('a revoke with a key in another partition', async () => {
@@ -126,7 +134,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await put(kv, { ...putOf(away), lease });
       return () => expectType('revoked', kv.leases.revoke(lease, context));
     });
-    expect(trips).toEqual({ one: [3, 5], twelve: [7, 9] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [3, 4] });
   });
 
   it("a revoke of a token's leases", async () => {
@@ -137,7 +145,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       const request = { owner, after: undefined };
       return async () => expect(await kv.leases.revokeAll(request, context)).toMatchObject({ count: 1 });
     });
-    expect(trips).toEqual({ one: [4, 6], twelve: [15, 17] });
+    expect(trips).toEqual({ one: [2, 3], twelve: [2, 3] });
   });
 
   it('a free lock', async () => {
@@ -146,7 +154,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
         () =>
           acquire(kv, name),
     );
-    expect(trips).toEqual({ one: [6, 9], twelve: [6, 9] });
+    expect(trips).toEqual({ one: [3, 9], twelve: [3, 9] });
   });
 
   it('a try of a free lock', async () => {
@@ -155,7 +163,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
         () =>
           acquire(kv, name, { waitMs: 0 }),
     );
-    expect(trips).toEqual({ one: [6, 9], twelve: [6, 9] });
+    expect(trips).toEqual({ one: [3, 9], twelve: [3, 9] });
   });
 
   it("a free lock with the caller's lease", async () => {
@@ -163,7 +171,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       const lease = await grant(kv, home);
       return () => acquire(kv, name, { lease });
     });
-    expect(trips).toEqual({ one: [4, 6], twelve: [4, 6] });
+    expect(trips).toEqual({ one: [1, 6], twelve: [1, 6] });
   });
 
   it('a release', async () => {
@@ -196,7 +204,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await fill(kv, name, 100);
       return () => deletePrefix(kv, name, 100);
     });
-    expect(trips).toEqual({ one: [2, 3], twelve: [3, 3] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [2, 2] });
   });
 
   it('a prefix delete of 100 keys with one tag', async () => {
@@ -204,7 +212,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       await fill(kv, home, 100);
       return () => deletePrefix(kv, home, 100);
     });
-    expect(trips).toEqual({ one: [2, 3], twelve: [2, 3] });
+    expect(trips).toEqual({ one: [1, 2], twelve: [1, 2] });
   });
 
   it('a prefix delete without keys', async () => {

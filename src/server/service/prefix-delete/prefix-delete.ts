@@ -6,18 +6,19 @@
  * partition, and how far that is done: passing its deleted or expired keys again could take the next request's whole
  * time. Keys that a stalled transaction has locked come last, so that they do not block the others.
  */
-import { asBuffer, prefixEnd, successor } from '../../base/bytes.ts';
-import { isMoved, type KvOutcome, type KvRequest } from '../../cluster/routing/requests.ts';
-import { encodeCommand } from '../../core/kv/command.ts';
-import { unconditional, type KeyRange } from '../../core/kv/types.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
-import type { AccessKind, KeyBounds } from './access.ts';
-import type { Recheck } from './auth/streams.ts';
-import type { ServicePorts } from './backend.ts';
-import { forwarded, timeoutOf, type RequestContext } from './context.ts';
-import { hasSplitSince, wholeRangeOf, type Layout } from './layout.ts';
-import { isRefusal, refusal, type Refusal } from './refusal.ts';
-import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from './scan/step-cursor.ts';
+import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
+import { isMoved, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { KeyBounds } from '../access.ts';
+import type { Recheck } from '../auth/streams.ts';
+import type { ServicePorts } from '../backend.ts';
+import { forwarded, timeoutOf, type RequestContext } from '../context.ts';
+import { hasSplitSince, wholeRangeOf, type Layout } from '../layout.ts';
+import { isRefusal, refusal, type Refusal } from '../refusal.ts';
+import { partitionsOf } from '../scan/mark.ts';
+import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from '../scan/step-cursor.ts';
+import { deletePageTask, type PageToDelete } from './page-messages.ts';
+import { deletePage, type DeletedPage, type StepFailure } from './page.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;
@@ -25,6 +26,8 @@ export interface PrefixDeleteRequest {
   readonly cursor: string | undefined;
   /** Whether the client may have left. If so, the delete stops once the timeout has passed. */
   readonly mayBeAbandoned: () => boolean;
+  /** Keys deleted by one log entry. Other writes interleave between entries. The simulator lowers it. */
+  readonly keysAtOnce?: number;
 }
 
 export type PrefixDeleteOutcome =
@@ -34,20 +37,14 @@ export type PrefixDeleteOutcome =
   | { readonly type: 'incomplete'; readonly deleted: number; readonly cause: StepFailure | undefined }
   | Refusal;
 
-export interface StepFailure {
-  readonly kind: AccessKind;
-  readonly outcome: KvOutcome | Refusal;
-}
-
-/** Keys deleted by one log entry. Other writes interleave between entries. */
-const keysAtOnce = 500;
+const keysAtOnceDefault = 500;
 const partitionsAtOnce = 32;
 /** With a cursor, no step starts after this share of the timeout, so the steps in flight finish and are counted. */
 const pauseAfterShare = 0.4;
 
 export async function deletePrefix(
   ports: ServicePorts,
-  { prefix, cursor, mayBeAbandoned }: PrefixDeleteRequest,
+  { prefix, cursor, mayBeAbandoned, keysAtOnce = keysAtOnceDefault }: PrefixDeleteRequest,
   context: RequestContext,
   recheck: Recheck,
 ): Promise<PrefixDeleteOutcome> {
@@ -64,20 +61,14 @@ export async function deletePrefix(
   const timeoutMs = timeoutOf(ports, context);
   const startedAt = clock.monotonicMs();
   const timesSteps = cursor === undefined && context.timeoutMs === undefined;
+  const stepDeadline = (stepAt: number): number => (timesSteps ? stepAt : startedAt) + timeoutMs;
   let refused: Refusal | undefined;
   const removal: Removal = {
     deleted: 0,
     failures: [],
     doneThrough: new Map(),
-    execute: async (request, partition) => {
-      const now = clock.monotonicMs();
-      const deadlineAt = (timesSteps ? now : startedAt) + timeoutMs;
-      const outcome = await backend.execute(request, { ...forwarded(context, deadlineAt), partition });
-      // A leader is not to blame for a step that started with little time left.
-      if (outcome.type !== 'no_leader' || isMoved(outcome) || deadlineAt - now >= timeoutMs / 2) return outcome;
-      const detail = 'the delete was not complete within the timeout';
-      return { type: 'overloaded', partition: outcome.partition, detail, retryAfterMs: 0 };
-    },
+    deletePage: (partition, page) =>
+      sendPage({ ports, context, stepDeadline }, partition, { ...page, limit: keysAtOnce }),
     shouldStop: () => {
       // The caller may have lost access, and a delete of many keys takes long.
       refused ??= recheck();
@@ -89,7 +80,7 @@ export async function deletePrefix(
   };
   let position = start;
   for (;;) {
-    const steps = stepsLeft(plan.partitions, query, position);
+    const steps = stepsLeft(partitionsOf(plan.layout, query), query, position);
     const unfinished = await removeAll(plan, steps, query.to, removal);
     if (unfinished === undefined) return { type: 'deleted', deleted: removal.deleted, cursor: undefined };
     const last = removal.doneThrough.get(unfinished.partition.id);
@@ -112,6 +103,42 @@ export async function deletePrefix(
   return { type: 'incomplete', deleted, cause };
 }
 
+interface PageSender {
+  readonly ports: ServicePorts;
+  readonly context: RequestContext;
+  /** The deadline of a step that starts at this time. */
+  readonly stepDeadline: (stepAt: number) => number;
+}
+
+async function sendPage(
+  { ports, context, stepDeadline }: PageSender,
+  partition: PartitionId,
+  page: PageToDelete,
+): Promise<DeletedPage | StepFailure> {
+  const { backend, clock, limits } = ports;
+  const beganAt = clock.monotonicMs();
+  const execute = async (request: KvRequest): Promise<KvOutcome> => {
+    // All attempts to list the page are one step, and its delete is the next.
+    const stepAt = request.type === 'write' ? clock.monotonicMs() : beganAt;
+    const deadlineAt = stepDeadline(stepAt);
+    const isLate = deadlineAt - stepAt < timeoutOf(ports, context) / 2;
+    const outcome = await backend.execute(request, { ...forwarded(context, deadlineAt), partition });
+    // A leader is not to blame for a step that started with little time left.
+    if (outcome.type !== 'no_leader' || isMoved(outcome) || !isLate) return outcome;
+    return { type: 'overloaded', partition, detail: 'the delete was not complete within the timeout', retryAfterMs: 0 };
+  };
+  const scope = { partition, deadlineAt: stepDeadline(beganAt) };
+  const fence = backend.logEnd(partition);
+  const mayForward = (context.hops ?? 0) < limits.hopsMax;
+  const delegated = mayForward ? await backend.delegate(deletePageTask, { ...page, fence }, scope) : 'declined';
+  // Without a fence, the leader only lists.
+  if (delegated === 'lost' && fence !== undefined) {
+    return { kind: 'write', outcome: { type: 'unknown', partition, detail: 'the leader did not respond' } };
+  }
+  return deletePage(ports, { partition, execute }, page, typeof delegated === 'string' ? undefined : delegated);
+}
+
+/** A cursor counts all partitions, also for a prefix within a tag, so that nodes of all versions agree on it. */
 function planOf(layout: Layout): Plan {
   return { layout, partitions: layout.partitions };
 }
@@ -121,7 +148,10 @@ interface Removal {
   readonly failures: StepFailure[];
   /** The key up to which this request has finished a partition. */
   readonly doneThrough: Map<PartitionId, Uint8Array>;
-  readonly execute: (request: KvRequest, partition: PartitionId) => Promise<KvOutcome>;
+  readonly deletePage: (
+    partition: PartitionId,
+    page: Omit<PageToDelete, 'limit'>,
+  ) => Promise<DeletedPage | StepFailure>;
   /** Checked after each step, so every request makes progress. */
   readonly shouldStop: () => boolean;
 }
@@ -166,24 +196,16 @@ async function removeFrom(
   removal: Removal,
   skipped?: Uint8Array[],
 ): Promise<StepFailure | 'finished' | 'stopped'> {
-  const { execute } = removal;
-  const page = { to, reverse: false, keysOnly: true, limit: keysAtOnce, bytesMax: 1024 * 1024 } as const;
+  const rest = { to, stopsAtLock: skipped !== undefined, ...wholeRangeOf(layout, partition) };
   for (let next = from; ;) {
-    const range: KeyRange = { ...page, from: next, ...(skipped && { stopsAtLock: true }) };
-    const found = await execute({ type: 'range', partition, range, ...wholeRangeOf(layout, partition) }, partition);
-    if (found.type !== 'values') return { kind: 'read', outcome: found };
-    const { values, moreAfter, lockedAt }: typeof found.page = found.page;
-    const [first] = values;
-    if (first !== undefined) {
-      const items = values.map(({ key }) => ({
-        operation: { type: 'delete' as const, key, conditions: unconditional },
-        dedup: undefined,
-      }));
-      const body = encodeCommand({ type: 'batch', items });
-      const done = await execute({ type: 'write', key: first.key, body }, partition);
-      if (done.type !== 'done' || done.result.type !== 'batch') return { kind: 'write', outcome: done };
-      removal.deleted += done.result.results.filter(({ type }) => type === 'deleted').length;
+    const result = await removal.deletePage(partition, { from: next, ...rest });
+    if ('outcome' in result) return result;
+    removal.deleted += result.deleted;
+    if (result.page === undefined) {
+      if (removal.shouldStop()) return 'stopped';
+      continue;
     }
+    const { moreAfter, lockedAt } = result.page;
     if (lockedAt !== undefined) skipped?.push(lockedAt);
     const last = lockedAt ?? moreAfter;
     if (last === undefined) return 'finished';

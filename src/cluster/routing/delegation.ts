@@ -1,0 +1,126 @@
+/**
+ * Hands a task of several steps to the node that leads its partition, where the steps need no forwarding. This is a
+ * single attempt. If the leader is unknown, has changed or is an older version, the caller runs the steps itself.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { call, type Rpc } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { isPartitionId } from '../../network/rpc/shapes.ts';
+import { metadataPartition } from '../map/records.ts';
+import type { PeerStamp } from '../replica/read/confirmers.ts';
+import { bestHint, type LeaderSources } from './best-leader.ts';
+import { beginSearch, neverSent } from './leader-search.ts';
+import { remainingAtPeer } from './peer-deadline.ts';
+
+export interface DelegationPorts extends LeaderSources {
+  readonly clock: Clock;
+  readonly limits: Pick<LimitsConfig, 'forwardReturnMs' | 'requestTimeoutMsMax'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
+  /** This node's current term stamp. */
+  readonly termStamp: () => number;
+}
+
+/** The wire form of a task. Its input travels as plain fields. The decoders return undefined for malformed values. */
+export interface LeaderTask<Input, Result> {
+  /** The name of the peer call. */
+  readonly name: string;
+  readonly decodeInput: (fields: Fields) => Input | undefined;
+  readonly encodeResult: (result: Result) => Fields;
+  readonly decodeResult: (fields: Fields) => Result | undefined;
+}
+
+export interface TaskScope {
+  readonly partition: PartitionId;
+  /** On the monotonic clock. */
+  readonly deadlineAt: number;
+}
+
+/** After `declined`, no step has run. After `lost`, any step may have run, or may still run. */
+export type Delegated<Result> = Result | 'declined' | 'lost';
+
+interface TaskRequest<Input> {
+  readonly partition: PartitionId;
+  readonly input: Input;
+  readonly remainingMs: number;
+  /** Sampled after the caller's request began, so it can confirm the task's reads. */
+  readonly termStamp: number;
+}
+
+/** A peer that does not know a task is asked again after this long, because it may have been upgraded. */
+const olderPeerMs = 10_000;
+
+export class Delegation {
+  readonly #ports: DelegationPorts;
+  readonly #skippedUntil = new Map<NodeId, number>();
+
+  constructor(ports: DelegationPorts) {
+    this.#ports = ports;
+  }
+
+  /** Resolves by the deadline. A task of a partition that this node leads is declined. */
+  async send<Input, Result extends object>(
+    task: LeaderTask<Input, Result>,
+    input: Input,
+    { partition, deadlineAt }: TaskScope,
+  ): Promise<Delegated<Result>> {
+    const { clock, transport, termStamp } = this.#ports;
+    const peer = this.#peerFor(partition);
+    const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
+    if (peer === undefined || leftMs <= 0) return 'declined';
+    const remainingMs = remainingAtPeer(this.#ports, peer, leftMs);
+    // With a very short timeout, the reserve for the response would leave the peer no time for a second step.
+    if (remainingMs < leftMs / 2) return 'declined';
+    const request = { partition, input, remainingMs, termStamp: termStamp() };
+    try {
+      return (await call(transport, peer, rpcOf(task), request, leftMs)) ?? 'lost';
+    } catch (failure) {
+      if (fieldsOf(failure)['kind'] !== 'unknown_call') return neverSent(failure) ? 'declined' : 'lost';
+      this.#skippedUntil.set(peer, clock.monotonicMs() + olderPeerMs);
+      return 'declined';
+    }
+  }
+
+  register<Input, Result extends object>(
+    server: RpcRegistry,
+    task: LeaderTask<Input, Result>,
+    run: (input: Input, scope: TaskScope, stamp: PeerStamp) => Promise<Result | 'declined'>,
+  ): void {
+    const { nodeId, replicas, clock, limits } = this.#ports;
+    server.register(rpcOf(task), ({ partition, input, remainingMs, termStamp }, from) => {
+      if (replicas.leader(partition)?.nodeId !== nodeId) return 'declined';
+      const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
+      return run(input, { partition, deadlineAt }, { nodeId: from, termStamp });
+    });
+  }
+
+  #peerFor(id: PartitionId): NodeId | undefined {
+    const { nodeId, map, transport, clock } = this.#ports;
+    const partition = map.partition(id);
+    const leader = partition && bestHint(this.#ports, beginSearch(partition))?.nodeId;
+    if (leader === undefined || leader === nodeId || !transport.connected(leader)) return undefined;
+    return (this.#skippedUntil.get(leader) ?? -Infinity) <= clock.monotonicMs() ? leader : undefined;
+  }
+}
+
+function rpcOf<Input, Result extends object>(
+  task: LeaderTask<Input, Result>,
+): Rpc<TaskRequest<Input>, Result | 'declined'> {
+  return {
+    name: task.name,
+    decodeRequest(payload) {
+      const { partition, input: encoded, remainingMs, termStamp } = fieldsOf(payload);
+      if (!isPartitionId(partition) || partition === metadataPartition) return undefined;
+      const input = task.decodeInput(fieldsOf(encoded));
+      if (input === undefined || !isCount(remainingMs) || !isCount(termStamp)) return undefined;
+      return { partition, input, remainingMs, termStamp };
+    },
+    encodeResponse: (result) => (result === 'declined' ? null : task.encodeResult(result)),
+    decodeResponse: (payload) => (payload === null ? 'declined' : task.decodeResult(fieldsOf(payload))),
+    malformedReply: 'declined',
+    shutdownReply: () => 'declined',
+  };
+}

@@ -1,0 +1,34 @@
+/** Reads a lock's queue from the state of a leader on this node, which needs neither a round trip nor a watch. */
+import { asBuffer } from '../../../base/bytes.ts';
+import type { Origin } from '../../../cluster/routing/requests.ts';
+import type { ServicePorts } from '../backend.ts';
+import { wholeRangeOf } from '../layout.ts';
+import { prefixBounds } from '../scan/merge.ts';
+import type { Place } from './queue.ts';
+
+/** All contenders at some committed position, which may be outdated. */
+export interface Glance {
+  readonly origin: Origin;
+  readonly places: readonly Place[];
+}
+
+const page = { reverse: false, keysOnly: true, limit: 16, bytesMax: 64 * 1024, stopsAtLock: true } as const;
+
+/** Undefined if this node does not lead the lock's partition, if the queue is long, or if the read fails. */
+export async function glance(
+  { backend }: ServicePorts,
+  prefix: Buffer,
+  deadlineAt: number,
+): Promise<Glance | undefined> {
+  const layout = backend.layout();
+  const partition = layout.ownerOf(prefix);
+  if (!backend.leads(partition)) return undefined;
+  const range = { ...prefixBounds(prefix), ...page };
+  const request = { type: 'range', partition, range, isTentative: true, ...wholeRangeOf(layout, partition) } as const;
+  const found = await backend.execute(request, { route: 'forward', hops: 0, deadlineAt });
+  if (found.type !== 'values') return undefined;
+  const { values, moreAfter, lockedAt } = found.page;
+  if (moreAfter !== undefined || lockedAt !== undefined) return undefined;
+  const places = values.map(({ key, record }) => ({ key: asBuffer(key), revision: record.revision }));
+  return { origin: found.origin, places };
+}

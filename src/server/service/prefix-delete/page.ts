@@ -1,0 +1,106 @@
+/**
+ * Lists one page of a partition's keys and deletes them. On the leader that takes one round trip, because the commit of
+ * the delete confirms the listing (`Tentative`). Other nodes delegate both steps to the leader.
+ */
+import type { LogEnd } from '../../../cluster/replica/options.ts';
+import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
+import type { TaskScope } from '../../../cluster/routing/delegation.ts';
+import { isSameLeadership, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
+import { encodeCommand } from '../../../core/kv/command.ts';
+import { unconditional, type KeyRange, type KeyValue, type RangePage } from '../../../core/kv/types.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { AccessKind } from '../access.ts';
+import type { ServicePorts } from '../backend.ts';
+import type { Refusal } from '../refusal.ts';
+import type { DelegatedPage, PageOutcomes, PageToDelete } from './page-messages.ts';
+
+/** Sends requests to one partition. */
+export interface PageRoute {
+  readonly partition: PartitionId;
+  readonly execute: (request: KvRequest) => Promise<KvOutcome>;
+}
+
+export interface DeletedPage {
+  readonly deleted: number;
+  /** Undefined if the listing may have missed keys, so that the same page must be listed again. */
+  readonly page: RangePage | undefined;
+}
+
+export interface StepFailure {
+  readonly kind: AccessKind;
+  readonly outcome: KvOutcome | Refusal;
+}
+
+type Listed = Extract<KvOutcome, { type: 'values' }>;
+
+const pageBytesMax = 1024 * 1024;
+
+/** Runs the steps that the leader has not run. `delegated` has the outcomes of those that it has. */
+export async function deletePage(
+  { backend }: ServicePorts,
+  route: PageRoute,
+  page: PageToDelete,
+  delegated: PageOutcomes | undefined,
+): Promise<DeletedPage | StepFailure> {
+  const listing = delegated?.listing ?? (await list(route, page, backend.leads(route.partition)));
+  if (listing.type !== 'values') return { kind: 'read', outcome: listing };
+  if (!hasKeys(listing)) return { deleted: 0, page: listing.page };
+  const deletion = delegated?.deletion ?? (await route.execute(deleteOf(listing)));
+  if (deletion.type !== 'done' || deletion.result.type !== 'batch') return { kind: 'write', outcome: deletion };
+  const deleted = deletion.result.results.filter(({ type }) => type === 'deleted').length;
+  // Safety: a deposed leader's listing lacks the keys of its successor, which has then committed the delete.
+  return { deleted, page: isSameLeadership(listing.origin, deletion.origin) ? listing.page : undefined };
+}
+
+/** Serves `prefix.delete`. It uses only the local replica, and leaves the search for another leader to the sender. */
+export async function deletePageForPeer(
+  { backend }: ServicePorts,
+  page: DelegatedPage,
+  { partition, deadlineAt }: TaskScope,
+  stamp: PeerStamp,
+): Promise<PageOutcomes | 'declined'> {
+  const execute = (request: KvRequest): Promise<KvOutcome> =>
+    backend.execute(request, { route: 'redirect', hops: 1, isFromPeer: true, partition, deadlineAt, stamp });
+  const listing = await list({ partition, execute }, page, true);
+  if (needsRouting(listing)) return 'declined';
+  if (listing.type !== 'values' || !hasKeys(listing) || !precedes(listing, page.fence)) return { listing };
+  const deletion = await execute(deleteOf(listing));
+  return needsRouting(deletion) ? { listing } : { listing, deletion };
+}
+
+/**
+ * Whether all keys were written before the request was sent. A log that ends in this leader's term is a prefix of the
+ * leader's (paper 5.3).
+ *
+ * Safety: a request may arrive long after its sender gave up and a retry completed the delete. It must not delete the
+ * keys that were written since. A sender that still waits deletes such a page itself.
+ */
+function precedes({ origin, page }: Listed, fence: LogEnd | undefined): boolean {
+  return fence?.term === origin.term && page.values.every(({ record }) => record.revision <= fence.revision);
+}
+
+/** Safety: no commit follows a listing without keys, so that one is never tentative. */
+async function list(route: PageRoute, page: PageToDelete, isTentative: boolean): Promise<KvOutcome> {
+  const { from, to, splits, limit, stopsAtLock } = page;
+  const stops = stopsAtLock && { stopsAtLock };
+  const range: KeyRange = { from, to, reverse: false, keysOnly: true, limit, bytesMax: pageBytesMax, ...stops };
+  const listing = await route.execute({ type: 'range', partition: route.partition, range, splits, isTentative });
+  return isTentative && listing.type === 'values' && !hasKeys(listing) ? list(route, page, false) : listing;
+}
+
+function hasKeys({ page }: Listed): boolean {
+  return page.values.length > 0;
+}
+
+function deleteOf({ page: { values } }: Listed): KvRequest {
+  const items = values.map(({ key }) => ({
+    operation: { type: 'delete' as const, key, conditions: unconditional },
+    dedup: undefined,
+  }));
+  return { type: 'write', key: (values[0] as KeyValue).key, body: encodeCommand({ type: 'batch', items }) };
+}
+
+/** The request had no effect, and another node or a split's child may serve it. */
+function needsRouting({ type }: KvOutcome): boolean {
+  return type === 'not_leader' || type === 'no_leader' || type === 'shutting_down' || type === 'partition_stopped';
+}

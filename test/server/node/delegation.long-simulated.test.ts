@@ -1,0 +1,109 @@
+/** Revocations, prefix deletes and free locks whose short paths fail, on whole nodes in virtual time. */
+import { expect, test, vi } from 'vitest';
+import type { LeaseId } from '../../../src/core/kv/leases.ts';
+import { RpcServer } from '../../../src/network/rpc/server.ts';
+import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
+import { put } from '../../core/kv/partition.ts';
+import { twoLeaders, write } from './backup-world.ts';
+import { backendOf, deletePrefix, serviceWith } from './deposed-world.ts';
+import { Client, context, p2 } from './lease-world.ts';
+import { start } from './lock-world.ts';
+import { list } from './read-world.ts';
+import { Nodes, p1 } from './world.ts';
+
+const isTask = (name: string): boolean => /(lease\.end|prefix\.delete)$/.test(name);
+
+test('leaders of an older version are asked once, and then get the steps one by one', async () => {
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver.
+  const { register } = RpcServer.prototype;
+  const older = vi.spyOn(RpcServer.prototype, 'register').mockImplementation(function (this: RpcServer, rpc, handler) {
+    if (!isTask(rpc.name)) register.call(this, rpc, handler);
+  });
+  const nodes = await twoLeaders().finally(() => older.mockRestore());
+  const client = new Client(nodes, 'n3');
+  for (let round = 0; round < 2; round += 1) {
+    for (const key of 'abcdef') await write(nodes, 'n3', put(`p/${key}`, 'v'));
+    expect((await nodes.done(deletePrefix(nodes, 'n3'))).outcome).toEqual({ type: 'deleted', deleted: 6 });
+    const lease = await client.grant();
+    for (const partition of [p1, p2]) await client.done(client.put(partition, lease));
+    expect(await client.done(client.kv.leases.revoke(lease, context))).toEqual({ type: 'revoked' });
+    expect([await client.contents(p1), await client.contents(p2)].flat()).toEqual([0, 0, 0, 0, 0, 0]);
+  }
+  expect(nodes.asked.filter(isTask)).toEqual(['n3>n1 prefix.delete', 'n3>n2 prefix.delete']);
+});
+
+test('a node without a replica deletes a prefix and revokes a lease', async () => {
+  const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });
+  const at = nodes.others[0]!;
+  const client = new Client(nodes, at);
+  const lease = await client.grant();
+  await client.done(client.put(p1, lease));
+  await write(nodes, at, put('p/k', 'v'));
+  expect((await nodes.done(deletePrefix(nodes, at))).outcome).toEqual({ type: 'deleted', deleted: 1 });
+  expect(await client.done(client.kv.leases.revoke(lease, context))).toEqual({ type: 'revoked' });
+  expect(await list(nodes, at, '')).toBe('');
+  expect(nodes.asked.filter(isTask)).toHaveLength(2);
+});
+
+test('a revocation whose response is lost never counts as not applied', async () => {
+  const nodes = await twoLeaders();
+  const client = new Client(nodes, 'n3');
+  const lease = await client.grant();
+  const kv = serviceWith(nodes, 'n3', {
+    delegate: () => Promise.resolve('lost'),
+    execute: () => Promise.resolve({ type: 'no_leader', partition: p1, detail: 'lost' }),
+  });
+  expect(await client.done(kv.leases.revoke(lease, context))).toMatchObject({ code: 'outcome_unknown' });
+});
+
+test.each(['n1', 'n2'])('a second revocation at %s finds no lease', async (at) => {
+  const client = new Client(await twoLeaders(), at);
+  const lease = await client.grant();
+  await client.done(client.put(p1, lease));
+  const revoke = () => client.kv.leases.revoke(lease, context);
+  expect(await client.done(revoke().then(revoke))).toMatchObject({ code: 'lease_not_found' });
+});
+
+test('concurrent revocations share three log entries', async () => {
+  const nodes = await twoLeaders();
+  const client = new Client(nodes);
+  const leases: LeaseId[] = [];
+  for (const key of client.keysIn(p1, 20)) {
+    const lease = await client.grant();
+    await client.done(client.kv.batch([put(key, '', { lease })], context, new RequestMemory(client.kv.memory)));
+    leases.push(lease);
+  }
+  const { lastIndex } = nodes.replica('n1').status();
+  await client.done(Promise.all(leases.map((lease) => client.kv.leases.revoke(lease, context))));
+  await nodes.run(100);
+  expect(await client.contents(p1)).toEqual([0, 0, 0]);
+  expect(nodes.replica('n1').status().lastIndex - lastIndex).toBe(3);
+});
+
+test('a grant goes to another leader if the partitions that are led here are full', async () => {
+  const nodes = await twoLeaders();
+  const result = { type: 'rejected', reason: 'too_many_leases' } as const;
+  const kv = serviceWith(nodes, 'n1', {
+    async execute(request, options) {
+      const outcome = await backendOf(nodes, 'n1').execute(request, options);
+      return outcome.type === 'done' && outcome.origin.partition === p1 ? { ...outcome, result } : outcome;
+    },
+  });
+  expect(await new Client(nodes).done(kv.leases.grant({ ttlMs: 1000 }, context))).toMatchObject({ id: { home: 2 } });
+});
+
+test('a contender whose key is deleted before the queue is copied does not wait for it', async () => {
+  const { nodes, ask, lease, release, backend } = await start();
+  const [one, other] = [await lease(), await lease()];
+  const watch = backend().watch.bind(backend());
+  let resume: (() => void) | undefined;
+  vi.spyOn(backend(), 'watch').mockImplementation((call) => new Promise((done) => (resume = () => done(watch(call)))));
+  const { lastIndex } = nodes.replica('n1').status();
+  ask(one, {}, 'n2');
+  await nodes.untilEvent(() => nodes.replica('n1').status().lastIndex > lastIndex, 1000);
+  const second = ask(other);
+  await nodes.until(() => resume !== undefined);
+  await release(other);
+  resume!();
+  expect(await second.done()).toBe('lock_held');
+});
