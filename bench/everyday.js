@@ -2,16 +2,19 @@
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
  *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
- *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE]
+ *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE] [--update FILE]
  *
- * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, set-large and
- * set-at-start. Four more run only if --rows names them: list-10-tables and list-100-tables, after 64 MiB of other
- * writes have moved the keys into table files, and get-120 and list-10-120, with 120 partitions.
+ * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, mirror,
+ * keep-alive, set-large and set-at-start. Four more run only if --rows names them: list-10-tables and list-100-tables,
+ * after 64 MiB of other writes have moved the keys into table files, and get-120 and list-10-120, with 120
+ * partitions.
  *
  * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
  * which sets placement.leaders, or with auto bootstrap.partitions; all other settings are the defaults. etcd3 talks to
  * etcd's leader. For each row all warm up, and then take turns in alternating order. Exits with 1 if a call fails or a
  * goal is missed.
+ *
+ * --update replaces the rows that were run in a file that --out has saved, and keeps its other rows.
  */
 import { Bars, writeReport } from './lib/report.js';
 import { compareRows } from './lib/turns.js';
@@ -37,6 +40,8 @@ export const rows = {
   transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.55 },
   'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3 },
   lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1 },
+  mirror: { title: 'open a mirror of 1,000 keys', operation: 'mirror', callers: 1 },
+  'keep-alive': { title: 'renew a lease', operation: 'keepAlive', callers: 16 },
   'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1.3 },
   'list-10-tables': {
     title: 'list 10 keys in table files',
@@ -64,7 +69,7 @@ export const rows = {
 };
 
 export async function everyday(args) {
-  const { flags, ...report } = await compareRows(args, { rows, program: 'everyday-load.js' });
+  const { flags, ...report } = await compareRows(args, rows);
   const summary = checkGoals(report.medians);
   writeReport(flags, { ...report, summary: summary.results });
   if (!summary.kept) process.exitCode = 1;

@@ -2,7 +2,7 @@
  * Compares what a fleet of services does through the client library and the npm package etcd3.
  *
  *   npm run bench -- fleet [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
- *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE]
+ *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE] [--update FILE]
  *
  * The rows are:
  *
@@ -47,7 +47,7 @@ export const rows = {
 };
 
 export async function fleet(args) {
-  const { flags, ...report } = await compareRows(args, { rows, program: 'fleet-load.js' });
+  const { flags, ...report } = await compareRows(args, rows);
   const summary = new Bars();
   console.log('');
   for (const { row, byTarget } of report.medians) {

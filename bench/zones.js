@@ -16,7 +16,7 @@
  */
 import { connect } from '../dist/client/connect.js';
 import { Zones } from '../dist/testing/chaos/zones.js';
-import { Bars, median, parseFlags, sleep, Table, writeReport } from './lib/report.js';
+import { Bars, median, namesIn, parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { preload, rows } from './lib/zone-calls.js';
 
 const defaults = { parts: 'far,regions', rows: '', 'round-trip': 80, calls: 300, samples: 24, partitions: 12 };
@@ -45,13 +45,6 @@ export async function zones(args) {
   if (get !== undefined) bars.check('round trips of a get, worst region', Math.round(Math.max(...get.byRegion)), 1);
   writeReport(flags, { far, trips, bars: bars.results });
   if (!bars.kept) process.exitCode = 1;
-}
-
-function namesIn(flags, flag, known) {
-  const names = flags[flag].split(',');
-  const unknown = names.find((name) => !known.includes(name));
-  if (unknown !== undefined) throw new Error(`--${flag} has no "${unknown}". Choose from: ${known.join(', ')}`);
-  return names;
 }
 
 function besideFarNode(names, flags) {

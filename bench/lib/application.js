@@ -1,6 +1,6 @@
 /**
- * What the applications of `everyday` and `fleet` share. Each is one client library in a process of its own. A message
- * is a job, `{ library, urls, job, ...arguments }`, and gets one reply.
+ * The jobs and data of an application, which is one client library in a process of its own. A message is a job,
+ * `{ library, urls, isDistant, job, ...arguments }`, and gets one reply.
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -35,19 +35,30 @@ export function serveJobs({ operations, setups }) {
   let begun;
   const jobs = {
     ...setups,
-    preload: (client, { keys }) => inParallel(numbersBelow(keys), 64, (n) => client.set(keyOf(n), anyOf(values))),
-    async begin(client, { library, urls, operation, keys }) {
-      begun = await operations[operation](client, keys, () => libraries[library](urls));
+    async preload(client, { keys }) {
+      // New nodes still load code, so on a busy machine 64 first calls at once can time out.
+      for (const n of numbersBelow(8)) await client.set(keyOf(n), anyOf(values));
+      await inParallel(numbersBelow(keys), 64, (n) => client.set(keyOf(n), anyOf(values)));
+    },
+    async begin(client, { library, urls, isDistant, operation, keys }) {
+      begun = await operations[operation](client, keys, () => libraries[library](urls, { isDistant }));
     },
     prepare: () => begun.prepare(),
     async end() {
       await begun.close?.();
     },
-    async run(client, { callers, seconds }) {
+    async run(client, { callers, seconds, callsMax, pauseMsMax }) {
       const { call, isDone } = begun;
-      const { histogram, succeeded, ...usage } = await closedLoop({ callers, seconds, call, isDone });
+      const { histogram, succeeded, ...usage } = await closedLoop({
+        callers,
+        seconds,
+        callsMax,
+        pauseMsMax,
+        call,
+        isDone,
+      });
       const [p50Ms, p99Ms] = [50, 99].map((percent) => histogram.getValueAtPercentile(percent) / 1000);
-      return { ...usage, calls: succeeded, p50Ms, p99Ms };
+      return { ...usage, calls: succeeded, meanMs: histogram.mean / 1000, p50Ms, p99Ms };
     },
   };
   process.on('message', async ({ job, ...args }) => {
@@ -58,10 +69,10 @@ export function serveJobs({ operations, setups }) {
 let current;
 
 /** Keeps one client for all jobs, as an application does, unless the addresses change. */
-async function clientFor({ library, urls }) {
+async function clientFor({ library, urls, isDistant }) {
   if (current?.addresses !== urls.join()) {
     await current?.client.close();
-    current = { addresses: urls.join(), client: await libraries[library](urls) };
+    current = { addresses: urls.join(), client: await libraries[library](urls, { isDistant }) };
   }
   return current.client;
 }

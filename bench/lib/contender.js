@@ -1,4 +1,5 @@
 /** One side of a comparison of client libraries. */
+import { Zones } from '../../dist/testing/chaos/zones.js';
 import { startCluster } from '../../dist/testing/cluster.js';
 import { Helper } from './helper.js';
 import { cpuSeconds } from './processes.js';
@@ -12,16 +13,20 @@ export class Contender {
   #library;
   #keys;
   #partitions;
-  #program;
+  #roundTripMs;
   #running;
 
-  /** `name` is `etcd3` or a layout of Flotilla's leaders. `program` is the application, as for `Helper`. */
-  constructor(name, program, { keys, partitions }) {
+  /** `name` is `etcd3` or a layout of Flotilla's leaders. `roundTripMs` separates any two of its processes. */
+  constructor(name, { keys, partitions, roundTripMs }) {
     this.#name = name;
-    this.#program = program;
+    this.#roundTripMs = roundTripMs;
     this.#library = name === 'etcd3' ? name : 'flotilla';
     this.#keys = keys;
     this.#partitions = partitions;
+  }
+
+  get name() {
+    return this.#name;
   }
 
   get isFlotilla() {
@@ -55,9 +60,9 @@ export class Contender {
     await this.#ask({ job: 'end' });
   }
 
-  async run({ callers }, runSeconds) {
+  async run({ callers, callsMax, pauseMsMax }, runSeconds) {
     const cpuBefore = cpuSeconds(this.pids());
-    const job = { job: 'run', callers, seconds: runSeconds };
+    const job = { job: 'run', callers, callsMax, pauseMsMax, seconds: runSeconds };
     const { calls, seconds, cpuMicros, ...latency } = await this.#ask(job);
     return {
       target: this.#name,
@@ -80,6 +85,7 @@ export class Contender {
   async stop() {
     await this.#running?.helper.stop();
     await this.#running?.cluster.close();
+    await this.#running?.network?.close();
     this.#running = undefined;
   }
 
@@ -90,15 +96,22 @@ export class Contender {
     const layout = {
       partitions: isAuto && partitions === 12 ? 'auto' : partitions,
       settings: { placement: { leaders: isAuto ? 'together' : this.#name } },
+      timeoutMs: 60_000,
     };
-    const cluster = isEtcd ? await startEtcd() : await startCluster({ ...layout, timeoutMs: 60_000 });
+    const network = this.#roundTripMs === undefined ? undefined : equidistant(layout, this.#roundTripMs);
+    const cluster = await (isEtcd ? startEtcd(network) : (network?.startCluster() ?? startCluster(layout)));
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
-    this.#running = { cluster, pids, partitions, helper: new Helper(this.#program), setups: new Set() };
+    this.#running = { cluster, network, pids, partitions, helper: new Helper('library-load.js'), setups: new Set() };
   }
 
   async #ask(job) {
-    const { cluster, helper } = this.#running;
+    const { cluster, network, helper } = this.#running;
     const urls = this.#library === 'etcd3' ? [await cluster.leaderUrl()] : cluster.nodes.map(({ url }) => url);
-    return helper.ask({ library: this.#library, urls, keys: this.#keys, ...job });
+    return helper.ask({ library: this.#library, urls, isDistant: network !== undefined, keys: this.#keys, ...job });
   }
+}
+
+/** The relay takes etcd's members for clients when they dial, which gives the same distance. */
+function equidistant(layout, roundTripMs) {
+  return new Zones({ ...layout, zones: ['a', 'b', 'c'], clientZone: 'client', roundTripMs });
 }

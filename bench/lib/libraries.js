@@ -1,10 +1,12 @@
-/** The calls that `everyday` and `fleet` compare, in both client libraries. */
+/** The calls that `everyday`, `fleet` and `distance` compare, in both client libraries. */
 import assert from 'node:assert/strict';
 
 const lockTtlSeconds = 10;
 const leaseTtlSeconds = 60;
+/** With HTTP/2's default of 64 KiB, a large response from a distant etcd would take several more round trips. */
+const wideWindow = { 'grpc-node.flow_control_window': 16 * 2 ** 20 };
 
-/** Both libraries have default options, and make each call in their fastest form that gives the same guarantee. */
+/** Both make each call in their fastest form that gives the same guarantee. On loopback, they have default options. */
 export const libraries = {
   async flotilla(urls) {
     const { connect } = await import('../../dist/client/connect.js');
@@ -13,11 +15,19 @@ export const libraries = {
       set: (key, value) => store.set(key, value),
       get: async (key) => (await store.get(key))?.value,
       getAtomic: async (keys) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.value),
-      async list(prefix) {
-        const values = [];
-        for await (const { value } of store.scan({ prefix })) values.push(value);
+      list: (prefix) => scanValues(store, prefix),
+      async openMirror(prefix) {
+        const mirror = await store.mirror(prefix);
+        const values = Array.from(mirror.values(), ({ value }) => value);
+        await mirror.close();
         return values;
       },
+      scanAndSet: (prefix, key, value) =>
+        store.transaction(async (tx) => {
+          const values = await scanValues(tx, prefix);
+          tx.set(key, value);
+          return values;
+        }),
       swap: (keys) =>
         store.transaction(async (tx) => {
           const [first, second] = await tx.getMany(keys);
@@ -31,7 +41,8 @@ export const libraries = {
         assert(results.every(({ type }) => type === 'put'));
       },
       deletePrefix: async (prefix) => (await store.deletePrefix(prefix)).deleted,
-      grant: async () => (await store.leases.grant({ ttl: leaseTtlSeconds })).id,
+      grant: async (ttl = leaseTtlSeconds) => (await store.leases.grant({ ttl })).id,
+      openRenewals: () => ({ keepAlive: (id) => store.leases.keepAlive(id), close: () => undefined }),
       setLeased: (key, value, lease) => store.set(key, value, { lease }),
       revoke: async (id) => assert((await store.leases.revoke(id)).revoked),
       queue: async (name) => (await import('../../dist/client/queue/queue.js')).queue(store, name),
@@ -51,9 +62,9 @@ export const libraries = {
     };
   },
 
-  async etcd3(hosts) {
-    const { Etcd3 } = await import('etcd3');
-    const client = new Etcd3({ hosts });
+  async etcd3(hosts, { isDistant }) {
+    const { Etcd3, Range } = await import('etcd3');
+    const client = new Etcd3({ hosts, ...(isDistant && { grpcOptions: wideWindow }) });
     const readTogether = async (keys) => {
       const success = keys.map((key) => ({ request_range: { key: Buffer.from(key) } }));
       return (await client.kv.txn({ success })).responses.map((response) => response.response_range.kvs[0]);
@@ -63,12 +74,38 @@ export const libraries = {
       get: (key) => client.get(key).buffer(),
       getAtomic: async (keys) => (await readTogether(keys)).map((entry) => entry?.value),
       list: async (prefix) => (await client.getAll().prefix(prefix).exec()).kvs.map(({ value }) => value),
+      async openMirror(prefix) {
+        const { header, kvs } = await client.getAll().prefix(prefix).exec();
+        const watcher = await client.watch().prefix(prefix).startRevision(nextRevision(header)).create();
+        // Closing a mirror does not wait for the server either.
+        void watcher.cancel();
+        return kvs.map(({ value }) => value);
+      },
+      /** The comparison of the range detects a new key, and those of the keys detect a delete. */
+      async scanAndSet(prefix, key, value) {
+        const { start, end } = Range.prefix(prefix);
+        for (;;) {
+          const { header, kvs } = await client.getAll().prefix(prefix).exec();
+          const noneIsNewer = {
+            key: start,
+            range_end: end,
+            target: 'Mod',
+            result: 'Less',
+            mod_revision: nextRevision(header),
+          };
+          const { succeeded } = await client.kv.txn({
+            compare: [noneIsNewer, ...kvs.map(isUnchanged)],
+            success: [{ request_put: { key: Buffer.from(key), value: Buffer.from(value) } }],
+          });
+          if (succeeded) return kvs.map((entry) => entry.value);
+        }
+      },
       /** One read of both keys and one conditional write, which is faster than `stm()`. */
       async swap(keys) {
         for (let succeeded = false; !succeeded;) {
           const entries = await readTogether(keys);
           ({ succeeded } = await client.kv.txn({
-            compare: entries.map(({ key, mod_revision }) => ({ key, target: 'Mod', result: 'Equal', mod_revision })),
+            compare: entries.map(isUnchanged),
             success: entries.map(({ key }, i) => ({ request_put: { key, value: entries[1 - i].value } })),
           }));
         }
@@ -81,7 +118,21 @@ export const libraries = {
         }),
       deletePrefix: async (prefix) => Number((await client.delete().prefix(prefix).exec()).deleted),
       /** `client.lease()` would also open a stream for renewals. */
-      grant: async () => (await client.leaseClient.leaseGrant({ TTL: leaseTtlSeconds })).ID,
+      grant: async (ttl = leaseTtlSeconds) => (await client.leaseClient.leaseGrant({ TTL: ttl })).ID,
+      /** All renewals share one stream, which responds in order. */
+      async openRenewals() {
+        const stream = await client.leaseClient.leaseKeepAlive();
+        const waiting = [];
+        stream.on('data', (response) => waiting.shift()(response));
+        return {
+          async keepAlive(id) {
+            stream.write({ ID: id });
+            const { ID, TTL } = await new Promise((resolve) => waiting.push(resolve));
+            assert(ID === id && Number(TTL) > 0);
+          },
+          close: () => stream.end(),
+        };
+      },
       setLeased: (key, value, lease) => client.put(key).value(value).lease(lease).exec(),
       revoke: (id) => client.leaseClient.leaseRevoke({ ID: id }),
       async watch({ key, prefix }, onValue) {
@@ -93,3 +144,17 @@ export const libraries = {
     };
   },
 };
+
+async function scanValues(reader, prefix) {
+  const values = [];
+  for await (const { value } of reader.scan({ prefix })) values.push(value);
+  return values;
+}
+
+function isUnchanged({ key, mod_revision }) {
+  return { key, target: 'Mod', result: 'Equal', mod_revision };
+}
+
+function nextRevision({ revision }) {
+  return String(Number(revision) + 1);
+}

@@ -28,6 +28,14 @@ export function parseFlags(args, defaults) {
   return flags;
 }
 
+/** Parses a flag that lists some of the `known` names. */
+export function namesIn(flags, flag, known) {
+  const names = flags[flag].split(',');
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`--${flag} has no "${unknown}". Choose from: ${known.join(', ')}`);
+  return names;
+}
+
 /** The printed tables, kept for the HTML report. */
 const printed = [];
 
@@ -114,10 +122,14 @@ function machine() {
  */
 export function writeReport({ out, ...flags }, report, { title = `Bench: ${benchName()}`, sections = [] } = {}) {
   if (out === undefined) return;
-  const about = { date: new Date().toISOString(), command: commandLine(), version: version(), machine: machine() };
+  const about = aboutThisRun();
   writeFileSync(out, `${JSON.stringify({ ...about, flags, ...report }, undefined, 1)}\n`);
   const whole = { title, ...about, sections: [...sections, { tables: printed }] };
   writeFileSync(`${out.replace(/\.json$/, '')}.html`, page(whole));
+}
+
+export function aboutThisRun() {
+  return { date: new Date().toISOString(), command: commandLine(), version: version(), machine: machine() };
 }
 
 function benchName() {
@@ -125,9 +137,11 @@ function benchName() {
   return name === undefined || name.startsWith('-') ? 'compare' : name;
 }
 
-/** The command that started this run, without `--out`. */
+/** The command that started this run, without `--out` and `--update`. */
 function commandLine() {
-  const args = process.argv.slice(2).filter((arg, i, all) => !/^--out(=|$)/.test(arg) && all[i - 1] !== '--out');
+  const args = process.argv
+    .slice(2)
+    .filter((arg, i, all) => !/^--(out|update)(=|$)/.test(arg) && !['--out', '--update'].includes(all[i - 1]));
   const quoted = args.map((arg) => (/^[\w,.:=/-]+$/.test(arg) ? arg : `'${arg}'`));
   return ['npm run bench', ...(quoted.length === 0 ? [] : ['--', ...quoted])].join(' ');
 }

@@ -1,9 +1,9 @@
 /** The systems under test: a Flotilla cluster and a three-node etcd, each new and in a temporary directory. */
 import { spawnSync } from 'node:child_process';
 import http from 'node:http';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { startCluster } from '../../dist/testing/cluster.js';
+import { freePorts } from '../../dist/testing/ports.js';
 import { partitionOf, partitionsWithLeaders } from './partitions.js';
 import { makeDirectory, removeDirectory, spawnTied } from './processes.js';
 import { sleep } from './report.js';
@@ -85,34 +85,26 @@ export function etcdVersion() {
   return /Version: (\S+)/.exec(spawnSync('etcd', ['--version'], { encoding: 'utf8' }).stdout)[1];
 }
 
-async function freePorts(count) {
-  const servers = await Promise.all(
-    Array.from({ length: count }, () => {
-      const server = createServer();
-      return new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)));
-    }),
-  );
-  const ports = servers.map((server) => server.address().port);
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
-  return ports;
-}
-
-export async function startEtcd() {
+/** With `network`, a `Zones`, peers and clients reach each member through its relay. */
+export async function startEtcd(network) {
   const directory = makeDirectory('flotilla-etcd-');
   const ports = await freePorts(6);
-  const members = [0, 1, 2].map((i) => ({
-    name: `e${i + 1}`,
-    client: `http://127.0.0.1:${ports[2 * i]}`,
-    peer: `http://127.0.0.1:${ports[2 * i + 1]}`,
-  }));
-  const initial = members.map(({ name, peer }) => `${name}=${peer}`).join(',');
+  const members = [];
+  for (const name of ['n1', 'n2', 'n3']) {
+    const listener = async (port) => ({
+      direct: `http://127.0.0.1:${port}`,
+      advertised: `http://127.0.0.1:${(await network?.relay(name, port)) ?? port}`,
+    });
+    members.push({ name, client: await listener(ports.pop()), peer: await listener(ports.pop()) });
+  }
+  const initial = members.map(({ name, peer }) => `${name}=${peer.advertised}`).join(',');
   const children = members.map(({ name, client, peer }) =>
     spawnTied(
       'etcd',
       [
         ...['--name', name, '--data-dir', join(directory, name), '--log-level', 'error', '--logger', 'zap'],
-        ...['--listen-client-urls', client, '--advertise-client-urls', client],
-        ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+        ...['--listen-client-urls', client.direct, '--advertise-client-urls', client.advertised],
+        ...['--listen-peer-urls', peer.direct, '--initial-advertise-peer-urls', peer.advertised],
         ...[
           '--initial-cluster',
           initial,
@@ -134,11 +126,12 @@ export async function startEtcd() {
     removeDirectory(directory);
   };
   const status = async ({ client }) =>
-    JSON.parse((await send(statusAgent, 'POST', `${client}/v3/maintenance/status`, { body: '{}' })).body);
+    JSON.parse((await send(statusAgent, 'POST', `${client.direct}/v3/maintenance/status`, { body: '{}' })).body);
   const findLeader = async () => {
     for (const member of members) {
       const { header, leader, raftTerm } = await status(member);
-      if (leader !== undefined && leader === header.member_id) return { url: member.client, leader, raftTerm };
+      if (leader !== undefined && leader === header.member_id)
+        return { url: member.client.advertised, leader, raftTerm };
     }
     return undefined;
   };
@@ -147,7 +140,7 @@ export async function startEtcd() {
     return {
       name: 'etcd',
       pids: () => children.map((child) => child.pid),
-      urls: members.map(({ client }) => client),
+      urls: members.map(({ client }) => client.advertised),
       leaderUrl: async () => (await poll(findLeader, 15_000, 'etcd has no leader')).url,
       servers: async (keys) => [{ url: leader.url, keys }],
       redirects: async () => 0,

@@ -1,12 +1,13 @@
 /** The method of `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up, and then take turns. */
+import { readFileSync, writeFileSync } from 'node:fs';
 import { Contender } from './contender.js';
-import { chooseTargets } from './library-runs.js';
+import { allLayouts, chooseSides } from './library-runs.js';
 import { waitAtRest } from './processes.js';
-import { median, parseFlags, Table } from './report.js';
+import { aboutThisRun, median, parseFlags, Table } from './report.js';
+import { withRerun } from './rerun.js';
 import { etcdVersion } from './targets.js';
 
 const warmUpSecondsMax = 10;
-const allLayouts = ['auto', 'together', 'spread'];
 
 /** The reported figures: column title and decimals. */
 const figures = {
@@ -18,14 +19,14 @@ const figures = {
 };
 
 /**
- * Runs the rows that `args` select, prints the figures, and returns them with the flags. `program` is the application.
+ * Runs the rows that `args` select, prints the figures, and returns them with the flags.
  *
  * A row has a `title`, and the `operation` that `callers` repeat. It may name a `setup` job, which runs once for each
  * cluster, and a number of `partitions`. With `atStart`, each turn has a new cluster. `withoutPeer` omits etcd3. A row
  * that is `onRequest` runs only if `--rows` names it. One that `isPrepared` gets new data before each run, and its
  * clusters are not reused.
  */
-export async function compareRows(args, { rows, program }) {
+export async function compareRows(args, rows) {
   const flags = parseFlags(args, {
     rows: Object.keys(rows)
       .filter((name) => rows[name].onRequest !== true)
@@ -37,12 +38,12 @@ export async function compareRows(args, { rows, program }) {
     'warm-up': warmUpSecondsMax,
     keys: 20_000,
     partitions: 12,
+    update: '',
   });
   const names = chooseRows(rows, flags);
-  const targets = chooseTargets(flags.targets, ['flotilla', 'etcd3']);
-  const contenders = targets
-    .flatMap((target) => (target === 'flotilla' ? chooseLayouts(flags.leaders) : target))
-    .map((name) => new Contender(name, program, flags));
+  const sides = chooseSides(flags);
+  const saved = flags.update === '' ? undefined : JSON.parse(readFileSync(flags.update, 'utf8'));
+  const contenders = sides.map((name) => new Contender(name, flags));
   const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
   const runs = [];
   try {
@@ -61,7 +62,12 @@ export async function compareRows(args, { rows, program }) {
     return { row, title, callers, byTarget: mediansOf(row, runs) };
   });
   printMedians(medians);
-  return { flags, etcd: targets.includes('etcd3') ? etcdVersion() : undefined, runs, medians };
+  const report = { flags, etcd: sides.includes('etcd3') ? etcdVersion() : undefined, runs, medians };
+  if (saved !== undefined) {
+    const updated = withRerun(saved, { ...aboutThisRun(), ...report }, Object.keys(rows));
+    writeFileSync(flags.update, `${JSON.stringify(updated, undefined, 1)}\n`);
+  }
+  return report;
 }
 
 function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'warm-up': warmUpSeconds }) {
@@ -73,13 +79,6 @@ function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'warm-
   if (!(Number.isInteger(partitions) && partitions > 0)) throw new Error('--partitions must be a positive integer');
   if (warmUpSeconds > warmUpSecondsMax) throw new Error(`--warm-up must be at most ${warmUpSecondsMax}`);
   return all.filter((name) => chosen.includes(name));
-}
-
-function chooseLayouts(list) {
-  const layouts = [...new Set(list.split(','))];
-  const unknown = layouts.find((layout) => !allLayouts.includes(layout));
-  if (unknown !== undefined) throw new Error(`--leaders accepts auto, together and spread, not "${unknown}"`);
-  return layouts;
 }
 
 async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSeconds }) {

@@ -1,5 +1,5 @@
 /** The tables that compare Flotilla with etcd. Each function takes saved results and returns Markdown. */
-import { figure, ratio, table } from './format.js';
+import { capitalized, figure, geometricMean, ratio, table } from './format.js';
 
 const layouts = { auto: 'One partition', together: '12, leaders together', spread: '12, leaders spread' };
 
@@ -86,12 +86,4 @@ function concurrentSets({ medians }) {
 
 function rateAndRatio(own) {
   return own.ratio === undefined ? figure(own.perSecond) : `${figure(own.perSecond)} (${ratio(own.ratio)})`;
-}
-
-function geometricMean(values) {
-  return Math.exp(values.reduce((sum, value) => sum + Math.log(value), 0) / values.length);
-}
-
-function capitalized(text) {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -22,7 +22,12 @@ export function table(titles, rows, textColumns = 1) {
 }
 
 /** The command, the saved results, and what they were measured on. */
-export function source(name, { command, version, machine, etcd, flags }) {
+export function source(name, result) {
+  const reruns = (result.reruns ?? []).map((rerun) => `Some rows come from a later run: ${sourceOfRun(name, rerun)}`);
+  return [sourceOfRun(name, result), ...reruns].join('\n\n');
+}
+
+function sourceOfRun(name, { command, version, machine, etcd, flags }) {
   const software = [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...(etcd ? [`etcd ${etcd}`] : [])];
   // In these two, the flag applies only to a part.
   const warmUp =
@@ -33,4 +38,12 @@ export function source(name, { command, version, machine, etcd, flags }) {
     `\`${command}\` ([data](../../bench/results/${name}.json))\n` +
     `with ${software.join(', ')}, on ${machine.cores} cores of an ${machine.model.trim()}.${warmUp}`
   );
+}
+
+export function geometricMean(values) {
+  return Math.exp(values.reduce((sum, value) => sum + Math.log(value), 0) / values.length);
+}
+
+export function capitalized(text) {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -5,6 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
+import { distance, distanceHeadline } from './distance.js';
 import { source } from './format.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
 import { zones } from './zones.js';
@@ -18,9 +19,13 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 const sections = {
   ...{ everyday: byLayout, fleet: byLayout, uncounted: byLayout, client: manyCallers, compare: plainHttp },
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
+  distance,
   scale,
   traffic,
 };
+
+/** The parts of the README, which draw on all results. */
+const headlines = { headline, distanceHeadline };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
 
@@ -33,7 +38,7 @@ export function readResults() {
 export function withFigures(page, results) {
   return page.replaceAll(generatedPart, (_, name) => {
     const parts =
-      name === 'headline' ? [headline(results)] : [sections[name](results[name]), source(name, results[name])];
+      name in headlines ? [headlines[name](results)] : [sections[name](results[name]), source(name, results[name])];
     return [`<!-- bench ${name} -->`, ...parts, '<!-- end -->'].join('\n\n');
   });
 }

@@ -1,6 +1,7 @@
 /** The figures of the README and the benchmark page are those of the saved results. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
+import { withRerun } from '../../bench/lib/rerun.js';
 import { byLayout, headline } from '../../bench/manual/comparisons.js';
 import { generatedPart, pageFiles, readResults, withFigures } from '../../bench/manual/pages.js';
 
@@ -62,6 +63,18 @@ describe('a comparison', () => {
   test('leaves a remembered count out of the mean', () => {
     const shown = byLayout({ medians: [row('count', 16_000, 500), row('set', 250, 500)] });
     expect(shown).toContain('| Geometric mean, without the repeated count |  |  | **0.25** |');
+  });
+
+  test('takes rows from a later run, and names only the runs that it still shows', () => {
+    const order = ['get', 'mirror', 'set'];
+    const saved = { runs: [], medians: [row('get', 1, 1), row('set', 1, 1)] };
+    const first: unknown = withRerun(saved, { command: 'first', runs: [], medians: [row('get', 2, 2)] }, order);
+    const medians = [row('get', 3, 3), row('mirror', 3, 3)];
+    expect(withRerun(first, { command: 'second', runs: [], medians }, order)).toEqual({
+      runs: [],
+      medians: [...medians, row('set', 1, 1)],
+      reruns: [{ command: 'second', rows: ['get', 'mirror'] }],
+    });
   });
 
   test('in the README includes the worst call of each layout', () => {

@@ -1,6 +1,6 @@
-/** The application of `npm run bench -- fleet`. Every call checks its result. */
+/** The calls of `npm run bench -- fleet`. Every call checks its result. */
 import assert from 'node:assert/strict';
-import { anyOf, below, checkValues, keyOf, numbersBelow, serveJobs, values, valuesOf } from './application.js';
+import { anyOf, below, checkValues, keyOf, numbersBelow, values, valuesOf } from './application.js';
 import { inParallel } from './requests.js';
 
 const clientCount = 64;
@@ -46,7 +46,7 @@ class Deliveries {
   };
 }
 
-const operations = {
+export const operations = {
   firstCount(client, keys) {
     const prefixes = [];
     let ranges = 0;
@@ -138,7 +138,7 @@ const operations = {
   },
 };
 
-const setups = {
+export const setups = {
   fillBulk: (client) => inParallel(numbersBelow(bulk.keys), 64, (n) => client.set(bulkKey(n), anyOf(bulk.values))),
 
   async fillQueue(client) {
@@ -146,5 +146,3 @@ const setups = {
     await inParallel(numbersBelow(queuedJobs), 256, (number) => jobs.add({ number }));
   },
 };
-
-serveJobs({ operations, setups });

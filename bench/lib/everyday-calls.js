@@ -1,11 +1,16 @@
-/** The application of `npm run bench -- everyday`. Every call checks its result. */
-import { anyOf, below, checkValues, keyOf, numbersBelow, serveJobs, values, valuesOf } from './application.js';
+/** The calls of `npm run bench -- everyday` and `distance`. Every call checks its result. */
+import { randomUUID } from 'node:crypto';
+import { anyOf, below, checkValues, keyOf, numbersBelow, values, valuesOf } from './application.js';
 import { inParallel } from './requests.js';
 
 const largeValueBytes = 16 * 1024;
 const largeValues = valuesOf(largeValueBytes);
 /** More than two memtables of the default size. */
 const fillBytes = 64 * 2 ** 20;
+const firstThousand = keyOf(0).slice(0, -3);
+/** One for each caller. They outlast the turns of the other targets. */
+const renewedLeases = 16;
+const renewedTtlSeconds = 3600;
 
 function distinctKeys(count, keys) {
   const chosen = new Set();
@@ -13,7 +18,7 @@ function distinctKeys(count, keys) {
   return [...chosen];
 }
 
-const operations = {
+export const operations = {
   set: (client, keys) => ({ call: () => client.set(keyOf(below(keys)), anyOf(values)) }),
   setLarge: (client) => ({ call: () => client.set(`large/${below(1000)}`, anyOf(largeValues)) }),
   get: (client, keys) => ({ call: async () => checkValues([await client.get(keyOf(below(keys)))], 1) }),
@@ -26,8 +31,39 @@ const operations = {
   list100: (client, keys) => ({
     call: async () => checkValues(await client.list(keyOf(below(keys)).slice(0, -2)), 100),
   }),
+  list1000: (client, keys) => ({
+    call: async () => checkValues(await client.list(firstThousand), Math.min(keys, 1000)),
+  }),
+  mirror: (client, keys) => ({
+    call: async () => checkValues(await client.openMirror(firstThousand), Math.min(keys, 1000)),
+  }),
+  scanAndSet: (client, keys) => ({
+    async call() {
+      const key = keyOf(below(keys));
+      checkValues(await client.scanAndSet(key.slice(0, -1), key, anyOf(values)), 10);
+    },
+  }),
+  connect: (client, keys, connect) => ({
+    async call() {
+      const own = await connect();
+      await own.set(keyOf(below(keys)), anyOf(values));
+      await own.close();
+    },
+  }),
+  async keepAlive(client) {
+    const leases = await Promise.all(numbersBelow(renewedLeases).map(() => client.grant(renewedTtlSeconds)));
+    const renewals = await client.openRenewals();
+    return {
+      call: (caller) => renewals.keepAlive(leases[caller]),
+      async close() {
+        renewals.close();
+        await Promise.all(leases.map((lease) => client.revoke(lease)));
+      },
+    };
+  },
   swap: (client, keys) => ({ call: () => client.swap(distinctKeys(2, keys)) }),
   lock: (client) => ({ call: (caller) => client.lock(`lock/${caller}`) }),
+  lockNew: (client) => ({ call: () => client.lock(`lock/${randomUUID()}`) }),
   async watch(client) {
     const waiting = new Map();
     const close = await client.watch({ prefix: 'watched/' }, (value) => waiting.get(value)?.());
@@ -41,10 +77,8 @@ const operations = {
   },
 };
 
-const setups = {
+export const setups = {
   /** Writes other keys, which moves the preloaded keys from the memtable into table files. */
   fill: (client) =>
     inParallel(numbersBelow(fillBytes / largeValueBytes), 16, (n) => client.set(`fill/${n}`, anyOf(largeValues))),
 };
-
-serveJobs({ operations, setups });
