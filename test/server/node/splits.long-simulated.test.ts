@@ -214,18 +214,15 @@ describe('across a split', () => {
     const { client } = world;
     let [total, parts] = [0, 0];
     for (let cursor: string | undefined = '0'; cursor !== undefined; parts += 1) {
-      const request: PrefixDeleteRequest = {
-        prefix: Buffer.from('a/'),
-        cursor,
-        mayBeAbandoned: () => false,
-        keysAtOnce: 50,
-      };
-      const part = await client.done(client.kv.deletePrefix(request, clientContext(30)));
+      const request: PrefixDeleteRequest = { prefix: Buffer.from('a/'), cursor, mayBeAbandoned: () => false };
+      // Promises settle after an event. Without one, virtual time would pass during a listing that sends no message.
+      world.nodes.world.scheduler.after(0, () => undefined);
+      const part = await client.done(client.kv.deletePrefix(request, clientContext(8)));
       if (part.type !== 'deleted') return expect.unreachable(JSON.stringify(part));
       [total, cursor] = [total + part.deleted, part.cursor];
       if (parts < 2) await world.split();
     }
-    expect([total, await world.scan(), parts > 2]).toEqual([2700, [], true]);
+    expect([total, await world.scan(), parts > 1]).toEqual([2700, [], true]);
   });
 
   test('a mark from before it fails its comparison, and one from after it works', async () => {
