@@ -10,6 +10,7 @@ import type { AcquireRequest } from '../../../server/service/locks/locks.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import { LockChecker } from '../checkers/lock-checker.ts';
 import type { Trace } from '../trace.ts';
+import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { call, outcomeOf, sleep } from './client.ts';
 import { clientContext } from './context.ts';
@@ -35,6 +36,9 @@ const thinkMs = 600;
 const waitMsMax = 2000;
 /** Requests are held back and sent to one node at this interval, so that some arrive together. */
 const beatMs = 200;
+/** The mean time between races for a new lock, and the TTL of their leases. */
+const raceEveryMs = 2000;
+const raceTtlMs = 2000;
 
 export class LockClients {
   readonly checker = new LockChecker();
@@ -55,6 +59,7 @@ export class LockClients {
       }
     };
     for (let count = 0; count < contenders; count += 1) contend().catch(violated);
+    this.#raceForNewLocks().catch(violated);
   }
 
   stop(): void {
@@ -67,6 +72,26 @@ export class LockClients {
     if (typeof grant !== 'object') return false;
     await this.#hold(grant, this.#keepAlive(grant.lease));
     return true;
+  }
+
+  /** A leader grants a lock that seems free without a copy of its queue, but the main lock is rarely free. */
+  async #raceForNewLocks(): Promise<void> {
+    const { random, scheduler, nodes, timeoutMs } = this.#options;
+    for (let race = 0; ; race += 1) {
+      await this.#sleep(random.exponential(raceEveryMs));
+      if (this.#stopped) return;
+      const lease = { ttlMs: raceTtlMs };
+      const request = { name: `race-${race}`, lease, value: Buffer.alloc(0), waitMs: 1, stay: false };
+      // No lease can have expired by then, whatever the drift of the clocks.
+      const heldUntil = scheduler.now() + raceTtlMs / 2;
+      const wins = async (node: SimNode): Promise<boolean> => {
+        await this.#sleep(random.exponential(beatMs / 10));
+        const outcome = await this.#call((kv) => kv.locks.acquire(request, clientContext(timeoutMs)), node);
+        return outcome?.type === 'granted' && scheduler.now() < heldUntil;
+      };
+      const holders = (await Promise.all(nodes.map(wins))).filter(Boolean).length;
+      if (holders > 1) throw new Violation('locks', `${request.name} has ${holders} holders`);
+    }
   }
 
   async #contendWithLease(): Promise<void> {
