@@ -8,6 +8,7 @@ const storyFiles = [
   () => import('./seeded/restore.ts'),
   () => import('./seeded/locks.ts'),
   () => import('./seeded/prefix-deletes.ts'),
+  () => import('./seeded/renewals.ts'),
   () => import('./seeded/cluster.ts'),
   () => import('./seeded/watch.ts'),
   () => import('./seeded/backup.ts'),

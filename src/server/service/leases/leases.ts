@@ -19,6 +19,7 @@ import { byPartition, LeasePartitions } from './partitions.ts';
 import { inOrder, recordPages } from './listings.ts';
 import { revokeAll, type RevokeAllRequest, type RevokedLeases } from './revoke-all.ts';
 import { SharedCleanups } from './shared-cleanups.ts';
+import { SharedRenewals } from './shared-renewals.ts';
 import { Stubs, type Target } from './stubs.ts';
 
 export { formatLeaseId, parseLeaseId, unknownLease, type LeaseId } from '../../../core/kv/leases.ts';
@@ -65,6 +66,7 @@ const listedKeysMax = 1000;
 export class Leases {
   readonly #ports: ServicePorts;
   readonly #access: KeyAccess;
+  readonly #renewals: SharedRenewals;
   readonly #stubs: Stubs;
   readonly #homes: Homes;
   readonly #cleanups: SharedCleanups;
@@ -72,6 +74,7 @@ export class Leases {
   constructor(ports: ServicePorts, access: KeyAccess) {
     this.#ports = ports;
     this.#access = access;
+    this.#renewals = new SharedRenewals(ports);
     this.#stubs = new Stubs(ports.clock);
     this.#homes = new Homes(ports);
     this.#cleanups = new SharedCleanups(ports);
@@ -103,14 +106,21 @@ export class Leases {
     if (refused !== undefined) return refused;
     const partitions = this.#partitions(context);
     const owner = this.#requiredOwner(context);
+    const timeoutMs = timeoutOf(this.#ports, context);
     const results = new Map<string, Lease | Refusal>();
     await Promise.all(
       byPartition(ids, ({ home }) => [home]).map(async ([home, group]) => {
         const renewed = await (partitions.exists(home)
-          ? partitions.write(home, { step: 'renew', ids: group, owner })
+          ? this.#renewals.renew(partitions, { home, ids: group, owner, timeoutMs })
           : partitions.unknownHome(home));
-        if (isRefusal(renewed)) for (const id of group) results.set(formatLeaseId(id), renewed);
-        else for (const one of renewed.records) results.set(formatLeaseId(one.id), this.#show(one, renewed, context));
+        for (const id of new Set(group.map(formatLeaseId))) {
+          if (isRefusal(renewed)) {
+            results.set(id, renewed);
+            continue;
+          }
+          const record = renewed.records.get(id);
+          if (record !== undefined) results.set(id, this.#show(record, renewed, context));
+        }
       }),
     );
     return ids.map((id) => results.get(formatLeaseId(id)) ?? notFound);

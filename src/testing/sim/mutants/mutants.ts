@@ -7,6 +7,7 @@ import { prefixDeleteMutants } from './prefix-deletes.ts';
 import { raftMutants } from './raft.ts';
 import { rangeMutants } from './ranges.ts';
 import { readMutants } from './reads.ts';
+import { renewalMutants } from './renewals.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { splitMutants } from './splits.ts';
@@ -22,6 +23,7 @@ export const mutants = {
   ...clusterMutants,
   ...watchMutants,
   ...backupMutants,
+  ...renewalMutants,
   ...leaseMutants,
   ...lockMutants,
   ...prefixDeleteMutants,
