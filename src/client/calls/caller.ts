@@ -252,10 +252,13 @@ export class Caller {
     return state;
   }
 
-  #choose({ call, refusedBy }: CallState): Target {
+  #choose({ call, refusedBy, attempts }: CallState): Target {
     const { routing } = this;
     if (call.key !== undefined) {
       const partition = routing.leaders.partitionOf(call.key);
+      // Without the map, a redirect would also cost an identity check of the leader. A retry accepts one, because it
+      // may be the only way to learn of another node.
+      if (partition === undefined) return { node: this.#nodes.any(refusedBy), forward: attempts === 0 };
       return call.viaFollower === true ? routing.forRead(partition, refusedBy) : routing.choose(partition, refusedBy);
     }
     if (call.partition !== undefined) return routing.forPartition(call.partition, refusedBy);

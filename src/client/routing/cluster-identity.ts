@@ -51,28 +51,6 @@ export function plaintextRefused({ status, body }: NodeResponse): HttpFailure | 
   return { ...failureOf(reason), noEffect: true, tlsFailed: true };
 }
 
-/**
- * The cluster that most addresses belong to, given the id that one reported and a way to ask each of the others. A tie
- * goes to `first`. Resolves as soon as one cannot lose, so one unresponsive address in three costs no time.
- */
-export function mostCommonCluster(first: string, others: readonly (() => Promise<Identity>)[]): Promise<string> {
-  const votes = [first];
-  const votesFor = (id: string): number => votes.filter((vote) => vote === id).length;
-  const firstWins = (): boolean => 2 * votesFor(first) > others.length;
-  if (firstWins()) return Promise.resolve(first);
-  return new Promise((resolve) => {
-    const counted = others.map(async (ask) => {
-      const identity = await ask();
-      if (identity.type === 'node' && identity.clusterId !== '') votes.push(identity.clusterId);
-      const winner = firstWins() ? first : votes.find((id) => 2 * votesFor(id) > others.length + 1);
-      if (winner !== undefined) resolve(winner);
-    });
-    void Promise.all(counted).then(() => {
-      resolve(votes.reduce((best, id) => (votesFor(id) > votesFor(best) ? id : best)));
-    });
-  });
-}
-
 function clusterIdIn(body: Buffer): string | undefined {
   try {
     const { clusterId } = JSON.parse(body.toString()) as { readonly clusterId?: unknown };

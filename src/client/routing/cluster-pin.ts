@@ -15,13 +15,14 @@ import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { hostOf } from '../http/addresses.ts';
-import { identify, mostCommonCluster, plaintextRefused, type Identity } from './cluster-identity.ts';
+import { identify, plaintextRefused, type Identity } from './cluster-identity.ts';
 import { exceedsProxyLimit, foreignReason } from '../http/foreign-response.ts';
 import { failureOf, type NodeResponse, type HttpFailure, type HttpRequest } from '../http/exchange.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
 import type { LoopStalls } from '../http/loop-stalls.ts';
 import { clientLimits } from '../limits.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
+import { ClusterVote } from './cluster-vote.ts';
 import { FirstContact } from './first-contact.ts';
 import type { Nodes } from './nodes.ts';
 import { detectReplacement } from './replaced-cluster.ts';
@@ -54,7 +55,7 @@ export class ClusterPin {
   readonly #guard: TokenGuard;
   #clusterId: string | undefined;
   #hasMetOtherCluster = false;
-  #vote: Promise<string> | undefined;
+  readonly #vote: ClusterVote;
   readonly #firstContact: FirstContact;
   readonly #checks = new Map<string, Check>();
   /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
@@ -69,6 +70,7 @@ export class ClusterPin {
     this.#clusterId = clusterId;
     // A token goes only to an address that has identified itself.
     this.#possibleProxies = new Set(guard.hasToken ? [] : nodes.named);
+    this.#vote = new ClusterVote(nodes.named, (node, timeoutMs) => this.#identify(node, timeoutMs));
     this.#firstContact = new FirstContact({
       named: nodes.named,
       clusterId,
@@ -183,11 +185,13 @@ export class ClusterPin {
   #check(node: string, timeoutMs = voteMsMin): Check {
     const running = this.#checks.get(node);
     if (running !== undefined) return running;
+    const voteMs = Math.min(identifyTimeoutMs, Math.max(voteMsMin, timeoutMs));
     const result = this.#identify(node, identifyTimeoutMs).then((identity) => {
       check.isPending = false;
       clearTimeout(check.rivalsTimer);
-      return this.#judge(node, identity, timeoutMs);
+      return this.#judge(node, identity, voteMs);
     });
+    if (this.#clusterId === undefined && this.#checks.size === 0) this.#vote.askOthers(node, voteMs);
     const check: Check = { result: result.finally(() => this.#checks.delete(node)), isPending: true };
     this.#checks.set(node, check);
     return check;
@@ -228,7 +232,7 @@ export class ClusterPin {
     return allowed.slice(0, clientLimits.rivalsMax);
   }
 
-  async #judge(node: string, identity: Identity, timeoutMs: number): Promise<Rejection | undefined> {
+  async #judge(node: string, identity: Identity, voteMs: number): Promise<Rejection | undefined> {
     if (identity.type === 'failure' || identity.type === 'answer') return identity;
     const session = this.#exchanger.pooled.sessionWith(node);
     if (identity.type === 'unidentified') {
@@ -238,20 +242,15 @@ export class ClusterPin {
       return isUsable ? undefined : failureOf('has not joined a cluster yet');
     } else {
       this.#possibleProxies.delete(node);
-      if (this.#clusterId === undefined) await this.#pinByVote({ node, clusterId: identity.clusterId, timeoutMs });
+      if (this.#clusterId === undefined) {
+        const winner = await this.#vote.decide({ node, clusterId: identity.clusterId }, voteMs);
+        this.#clusterId ??= winner;
+      }
       if (identity.clusterId !== this.#clusterId) return this.#wrongCluster(identity.clusterId);
       this.#firstContact.made();
     }
     if (session !== undefined) session.verified = true;
     return undefined;
-  }
-
-  async #pinByVote(first: { node: string; clusterId: string; timeoutMs: number }): Promise<void> {
-    const timeoutMs = Math.min(identifyTimeoutMs, Math.max(voteMsMin, first.timeoutMs));
-    const others = this.#nodes.named.filter((node) => node !== first.node);
-    const queries = others.map((node) => () => this.#identify(node, timeoutMs));
-    const winner = await (this.#vote ??= mostCommonCluster(first.clusterId, queries));
-    this.#clusterId ??= winner;
   }
 
   /** The failure to report instead of `response`, if any. */

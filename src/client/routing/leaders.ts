@@ -1,7 +1,7 @@
 /**
  * Caches the leader of each partition. Entries are only hints, and a wrong one costs a redirect.
  *
- * Ranges come from the partition map, which is fetched once a redirect has shown that it would avoid further ones.
+ * Ranges come from the partition map, which is fetched once a call has reached a node that is not its leader.
  * Leaders come from the map, from redirects and from every response.
  */
 import { keyHash, throughTag } from '../../base/key-hash.ts';

@@ -194,12 +194,12 @@ clusterOnly.describe('a stale read', () => {
 });
 
 clusterOnly.describe('the route to the leader', () => {
-  it('is learned: the second request for a partition is not redirected, nor any later one', async () => {
+  it('is learned from a forwarded request, without a redirect', async () => {
     const key = await keyLedElsewhere();
     await store.set(key, 'one');
     await mapFetched();
     const first = seen.takeKeyRequests();
-    expect(first.map(({ status }) => status)).toEqual([307, 201]);
+    expect(first.map(({ status }) => status)).toEqual([201]);
     // The first node forwards requests until each leader's address has been probed.
     const nodesUsed = async () => {
       for (let n = 0; n < 30; n += 1) await store.set(`learned-${n}`, 'x');

@@ -5,7 +5,7 @@ import { connect, type ConnectOptions, type Store } from '../../../src/client/co
 import { freePorts } from '../../../src/testing/ports.ts';
 import { startPrefixProxy } from '../support/prefix-proxy.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
-import { put, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
+import { put, redirectRule, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
 
 function storeOf(servers: string | string[], options: ConnectOptions = {}): Store {
   const store = connect(servers, { timeoutMs: 30_000, ...options });
@@ -27,10 +27,11 @@ it.each([
 ])('reads %s as %s', (given, url) => expect(parseServers(given)).toEqual([url]));
 
 it('stays under the path prefix for calls, watches, backups and rewritten redirects', async () => {
+  const redirects = redirectRule();
   const { node, proxy } = await proxied(({ url, headers }) => {
     if (!url.pathname.startsWith('/v1/kv/')) return watched([put('k', 'v', 'c1')], (response) => response.end());
     const redirect = refusal('not_leader', { Location: `http://leader${url.pathname}` });
-    return headers['flotilla-route'] === 'forward' ? written : redirect;
+    return redirects(headers) ? redirect : written;
   });
   const store = storeOf(`${proxy.url}/`, { token: 'flt_secret' });
   await store.set('k', 'v');

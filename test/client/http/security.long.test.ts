@@ -11,6 +11,7 @@ import {
   bookmark,
   ok,
   put,
+  redirectRule,
   refusal,
   startStub,
   watched,
@@ -58,12 +59,13 @@ const firstEvent = (store: Store) => store.watch({ prefix: 'k' })[Symbol.asyncIt
 
 /** Redirects every key to `leader` unless asked to forward, and lists `members` as [address, state]. */
 function follower(leader: string, members: readonly (readonly [string, string])[]): Script {
+  const redirects = redirectRule();
   return ({ url, headers }) => {
     if (url.pathname === '/v1/cluster') {
       return ok({ nodes: members.map(([http, state], at) => ({ nodeId: `n${at}`, http, state })) });
     }
     if (url.pathname === '/v1/cluster/partitions') return ok([{ id: 1, range: [0, 1], leader: 'n0', term: 3 }]);
-    if (headers['flotilla-route'] === 'forward') return ok({ revision: 7 }, { 'Flotilla-Leader': leader });
+    if (!redirects(headers)) return ok({ revision: 7 }, { 'Flotilla-Leader': leader });
     return refusal('not_leader', { Location: `${leader}/v1/kv/k` });
   };
 }

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
-import { bookmark, refusal, startStub, watched, written } from '../support/stub-node.ts';
+import { bookmark, redirectRule, refusal, startStub, watched, written } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
 afterEach(closeAll);
@@ -19,12 +19,12 @@ function block(ms: number): void {
 
 /** Three nodes. The last leads, and the others redirect to it. */
 async function startNodes(): Promise<string[]> {
-  const nodeWith = (leader?: string) =>
+  const nodeWith = (leader?: string, redirects = redirectRule()) =>
     startStub(({ url, headers }) => {
       if (url.pathname === '/v1/watch') return watched([bookmark('c0')]);
       if (!url.pathname.startsWith('/v1/kv/')) return refusal('route_not_found');
-      const redirects = leader !== undefined && headers['flotilla-route'] === undefined;
-      return redirects ? refusal('not_leader', { Location: leader + url.pathname }) : written;
+      if (leader === undefined || !redirects(headers)) return written;
+      return refusal('not_leader', { Location: leader + url.pathname });
     });
   const leader = await nodeWith();
   const nodes = [await nodeWith(leader.url), await nodeWith(leader.url), leader];

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
-import { ok, refusal, startStub, written, type Script, type StubNode } from '../support/stub-node.ts';
+import { ok, redirectRule, refusal, startStub, written, type Script, type StubNode } from '../support/stub-node.ts';
 
 const toClose: { close(): Promise<void> }[] = [];
 afterEach(async () => {
@@ -340,9 +340,11 @@ describe('an address that works within the cluster only', () => {
       Location: `http://127.0.0.1:${nowhere}/v1/kv/k`,
       'Flotilla-Leader': 'n2',
     });
-    const node = await stub(({ headers }) => (headers['flotilla-route'] === 'forward' ? written : elsewhere));
-    expect(await storeOf(node.url).set('k', 'v')).toMatchObject({ revision: 7 });
-    expect(await storeOf(node.url).set('k', 'v', { timeoutMs: 1000 })).toMatchObject({ revision: 7 });
+    for (const options of [{}, { timeoutMs: 1000 }]) {
+      const redirects = redirectRule();
+      const node = await stub(({ headers }) => (redirects(headers) ? elsewhere : written));
+      expect(await storeOf(node.url).set('k', 'v', options)).toMatchObject({ revision: 7 });
+    }
   });
 
   it('does not cause an endless loop between two nodes that redirect to each other', async () => {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
 import { addressOf } from '../support/reused-address.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
-import { bookmark, ok, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
+import { bookmark, ok, redirectRule, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
 afterEach(closeAll);
@@ -61,9 +61,10 @@ describe('a new client', () => {
   it('lets its process exit without close, while its background requests have no response', async () => {
     // The write is redirected, so the client also probes the leader's address and asks for the partition map.
     const [first, leader] = [await addressOf(frozen), await addressOf(frozen)];
+    const redirects = redirectRule();
     const second = await stub(({ method, headers: sent }) => {
       if (method !== 'PUT') return 'never';
-      return 'flotilla-route' in sent ? written : refusal('not_leader', { Location: `${leader.url}/v1/kv/k` });
+      return redirects(sent) ? refusal('not_leader', { Location: `${leader.url}/v1/kv/k` }) : written;
     });
     const program = `
       import { connect } from '${new URL('../../../dist/client/connect.js', import.meta.url).href}';

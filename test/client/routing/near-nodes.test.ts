@@ -1,29 +1,12 @@
 /** A store among scripted nodes at several distances, on virtual time. */
-import { Agent } from 'node:http';
-import { Duplex } from 'node:stream';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
-import * as tls from '../../../src/client/http/tls.ts';
 import { Connection } from '../../../src/client/connection.ts';
 import { WatchPlacement } from '../../../src/client/watch/placement.ts';
 import { ok, refusal, written, type StubResponse } from '../support/stub-node.ts';
+import { serveVirtually, settled, useFakeTimersFromZero } from '../support/virtual-network.ts';
 
-beforeEach(() => {
-  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date'], now: 0 });
-  vi.spyOn(performance, 'now').mockImplementation(() => Date.now());
-  return () => {
-    vi.restoreAllMocks();
-    vi.useRealTimers();
-  };
-});
-
-async function settled<Result>(work: Promise<Result>): Promise<Result> {
-  const state = { isSettled: false };
-  void Promise.allSettled([work]).then(() => (state.isSettled = true));
-  await vi.advanceTimersByTimeAsync(0);
-  while (!state.isSettled) await vi.advanceTimersToNextTimerAsync();
-  return work;
-}
+beforeEach(useFakeTimersFromZero);
 
 /** Node 0 leads the only partition, and nodes 1 and 2 follow. */
 function start(roundTripsMs: number[], { given, ...options }: ConnectOptions & { given?: number[] } = {}) {
@@ -31,7 +14,6 @@ function start(roundTripsMs: number[], { given, ...options }: ConnectOptions & {
     return { ms, nodeId: `n${at}`, http: `http://127.0.0.1:${at + 1}`, clusterId: 'a'.repeat(32), state: 'up' };
   });
   const cutOff = new Set<number>();
-  const requests: { at: number; path: string; text: string }[] = [];
   const respond = (at: number, path: string, text: string): StubResponse => {
     if (path === '/livez') return ok({});
     if (cutOff.has(at)) {
@@ -50,25 +32,10 @@ function start(roundTripsMs: number[], { given, ...options }: ConnectOptions & {
     if (text.includes('Flotilla-Route: forward')) return ok({}, { 'Flotilla-Leader': 'n0' });
     return refusal('not_leader', { Location: nodes[0]!.http + path });
   };
-  const dial: tls.Dial = ({ port }, onBytes) => {
-    const at = port - 1;
-    const socket = new Duplex({
-      read: () => undefined,
-      writev(chunks, done) {
-        const text = chunks.map(({ chunk }) => String(chunk)).join('');
-        const path = text.split(' ')[1]!;
-        requests.push({ at, path, text });
-        const { status, headers, body = '' } = respond(at, path, text);
-        const all = { ...headers, 'Flotilla-Cluster': nodes[at]!.clusterId, 'Content-Length': body.length };
-        const head = Object.entries(all).map(([name, value]) => `${name}: ${value}\r\n`);
-        const waitMs = cutOff.has(at) && path.startsWith('/v1/') ? 1900 : 0;
-        setTimeout(onBytes, nodes[at]!.ms + waitMs, Buffer.from(`HTTP/1.1 ${status} X\r\n${head.join('')}\r\n${body}`));
-        done();
-      },
-    });
-    return Object.assign(socket, { ref: () => socket, unref: () => socket }) as never;
-  };
-  vi.spyOn(tls, 'createTransport').mockReturnValue({ dial, streamAgent: new Agent() });
+  const requests = serveVirtually(({ at, path, text }) => {
+    const waitMs = cutOff.has(at) && path.startsWith('/v1/') ? 1900 : 0;
+    return { ...respond(at, path, text), clusterId: nodes[at]!.clusterId, afterMs: nodes[at]!.ms + waitMs };
+  });
   const urls = nodes.filter((_, at) => given?.includes(at) ?? true).map(({ http }) => http);
   const store = connect(urls, options);
   onTestFinished(() => store.close());

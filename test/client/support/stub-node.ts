@@ -105,6 +105,15 @@ export function watched(
   };
 }
 
+/**
+ * Decides which requests a follower redirects. A store without a map asks it to forward, so it also redirects the first
+ * such request. Otherwise a new store would never see a redirect.
+ */
+export function redirectRule(): (headers: IncomingMessage['headers']) => boolean {
+  let requests = 0;
+  return (headers) => ++requests === 1 || headers['flotilla-route'] !== 'forward';
+}
+
 export const bookmark = (cursor: string) => ({ event: 'bookmark', cursor });
 
 export function put(key: string, value: string, cursor: string) {

@@ -1,6 +1,6 @@
 /** The client behind nginx, which ends TLS, rewrites redirects, frames responses anew and closes pooled connections. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
@@ -32,6 +32,8 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     return store;
   };
   const accessLog = (): string => readFileSync(join(shell.directory, 'access.log'), 'utf8');
+  /** While this file exists, the node redirects even a request that asks to be forwarded, as a new store's do. */
+  const redirectFlag = (): string => join(shell.directory, 'redirect');
   const startNginx = (): void => void (nginx = shell.start('nginx -p "$PWD" -c nginx.conf -e stderr'));
 
   beforeAll(async () => {
@@ -49,6 +51,8 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
         log_format brief '$status $uri $sent_http_transfer_encoding $sent_http_content_length'; access_log access.log brief; ${paths.join(' ')}
         server {
           listen 127.0.0.1:${port} ssl; ssl_certificate cert.pem; ssl_certificate_key key.pem;
+          set $route $http_flotilla_route; if (-f ${redirectFlag()}) { set $route redirect; }
+          proxy_set_header Flotilla-Route $route;
           proxy_http_version 1.1; proxy_buffering off; ${sites.join('\n')}
         }
       }`;
@@ -67,7 +71,11 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
   ] as const)('follows redirects, shares requests and reads large values: %s', async (prefix, framing) => {
     const store = storeAt(prefix);
     const keys = Array.from({ length: 100 }, (_, n) => `${prefix}/${n}`);
-    for (const key of keys.slice(0, 15)) expect(await store.get(key)).toBeUndefined();
+    writeFileSync(redirectFlag(), '');
+    const firstReads = Promise.all(keys.slice(0, 15).map((key) => store.get(key)));
+    await vi.waitFor(() => expect(accessLog()).toContain(`307 /${prefix}/v1/kv/`), 60_000);
+    rmSync(redirectFlag());
+    for (const entry of await firstReads) expect(entry).toBeUndefined();
     for (const key of keys.slice(0, 30)) await store.increment(key);
     await Promise.all(keys.map((key) => store.increment(key)));
     const entries = await Promise.all(keys.map((key) => store.get(key)));
@@ -86,7 +94,6 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     await vi.waitFor(() => {
       const log = accessLog();
       expect(log).toContain(`200 /${prefix}/v1/kv/${keys[0]!} ${framing}`);
-      expect(log).toContain(`307 /${prefix}/v1/kv/`);
     }, 60_000);
   });
 
