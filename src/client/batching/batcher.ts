@@ -3,7 +3,8 @@
  * event loop turn. A lone call is sent in a request of its own.
  *
  * Batches grow with the load, because calls are collected while a request to their node is in flight. A request stops
- * holding others back after a short `HoldTime`, so one that waits for a stalled partition delays only that lane.
+ * holding others back after a short `HoldTime`, so one that waits for a stalled partition delays only that lane. At a
+ * distance, a request in flight is no sign of load, so a moderate number of calls is not held at all.
  */
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
@@ -42,6 +43,7 @@ export class Batcher {
   /** Pending while the session id and the partition map are being fetched. */
   #discovery: Promise<unknown> | undefined;
   #burst: Burst = { endedAtMs: -Infinity };
+  #callsInFlight = 0;
   #isScheduled = false;
   #closed = false;
   /** A moving average of the sizes of the values read. */
@@ -172,11 +174,13 @@ export class Batcher {
     }
     lane.window = Math.min(lane.window, callsInFlightMax(routing.leaders.partitionCount));
     let capacity = lane.window - lane.callsInFlight;
-    if (lane.requestsInFlight >= lane.requestsMax || capacity <= 0 || lane.waiting.peek() === undefined) return 'done';
+    if (capacity <= 0 || lane.waiting.peek() === undefined) return 'done';
     const reads = lane.waiting.peek()?.operation.op === 'get';
     const { node } = reads ? routing.forRead(lane.partition) : routing.choose(lane.partition);
     const gate = `${lane.kind} ${node}`;
-    if ((this.#recent.get(gate) ?? 0) >= recentRequestsMax) return 'blocked';
+    const isFull = lane.requestsInFlight >= lane.requestsMax;
+    const isHeld = isFull || (this.#recent.get(gate) ?? 0) >= recentRequestsMax;
+    if (isHeld && !this.#mayOverlap(lane, node)) return isFull ? 'done' : 'blocked';
     const load = loads.get(gate) ?? { node, shares: new Map<Lane, Pending[]>(), calls: 0, operations: 0, bytes: 0 };
     const share: Pending[] = [];
     const nowMs = performance.now();
@@ -204,6 +208,18 @@ export class Batcher {
     return capacity > 0 && lane.waiting.peek() !== undefined ? 'more' : 'done';
   }
 
+  /**
+   * Whether the lane may send regardless of the requests in flight. The calls in flight, divided by the round trip, bound
+   * the rate of such requests. They leave half of the connections free in case the partition has stalled, and they stop
+   * for retries, which need a place in the lane.
+   */
+  #mayOverlap({ partition, retries }: Lane, node: string): boolean {
+    const { caller } = this.#parts;
+    if (partition === undefined || retries.peek() !== undefined || !this.#canShare()) return false;
+    const roundTripMsMin = this.#callsInFlight / clientLimits.overlappingCallsPerMs;
+    return caller.routing.travelsBeyond(node, partition, roundTripMsMin) && caller.hasSpareConnections(node);
+  }
+
   /** Detaches the reads that were queued before values turned out to be too large for shared requests. */
   #detachReads({ retries, waiting }: Lane): void {
     for (const queue of [retries, waiting]) {
@@ -223,6 +239,7 @@ export class Batcher {
         ? this.#sendAlone(lane, first)
         : new SharedRequest(this.#parts, node, shares).send(first.limits.timeoutMs);
     this.#recent.set(gate, (this.#recent.get(gate) ?? 0) + 1);
+    this.#callsInFlight += calls;
     let isRecent = true;
     const release = (): void => {
       if (!isRecent) return;
@@ -236,6 +253,7 @@ export class Batcher {
     const timer = setTimeout(release, hold?.ms ?? clientLimits.recentRequestMs);
     const sentAtMs = performance.now();
     void sent.then(() => {
+      this.#callsInFlight -= calls;
       hold?.add(performance.now() - sentAtMs);
       release();
     });

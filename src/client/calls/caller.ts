@@ -107,6 +107,11 @@ export class Caller {
     return this.#nodes;
   }
 
+  /** Whether more than half of the connections to `node` are free. */
+  hasSpareConnections(node: string): boolean {
+    return this.#exchanger.connections.areMostFree(node);
+  }
+
   /** Refreshes the member list in the background from `node`, which has just responded. */
   learnNodes(node: string): void {
     void this.routing.loader.maybeLoad(node);

@@ -18,6 +18,10 @@ export class ConnectionLimiter {
     return this.#poolOf(node).taken < this.perNode;
   }
 
+  areMostFree(node: string): boolean {
+    return 2 * this.#poolOf(node).taken < this.perNode;
+  }
+
   /** Takes a connection if one is free, and returns whether it did. The caller must give it back. */
   maybeTake(node: string): boolean {
     const pool = this.#poolOf(node);

@@ -1,5 +1,6 @@
 /**
- * Keeps a recent minimum round trip for each node, and says which nodes are near. It only chooses whom to ask.
+ * Keeps a recent minimum round trip for each node, and says which nodes are near. It only chooses whom to ask,
+ * and when.
  *
  * A node responds to a probe without asking a peer, so only probes set or raise a round trip. The time of any other
  * response is an upper bound and can only lower it, which tells a busy node from a distant one at no cost.
@@ -12,6 +13,8 @@ const samplesToSettle = 4;
 const samplesMax = 16;
 /** Distance delays every probe alike, so several come within this factor of the minimum. Load scatters them. */
 const agreementFactor = 1.1;
+/** For round trips of a few milliseconds, where ordinary jitter exceeds that factor. */
+const looseAgreementFactor = 1.5;
 /** A node that is cut off may take this long to notice, and reports that it is ready until then. */
 const distrustMsMin = 5000;
 /** The pauses between the probes of one node. They grow, so that one busy moment does not spoil every sample. */
@@ -50,12 +53,22 @@ export class Distances {
 
   /** Whether `node` is so much nearer than `leader` that the extra hop through it costs little. */
   isShortcut(node: string, leader: string): boolean {
-    return isMuchNearer(this.msTo(node), this.msTo(leader)) && !this.isSuspect(node) && this.#probesAgree(leader);
+    return (
+      isMuchNearer(this.msTo(node), this.msTo(leader)) &&
+      !this.isSuspect(node) &&
+      this.#probesAgree(leader, agreementFactor)
+    );
   }
 
   /** Whether, after several probes, another node could be much nearer. */
   isFar(node: string): boolean {
     return isMuchNearer(0, this.msTo(node)) && this.isSettled(node);
+  }
+
+  /** Whether the network, and not load, makes the round trip to `node` longer than `ms`. A near node never counts. */
+  isBeyond(node: string, ms: number): boolean {
+    const roundTripMs = this.msTo(node) ?? 0;
+    return roundTripMs > ms && isNearer(0, roundTripMs) && this.#probesAgree(node, looseAgreementFactor);
   }
 
   /** Whether the node has enough samples for a small difference to count. */
@@ -135,8 +148,8 @@ export class Distances {
       .map(([node]) => node);
   }
 
-  #probesAgree(node: string): boolean {
-    const limitMs = agreementFactor * (this.msTo(node) ?? 0);
+  #probesAgree(node: string, factor: number): boolean {
+    const limitMs = factor * (this.msTo(node) ?? 0);
     const samplesMs = this.#byNode.get(node)?.samplesMs ?? [];
     return samplesMs.filter((ms) => ms <= limitMs).length >= samplesToSettle;
   }

@@ -105,6 +105,14 @@ export class Routing {
     return { node, forward: node !== leader };
   }
 
+  /** Whether a call through `node`, which must also reach a majority of the partition, travels for longer than `ms`. */
+  travelsBeyond(node: string, partition: number, ms: number): boolean {
+    const { distances } = this.#parts.nodes;
+    if (distances.isBeyond(node, ms)) return true;
+    const voters = this.leaders.votersOf(partition);
+    return 2 * voters.filter((voter) => distances.isBeyond(voter, ms)).length > voters.length;
+  }
+
   /** Returns the next target after `asked` has redirected to `location`. */
   redirected(asked: string, location: string, headers: IncomingHttpHeaders): Target {
     const { nodes, guard } = this.#parts;
