@@ -6,6 +6,7 @@ import { ClusterCalls } from './admin/cluster.ts';
 import type { LeaseConnection } from './leases/connection.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
+import { SharedRenewals } from './leases/shared-renewals.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
 import { WaitingLines } from './leases/waiting-lines.ts';
 import { leaseLimits } from './leases/limits.ts';
@@ -31,6 +32,7 @@ export class Connection implements LeaseConnection {
   readonly cluster: ClusterCalls;
   readonly auth: AuthCalls;
   readonly keeper: LeaseKeeper;
+  readonly renewals: LeaseConnection['renewals'];
   readonly spareLeases = new SpareLeases((lease) => this.discardLease(lease));
   readonly waitingLines = new WaitingLines();
   readonly nestedCalls = new NestedCalls();
@@ -48,6 +50,7 @@ export class Connection implements LeaseConnection {
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
     this.keeper = new LeaseKeeper(caller);
+    this.renewals = options.autoBatch === false ? this.keeper : new SharedRenewals(caller, this.keeper);
     this.#timeoutMs = options.timeoutMs;
   }
 

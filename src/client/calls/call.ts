@@ -79,7 +79,16 @@ export interface SingleAttempt {
   readonly deadlineAtMs: number;
   /** The tracing headers of its first call. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  readonly onLine: (line: string) => void;
+  /** Receives a streamed response. */
+  readonly onLine?: (line: string) => void;
+}
+
+export interface AttemptResult {
+  /** False if the request certainly had no effect. */
+  readonly mayApply: boolean;
+  /** The response, if one was received in full. */
+  readonly status?: number;
+  readonly body?: Buffer;
 }
 
 export interface CallState {

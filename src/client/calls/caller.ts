@@ -21,6 +21,7 @@ import {
 import { numberHeader } from '../http/response-parts.ts';
 import {
   leftMsOf,
+  type AttemptResult,
   type Call,
   type CallLimits,
   type CallPolicy,
@@ -176,14 +177,8 @@ export class Caller {
     }
   }
 
-  /**
-   * Sends a request without retries. Never rejects. `mayApply` is false if the request certainly had no effect, and
-   * `status` is that of the response, if one was received in full.
-   */
-  async attempt(
-    node: string,
-    single: SingleAttempt,
-  ): Promise<{ readonly mayApply: boolean; readonly status?: number }> {
+  /** Sends a request without retries. Never rejects. */
+  async attempt(node: string, single: SingleAttempt): Promise<AttemptResult> {
     const { path, body, deadlineAtMs, onLine } = single;
     const times = attemptTimes(single, {
       leftMs: single.timeoutMs,
@@ -217,7 +212,8 @@ export class Caller {
     if (response.headers['flotilla-node'] !== undefined) this.#nodes.responded(node);
     this.routing.checkPartitionCount(node, response.headers);
     const verdict = classifyResponse(response, node);
-    return { mayApply: verdict.type === 'result' || verdict.refusal.outcome === 'unknown', status: response.status };
+    const mayApply = verdict.type === 'result' || verdict.refusal.outcome === 'unknown';
+    return { mayApply, status: response.status, body: response.body };
   }
 
   /** Calls in flight and later ones fail with the first `reason`. */

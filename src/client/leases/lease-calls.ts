@@ -39,7 +39,7 @@ export class LeaseCalls {
   /** Renews a lease once. Fails with `lease_not_found` if it has ended. */
   async keepAlive(id: string, options: CallOptions = {}): Promise<LeaseTerm> {
     optionCheckers.keepAlive.check(options);
-    const { ttlMs } = await this.#connection.keeper.renewOnce(checkedId(id), this.#connection.limits(options));
+    const { ttlMs } = await this.#connection.renewals.renewOnce(checkedId(id), this.#connection.limits(options));
     return { id, ttlMs };
   }
 
