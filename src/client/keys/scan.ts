@@ -30,6 +30,10 @@ export interface FetchedPage extends Pick<ReceivedPage, 'cursor' | 'mark' | 'byt
 /** Nodes before version 0.4 respond with JSON. */
 const pageHeaders = { Accept: `${binaryPageType}, application/json` };
 
+/** Without `pageSize`, a consumer that wants more than the first page gets this many items at once, if they are small. */
+const grownPageSize = 1000;
+const grownPageBytesMax = 1024 * 1024;
+
 /** A consumer that takes longer for a page gains little from reading ahead, and would only get older entries. */
 const fastConsumerMsMax = 100;
 
@@ -42,10 +46,12 @@ export async function* scanPages(
   options: Listing,
   limits: CallLimits,
 ): AsyncGenerator<ScanItem, void, undefined> {
-  const firstSize = checkedPageSize(options);
-  let pageSize = firstSize;
+  const baseSize = checkedPageSize(options);
   let mayGrow = options.pageSize === undefined;
   let left = options.limit ?? Infinity;
+  // A limit says how many items the consumer wants.
+  let pageSize = mayGrow && left <= grownPageSize ? Math.max(baseSize, left) : baseSize;
+  let acceptedSize = baseSize;
   let cursor: string | undefined;
   let isConsumerFast = false;
   let ahead: PageAhead | undefined;
@@ -59,14 +65,15 @@ export async function* scanPages(
         page = await ((isConsumerFast ? ahead?.page : ahead?.page.catch(() => request())) ?? request());
       } catch (error) {
         // The node's `limits.scanKeysMax` may be below the grown size.
-        if (pageSize === firstSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request')
+        if (pageSize <= acceptedSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request')
           throw error;
-        pageSize = firstSize;
+        pageSize = acceptedSize;
         mayGrow = false;
         continue;
       } finally {
         ahead = undefined;
       }
+      acceptedSize = pageSize;
       cursor = page.cursor;
       // Safety: a second page would show another moment.
       if (options.consistency === 'snapshot' && cursor !== undefined && page.length < left) {
@@ -74,7 +81,7 @@ export async function* scanPages(
       }
       const length = Math.min(page.length, left);
       left -= length;
-      if (mayGrow) pageSize = Math.max(firstSize, grownSize(page));
+      if (mayGrow) pageSize = Math.max(baseSize, grownSize(page));
       if (mayGrow && isConsumerFast && cursor !== undefined && left > 0) ahead = readAhead(request, limits);
       const startedAtMs = performance.now();
       for (let at = 0; at < length; at += 1) {
@@ -105,10 +112,10 @@ function readAhead(request: (limits: CallLimits) => Promise<ReceivedPage>, limit
   return { page, stop };
 }
 
-/** Most of a small page's cost is its request. Doubling bounds what a consumer that stops early has read in vain. */
+/** Each page costs two round trips. Doubling and the bytes bound what a consumer that stops early has read in vain. */
 function grownSize({ length, bytes }: ReceivedPage): number {
-  const { grownPageSizeMax, grownPageBytesMax } = clientLimits;
-  return Math.min(2 * length, grownPageSizeMax, Math.floor((length * grownPageBytesMax) / bytes));
+  const fitting = Math.floor((length * grownPageBytesMax) / bytes);
+  return Math.min(Math.max(grownPageSize, 2 * length), fitting, clientLimits.pageSizeMax);
 }
 
 /** Sends one request. Keys are stored keys. */

@@ -96,19 +96,22 @@ describe('the pages of a long scan', () => {
     return limits;
   }
 
-  it('double, up to a number of items and of bytes', async () => {
-    expect(await limitsOf({})).toEqual([100, 200, 400, 800, 1000, 1000]);
-    expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 200, 248, 248, 248, 248]);
-    expect(await limitsOf({}, { valueBytes: 4000 })).toEqual(Array(6).fill(100));
+  it('grow, up to a number of items and of bytes', async () => {
+    expect(await limitsOf({})).toEqual([100, 1000, 2000, 4000, 8000, 10_000]);
+    expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 995, 995, 995, 995, 995]);
+    expect(await limitsOf({}, { valueBytes: 11_000 })).toEqual(Array(6).fill(100));
   });
 
   it('keep a size that the application has set, and its limit', async () => {
     expect(await limitsOf({ pageSize: 100 })).toEqual(Array(6).fill(100));
-    expect(await limitsOf({ limit: 350 })).toEqual([100, 200, 50]);
+    expect(await limitsOf({ limit: 350 })).toEqual([350]);
+    expect(await limitsOf({ limit: 1350 })).toEqual([100, 1000, 250]);
   });
 
-  it('return to the first size if the node refuses a larger one', async () => {
-    expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 200, 400, 100, 100, 100]);
+  it('return to the previous size if the node refuses a larger one', async () => {
+    expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 1000, 100, 100, 100, 100]);
+    expect(await limitsOf({}, { scanKeysMax: 1000 })).toEqual([100, 1000, 2000, 1000, 1000, 1000]);
+    expect(await limitsOf({ limit: 350 }, { scanKeysMax: 300 })).toEqual([350, 100, 100, 100, 50]);
   });
 });
 
