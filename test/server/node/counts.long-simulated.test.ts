@@ -60,6 +60,14 @@ describe('a count', () => {
     expect(pages().flatMap(({ values }) => values)).toEqual([]);
   });
 
+  test('reads the first few steps of all partitions together', async () => {
+    const { client, write, count } = await start({ limits: { scanPieceKeysMax: 20 } });
+    await write(numbered('k/', 300));
+    const rounds = vi.spyOn(client.node.servicePorts()!.backend, 'readShared');
+    expect(await count('k/')).toMatchObject({ count: 300 });
+    expect(rounds.mock.calls.length).toBeLessThanOrEqual(4);
+  });
+
   test('of one tag asks only its partition', async () => {
     const { write, count, observe } = await start();
     await write([...numbered('{a}/', 7), ...numbered('{b}/', 3)]);
@@ -73,7 +81,7 @@ describe('a count', () => {
     const { nodes, write, countInParts } = await start({ state });
     await write([...numbered('k/', 20), ...numbered('k/1x', 400, { ttlMs: 2000 })]);
     await nodes.run(2100);
-    const parts = await countInParts('k/', 300);
+    const parts = await countInParts('k/', 150);
     expect(sum(parts)).toBe(20);
     expect(parts.length).toBeGreaterThan(1);
   });

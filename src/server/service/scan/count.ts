@@ -2,8 +2,8 @@
  * Counts the keys of a range at the partitions' leaders, in bounded steps. Like a scan, each step is linearizable and
  * the whole is not a snapshot. Steps cover disjoint parts of the range, so no key is counted twice.
  *
- * The partitions are finished one after the other, which keeps the cursor small and the load even. Only their first
- * steps run together, so that a short range takes one round trip.
+ * The partitions are finished one after the other, which keeps the cursor small and the load even. Their first few
+ * steps run together, so that the round trips of a short range do not grow with the partitions.
  *
  * The default timeout applies to each step, so one request completes a count of any size. A timeout set by the client
  * bounds the whole request. With a cursor, the request stops early and returns its position.
@@ -35,8 +35,10 @@ export type CountOutcome =
   | { readonly type: 'failed'; readonly outcome: KvOutcome }
   | Refusal;
 
-/** Small, because a request that stops early discards the first steps of the partitions that it did not reach. */
+/** These three are small, because a request that stops early discards the steps of partitions that it did not reach. */
 const firstStepKeysMax = 100;
+const firstStepsAtOnce = 256;
+const stepsAheadMax = 4;
 /** A leader of an earlier version responds with the keys themselves, which must fit in a frame. */
 const stepKeyBytesMax = 256 * 1024;
 /** With a cursor, no step starts after this share of the timeout, so the last one has time to finish. */
@@ -48,29 +50,20 @@ export async function countKeys(
   context: RequestContext,
   recheck: Recheck,
 ): Promise<CountOutcome> {
-  const { scanPiecesAtOnce, scanPieceKeysMax } = ports.limits;
   const query = { ...request.range, reverse: false, keysOnly: true };
   let plan = planOf(ports, query);
   let position = parseStepCursor(plan, query, request.cursor ?? '0');
   if (isRefusal(position)) return position;
   const steps = stepsOf(ports, request, context);
-  let left = stepsLeft(plan.partitions, query, position);
-  let firstSteps: KvOutcome[] = [];
+  let left = stepsLeft(plan.partitions, query, position).map(unread);
   let count = 0;
-  for (let at = 0, after: Uint8Array | undefined; at < left.length;) {
-    const { partition } = left[at] as Step;
-    if (after === undefined && firstSteps.length === 0) {
-      const limit = Math.min(firstStepKeysMax, scanPieceKeysMax);
-      firstSteps = [...(await steps.read(plan, left.slice(at, at + scanPiecesAtOnce), limit))];
-    }
-    const outcome = (
-      after === undefined
-        ? firstSteps.shift()
-        : (await steps.read(plan, [{ partition, from: successor(after) }], scanPieceKeysMax))[0]
-    ) as KvOutcome;
+  while (left[0] !== undefined) {
+    const { partition, outcomes } = left[0];
+    if (outcomes.length === 0) await readAhead(left, ports.limits, (next, limit) => steps.read(plan, next, limit));
+    const outcome = outcomes.shift() as KvOutcome;
     if (isMoved(outcome) && hasSplitSince(plan.layout, ports.backend.layout())) {
       plan = planOf(ports, query);
-      [left, at, after, firstSteps] = [stepsLeft(plan.partitions, query, position), 0, undefined, []];
+      left = stepsLeft(plan.partitions, query, position).map(unread);
       continue;
     }
     if (outcome.type !== 'values') return { type: 'failed', outcome: steps.explain(outcome) };
@@ -78,16 +71,50 @@ export async function countKeys(
     const refused = recheck();
     if (refused !== undefined) return refused;
     count += outcome.page.counted ?? outcome.page.values.length;
-    after = outcome.page.moreAfter;
-    if (after === undefined) at += 1;
-    const next = left[at];
+    const after = outcome.page.moreAfter;
+    if (after === undefined) left.shift();
+    const next = left.at(0);
     if (next === undefined) break;
     position = advancedTo(position, next.partition, after);
-    if ((after === undefined && firstSteps.length > 0) || !steps.shouldStop()) continue;
+    if (next.outcomes.length > 0 || !steps.shouldStop()) continue;
     if (request.cursor === undefined) return { type: 'failed', outcome: tooSlow(partition.id) };
     return { type: 'counted', count, cursor: formatStepCursor(plan, query, position) };
   }
   return { type: 'counted', count, cursor: undefined };
+}
+
+/** A partition that is not counted to its end yet. */
+interface Uncounted {
+  readonly partition: Step['partition'];
+  /** The steps that were read but not added yet, in order. */
+  readonly outcomes: KvOutcome[];
+  /** Where the next step starts. Undefined after the last one, or a failed one. */
+  from: Buffer | undefined;
+  hasBegun: boolean;
+}
+
+function unread({ partition, from }: Step): Uncounted {
+  return { partition, outcomes: [], from, hasBegun: false };
+}
+
+/** Reads the next step of the first partition, together with those of the partitions after it. */
+async function readAhead(
+  left: readonly Uncounted[],
+  { scanPiecesAtOnce, scanPieceKeysMax }: ServicePorts['limits'],
+  read: (steps: readonly Step[], limit: number) => Promise<readonly KvOutcome[]>,
+): Promise<void> {
+  const hasBegun = left[0]?.hasBegun === true;
+  const mayRead = (one: Uncounted): one is Uncounted & Step =>
+    one.hasBegun === hasBegun && one.from !== undefined && one.outcomes.length < stepsAheadMax;
+  const next = left.slice(0, hasBegun ? scanPiecesAtOnce : firstStepsAtOnce).filter(mayRead);
+  const outcomes = await read(next, hasBegun ? scanPieceKeysMax : Math.min(firstStepKeysMax, scanPieceKeysMax));
+  for (const [at, outcome] of outcomes.entries()) {
+    const one = next[at] as Uncounted;
+    const after = outcome.type === 'values' ? outcome.page.moreAfter : undefined;
+    one.outcomes.push(outcome);
+    one.from = after && successor(after);
+    one.hasBegun = true;
+  }
 }
 
 function planOf({ backend }: ServicePorts, query: ScanQuery): Plan {

@@ -129,6 +129,7 @@ export async function* scan(
   await readAhead(streams, options);
   streams.forEach(add);
   let ready: ScanItem[] = [];
+  let delivered = 0;
   let folder: Buffer | undefined;
   for (let head = heap.pop(); head !== undefined; head = heap.pop()) {
     const { stream } = head;
@@ -147,7 +148,9 @@ export async function* scan(
     if (stream.isDry()) {
       // Deliver first: a caller that has enough must not wait for another read.
       if (ready.length > 0 || stream.placeholder === 'gap') yield ready;
+      delivered += ready.length;
       ready = [];
+      stream.growToShareOf(delivered);
       if (item === undefined) await stream.readPage();
       else await readAhead(streams, options);
     }
@@ -283,6 +286,15 @@ class Stream implements PageRead {
   isLow(): boolean {
     if (this.#ended || this.#placeholder !== undefined) return false;
     return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
+  }
+
+  /** Tags can put most of a range into one partition. One that has run dry expects to keep its share of the items. */
+  growToShareOf(delivered: number): void {
+    if (delivered === 0 || this.#itemsRead === 0) return;
+    const { wanted, limitMax } = this.#options;
+    const expected = Math.ceil((wanted - delivered) * Math.min(1, this.#itemsRead / delivered));
+    const limit = Math.min(limitMax, expected);
+    if (limit > this.#range.limit) this.#range = { ...this.#range, limit };
   }
 
   async readAhead(): Promise<void> {
