@@ -8,7 +8,8 @@ import { decodeChanges, encodeChanges } from '../../src/server/service/watch/cha
 import type { WatchSink } from '../../src/server/service/watch/watcher.ts';
 import { clientContext } from '../../src/testing/sim/workload/context.ts';
 import { put } from '../core/kv/partition.ts';
-import { lead, n, write } from '../server/node/backup-world.ts';
+import { write } from '../server/node/backup-world.ts';
+import { numbered, SplitWorld } from '../server/node/split-world.ts';
 import { Nodes } from '../server/node/world.ts';
 import { Clients } from '../server/node/clients.ts';
 import { Listener, listen } from '../server/node/listener.ts';
@@ -51,6 +52,63 @@ async function toldToNewWatcher(keys: readonly string[]): Promise<readonly strin
   await nodes.run(1000);
   return listener.told;
 }
+
+interface Interruption {
+  /** The listing's read that waits for `meanwhile`, from 1. */
+  readonly beforeRead: number;
+  readonly limits?: { readonly scanKeysMax?: number; readonly scanPieceKeysMax?: number };
+  readonly meanwhile: (world: SplitWorld) => Promise<void>;
+  readonly afterwards?: (world: SplitWorld) => Promise<void>;
+}
+
+/** The events of a watch that lists the keys `a` and `b`. */
+async function interruptedListing({ beforeRead, limits = {}, meanwhile, afterwards }: Interruption): Promise<string[]> {
+  const world = await SplitWorld.start({ settings: { limits } });
+  const { nodes, backend, client } = world;
+  await world.batch([put('a', 'old'), put('b', 'old')]);
+  const readShared = backend.readShared.bind(backend);
+  let reads = 0;
+  let resume: (() => void) | undefined;
+  backend.readShared = async (requests, options) => {
+    reads += 1;
+    if (reads === beforeRead) await new Promise<void>((resolve) => (resume = resolve));
+    return readShared(requests, options);
+  };
+  const events: string[] = [];
+  const sink: WatchSink = {
+    event: (change) => {
+      if (change.type === 'put')
+        events.push([change.key, change.value].map((bytes) => Buffer.from(bytes).toString()).join('='));
+    },
+    bookmark: () => undefined,
+    synced: () => events.push('synced'),
+    end: ({ type }) => events.push(type),
+    queuedBytes: () => 0,
+    drained: () => Promise.resolve(),
+  };
+  const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
+  await nodes.done(client.kv.watch({ target, from: undefined, initial: true, begin: () => sink }, clientContext(3000)));
+  await nodes.until(() => resume !== undefined);
+  await meanwhile(world);
+  nodes.world.scheduler.maySettlePromises();
+  resume?.();
+  await nodes.until(() => events.includes('synced'));
+  await afterwards?.(world);
+  await nodes.run(2000);
+  return events;
+}
+
+const overwrite = (world: SplitWorld): Promise<void> => world.batch([put('a', 'new'), put('b', 'new')]);
+
+/** One page takes two reads, and a new leader overwrites both keys between them. */
+const betweenReads: Interruption = {
+  beforeRead: 2,
+  limits: { scanPieceKeysMax: 1 },
+  async meanwhile(world) {
+    await world.nodes.lead(world.nodes.members[1]!);
+    await overwrite(world);
+  },
+};
 
 export const stories: readonly Story[] = [
   {
@@ -121,27 +179,46 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'listing-page-not-updated',
-    title: 'a key is written after its page was read, and before the page is sent',
+    title: 'a key is written after it was read, and before its page is complete',
+    run: () => interruptedListing(betweenReads),
+    without: ['a=new', 'b=new', 'synced'],
+    planted: ['a=old', 'b=new', 'synced'],
+  },
+  {
+    bug: 'listing-skips-to-last-read',
+    title: 'a write between two reads of the first page is lost',
+    run: () => interruptedListing(betweenReads),
+    without: ['a=new', 'b=new', 'synced'],
+    planted: ['a=old', 'b=new', 'synced'],
+  },
+  {
+    bug: 'listing-stops-at-first-read',
+    title: 'a write between two reads of a page is listed, and then delivered again',
+    run: () => interruptedListing(betweenReads),
+    without: ['a=new', 'b=new', 'synced'],
+    planted: ['a=old', 'b=new', 'synced', 'a=new', 'b=new'],
+  },
+  {
+    bug: 'listing-skips-on-every-page',
+    title: 'a listed key is written before the next page is read',
+    run: () => interruptedListing({ beforeRead: 2, limits: { scanKeysMax: 1 }, meanwhile: overwrite }),
+    without: ['a=old', 'a=new', 'b=new', 'synced'],
+    planted: ['a=old', 'b=new', 'synced'],
+  },
+  {
+    bug: 'listing-skips-split',
+    title: 'the partition is split before the first page is read',
     async run() {
-      const nodes = await Nodes.start();
-      await lead(nodes, 1, n(1));
-      await write(nodes, 'n1', put('k', 'old'));
-      // The leader receives the start of the watch after 100 ms, the read after 200, and the next position after 300.
-      nodes.network.clog(n(3), n(1), 100);
-      const values: string[] = [];
-      const ignore = (): void => undefined;
-      const begin = (): WatchSink => ({
-        ...{ bookmark: ignore, synced: ignore, end: ignore, queuedBytes: () => 0, drained: () => Promise.resolve() },
-        event: (change) => void values.push(change.type === 'put' ? Buffer.from(change.value).toString() : ''),
-      });
-      const target = { type: 'key', bytes: Buffer.from('k') } as const;
-      void nodes.node('n3').watch({ target, from: undefined, initial: true, begin }, clientContext(3000));
-      await nodes.run(260);
-      await write(nodes, 'n1', put('k', 'new'));
-      await nodes.run(1000);
-      return values;
+      const meanwhile = async (world: SplitWorld): Promise<void> => {
+        await world.begin();
+        await world.untilOpen();
+        await world.fill(numbered('k', 10));
+      };
+      const afterwards = (world: SplitWorld): Promise<void> => world.fill(numbered('k', 10));
+      const events = await interruptedListing({ beforeRead: 1, meanwhile, afterwards });
+      return { listed: events.indexOf('synced'), hasEachWriteOnce: events.length === 12 + 1 + 10 };
     },
-    without: ['new'],
-    planted: ['old'],
+    without: { listed: 12, hasEachWriteOnce: true },
+    planted: { listed: 12, hasEachWriteOnce: false },
   },
 ];

@@ -123,7 +123,7 @@ export interface RangePage {
   readonly lockedAt?: Uint8Array | undefined;
   /** With `countOnly`: the number of keys in the page. `values` is empty. */
   readonly counted?: number | undefined;
-  /** With `reportsPoint`: the partition's generation, and an index up to which the page shows every entry. */
+  /** With `reportsPoint`: the partition's generation, and the applied index whose state the page shows exactly. */
   readonly point?: { readonly incarnation: number; readonly index: number } | undefined;
 }
 

@@ -19,7 +19,7 @@ import {
   type ScanProgress,
   type ScanQuery,
 } from './merge.ts';
-import { PageMarker } from './page-marks.ts';
+import { PageMarker, type ReadSpans } from './page-marks.ts';
 import { scanPorts } from './partition-reads.ts';
 
 export interface ScanRequest {
@@ -51,6 +51,8 @@ export interface Page {
   readonly mark?: Mark;
   /** With `mark`: the page comes from a single read of one partition. */
   readonly isOneRead?: boolean;
+  /** With `mark`: where each partition was read. */
+  readonly spans?: ReadSpans;
 }
 
 export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
@@ -96,7 +98,8 @@ export async function readPage(
         const bytes = page.items.reduce((sum, { key, record }) => sum + key.length + sizeOf(record.value), 0);
         if (!memory.maybeReserve(bytes)) return memory.refusal;
         if (marker === undefined) return page;
-        return { ...page, mark: marker.markOf(ports, layout, query, page), isOneRead: marker.reads === 1 };
+        const mark = marker.markOf(ports, layout, query, page);
+        return { ...page, mark, isOneRead: marker.reads === 1, spans: marker.spans };
       }
       readAhead.release();
       await waitForKey(source, page);

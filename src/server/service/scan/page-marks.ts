@@ -12,19 +12,28 @@ import type { ScanPorts, ScanQuery } from './merge.ts';
 /** No generation is 0, so a comparison with this position fails. */
 const unknownPoint: ChangePoint = { incarnation: 0, index: 0 };
 
+/** The positions of a page's first and last read from one partition. A leader of an earlier version reports none. */
+export interface ReadSpan {
+  readonly first: ChangePoint | undefined;
+  readonly last: ChangePoint | undefined;
+}
+
+export type ReadSpans = ReadonlyMap<PartitionId, ReadSpan>;
+
 export class PageMarker {
   /** The number of reads from partitions. */
   reads = 0;
-  readonly #points = new Map<PartitionId, ChangePoint>();
+  readonly spans = new Map<PartitionId, ReadSpan>();
 
   /** Safety: a partition's position is that of its first read, so a change between two of its reads is checked too. */
   observing(source: ScanPorts): ScanPorts {
     return {
       ...source,
       reportsPoint: true,
-      onPage: (partition, page) => {
+      onPage: (partition, { point }) => {
         this.reads += 1;
-        if (!this.#points.has(partition)) this.#points.set(partition, page.point ?? unknownPoint);
+        const earlier = this.spans.get(partition);
+        this.spans.set(partition, { first: earlier === undefined ? point : earlier.first, last: point });
       },
     };
   }
@@ -39,7 +48,7 @@ export class PageMarker {
     const covered = coveredBy(page, query);
     const partitions = partitionsOf(layout, covered);
     const positions = partitions.map(({ id }) => ({
-      ...(this.#points.get(id) ?? unknownPoint),
+      ...(this.spans.get(id)?.first ?? unknownPoint),
       expiresAt: expiries.get(id) ?? 0,
     }));
     return { ...covered, cluster: clusterTagOf(ports), positions, ...idsOf(partitions) };

@@ -10,7 +10,7 @@
  * is stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
  */
 import { createHash } from 'node:crypto';
-import { prefixEnd, successor } from '../../../base/bytes.ts';
+import { prefixEnd, successor, writeBytes, writeU32 } from '../../../base/bytes.ts';
 import { pushVarint, readVarints } from '../../../base/varints.ts';
 import { listingCursorVersion } from '../../../base/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
@@ -56,17 +56,31 @@ export function cursorLengthMax(partitions: number): number {
 }
 
 /** `name` is the digest of the watch's target. */
-export function formatCursor(name: Uint8Array, { cluster, positions, unlistedSuffix }: WatchCursor): string {
-  const bytes = [unlistedSuffix === undefined ? version : listingCursorVersion, ...name];
-  if (unlistedSuffix !== undefined) {
-    for (const shift of [24, 16, 8, 0]) bytes.push((unlistedSuffix.length >>> shift) & 0xff);
-    for (const byte of unlistedSuffix) bytes.push(byte);
-  }
+export function formatCursor(name: Uint8Array, cursor: WatchCursor): string {
+  if (cursor.unlistedSuffix !== undefined) return listingCursors(name, cursor)(cursor.unlistedSuffix);
+  return withPositions([version, ...name], cursor).toString('base64url');
+}
+
+/** Formats cursors that differ only in `unlistedSuffix`, as those of one page do, and encodes the rest once. */
+export function listingCursors(name: Uint8Array, cursor: WatchCursor): (unlistedSuffix: Uint8Array) => string {
+  const head = Buffer.of(listingCursorVersion, ...name);
+  const tail = withPositions([], cursor);
+  return (suffix) => {
+    const bytes = Buffer.allocUnsafe(head.length + suffixLengthBytes + suffix.length + tail.length);
+    const suffixAt = writeU32(bytes, suffix.length, head.length);
+    writeBytes(bytes, head, 0);
+    writeBytes(bytes, suffix, suffixAt);
+    writeBytes(bytes, tail, suffixAt + suffix.length);
+    return bytes.toString('base64url');
+  };
+}
+
+function withPositions(bytes: number[], { cluster, positions }: WatchCursor): Buffer {
   pushVarint(bytes, cluster);
   for (const [partition, { incarnation, index, done }] of positions) {
     for (const number of [partition, incarnation, index, done]) pushVarint(bytes, number);
   }
-  return Buffer.from(bytes).toString('base64url');
+  return Buffer.from(bytes);
 }
 
 /** `of_another`: the cursor belongs to a watch with another target. */

@@ -5,10 +5,10 @@
  * cursor holds both, so a listing resumes on any node without a gap or a repeat. Each step:
  *
  * 1. Reads the next page. The reads are linearizable, so they are at or after the position.
- * 2. Asks the leaders for their current positions, which are at or after the reads.
- * 3. Advances to those. A change to a listed key is delivered, a change within the page is applied to the page, and a
- *    change beyond it is dropped, because a later page will read its result.
- * 4. Sends the page.
+ * 2. Advances in each partition to the position of the page's last read there. A change to a listed key is delivered, a
+ *    change within the page is applied to the page, and a change beyond it is dropped, because a later page will read
+ *    its result.
+ * 3. Sends the page.
  *
  * Safety: the page was read between the old and the new position. A key that changed in that interval now has its last
  * change, and any other key had one state throughout. So the page is exact at the new position, and every later event
@@ -44,8 +44,6 @@ export interface ListingPorts {
   readonly partitionOf: (key: Uint8Array) => PartitionId;
 }
 
-const partitionsAtOnce = 8;
-
 export class Listing {
   readonly #watcher: Watcher;
   readonly #ports: ListingPorts;
@@ -78,6 +76,7 @@ export class Listing {
     if (page.type !== 'page') return this.#watcher.end(page);
     slot?.hold(page.bytes);
     try {
+      this.#skipToFirstReads(page);
       await this.#advance(page);
       await this.#send(page);
     } finally {
@@ -85,29 +84,44 @@ export class Listing {
     }
   }
 
+  /**
+   * Saves the first page the log between the start of the watch and its reads.
+   *
+   * Safety: while no key is listed, the invariant holds at any position. But only a parent's log leads the watcher to a
+   * child, so nothing is skipped if the page has read a partition that the watcher lacks.
+   */
+  #skipToFirstReads({ spans }: ListingPage): void {
+    const watcher = this.#watcher;
+    if (watcher.hasListed || [...spans.keys()].some((partition) => !watcher.has(partition))) return;
+    for (const [partition, { first }] of spans) {
+      if (first?.incarnation === watcher.at(partition).incarnation) watcher.deliver(partition, [], first);
+    }
+  }
+
   /** A partition may lead the watcher to a child, whose changes the page needs too. */
   async #advance(page: ListingPage): Promise<void> {
+    const { clock, limits } = this.#ports;
     const advanced = new Set<PartitionId>();
     for (;;) {
       const partitions = [...this.#watcher.partitions()].filter((partition) => !advanced.has(partition));
       if (partitions.length === 0 || this.#isStepOver()) return;
-      await this.#advanceIn(partitions, page);
+      const deadlineAt = clock.monotonicMs() + limits.contactMs;
+      // `CatchUpReads` limits the memory of these reads.
+      await Promise.all(partitions.map((partition) => this.#advanceIn(partition, page, deadlineAt)));
       for (const partition of partitions) advanced.add(partition);
     }
   }
 
-  async #advanceIn(partitions: readonly PartitionId[], page: ListingPage): Promise<void> {
-    const { clock, limits, point } = this.#ports;
-    const deadlineAt = clock.monotonicMs() + limits.contactMs;
-    const goals = await Promise.all(partitions.map(async (id) => [id, await point(id, deadlineAt)] as const));
-    const remaining = goals.values();
-    const work = async (): Promise<void> => {
-      for (const [partition, outcome] of remaining) {
-        if (outcome.type === 'point') await this.#advanceTo(partition, outcome.point, page);
-        else this.#watcher.end({ type: 'failed', outcome });
-      }
-    };
-    await Promise.all(Array.from({ length: partitionsAtOnce }, work));
+  /**
+   * A read shows its partition at exactly the position that it reports. If the page has none, as after a split, the
+   * leader's current position is at or after the reads too.
+   */
+  async #advanceIn(partition: PartitionId, page: ListingPage, deadlineAt: number): Promise<void> {
+    const lastRead = page.spans.get(partition)?.last;
+    if (lastRead !== undefined) return this.#advanceTo(partition, lastRead, page);
+    const outcome = await this.#ports.point(partition, deadlineAt);
+    if (outcome.type === 'point') await this.#advanceTo(partition, outcome.point, page);
+    else this.#watcher.end({ type: 'failed', outcome });
   }
 
   async #advanceTo(partition: PartitionId, goal: ChangePoint, page: ListingPage): Promise<void> {
@@ -154,10 +168,11 @@ export class Listing {
   async #send(page: ListingPage): Promise<void> {
     const watcher = this.#watcher;
     const { buffers, partitionOf } = this.#ports;
+    const list = watcher.beginPage();
     for (const put of page.puts()) {
       while (!this.#isStepOver() && !buffers.maybeAdmit(watcher, put)) await this.#waitForSpace();
       if (this.#isStepOver()) return;
-      watcher.list(put, partitionOf(put.key));
+      list(put, partitionOf(put.key));
     }
     if (!this.#isStepOver()) watcher.finishPage(page.next);
   }

@@ -9,7 +9,15 @@ import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ChangePoint, EntryChanges } from '../../../cluster/replica/change-log.ts';
 import { containsHash } from '../../../core/kv/range-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { formatCursor, keysOf, nameOf, type Positions, type WatchPosition, type WatchTarget } from './cursor.ts';
+import {
+  formatCursor,
+  keysOf,
+  listingCursors,
+  nameOf,
+  type Positions,
+  type WatchPosition,
+  type WatchTarget,
+} from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
 
 /** Why a watch ended. Except after `too_old`, the client can resume from its last cursor on any node. */
@@ -23,6 +31,8 @@ export type WatchEnd =
 /** Receives the output of a watch. Its methods must not throw. */
 export interface WatchSink {
   event(change: Change, partition: PartitionId, cursor: string): void;
+  /** If present, it gets the entries of the initial listing instead of `event`. `cursor` may be called later, or never. */
+  listed?(put: Change, partition: PartitionId, cursor: () => string): void;
   /** Every write that was acknowledged before the leaders were asked for their positions has been delivered. */
   bookmark(cursor: string): void;
   /** The initial listing is complete. */
@@ -103,6 +113,11 @@ export class Watcher {
     return this.#unlisted;
   }
 
+  /** False until the initial listing has passed its first key. */
+  get hasListed(): boolean {
+    return this.#unlisted?.length !== this.target.bytes.length;
+  }
+
   partitions(): Iterable<PartitionId> {
     return this.#positions.keys();
   }
@@ -155,10 +170,19 @@ export class Watcher {
     return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions, unlistedSuffix });
   }
 
-  /** Delivers the next entry of the listing. It must be the key's state at this watcher's position. */
-  list(put: Change, partition: PartitionId): void {
-    this.#unlisted = successor(put.key);
-    this.sink.event(put, partition, this.cursor());
+  /**
+   * Returns a function that delivers the next entry of the listing, which must be the key's state at this watcher's
+   * position. The function is valid until that position changes.
+   */
+  beginPage(): (put: Change, partition: PartitionId) => void {
+    const cursorAt = listingCursors(this.#name, { cluster: this.#cluster, positions: this.#positions });
+    return (put, partition) => {
+      const unlisted = successor(put.key);
+      this.#unlisted = unlisted;
+      const cursor = (): string => cursorAt(unlisted.subarray(this.target.bytes.length));
+      if (this.sink.listed === undefined) this.sink.event(put, partition, cursor());
+      else this.sink.listed(put, partition, cursor);
+    };
   }
 
   /** All keys below `next` are listed. Undefined completes the listing. */

@@ -71,6 +71,31 @@ export const watchMutants = {
       'A page of an initial listing is sent as it was read, although the watch has moved past later changes to it.',
     edits: [{ file: 'server/service/watch/listing', find: 'page.apply(change)', replace: 'undefined' }],
   },
+  'listing-stops-at-first-read': {
+    description:
+      "A listing advances only to a page's first read of a partition, so changes that later reads saw are repeated.",
+    edits: [
+      {
+        file: 'server/service/watch/listing',
+        find: 'page.spans.get(partition)?.last',
+        replace: 'page.spans.get(partition)?.first',
+      },
+    ],
+  },
+  'listing-skips-to-last-read': {
+    description:
+      "A listing skips the log up to its first page's last read, and misses changes to the keys of earlier reads.",
+    edits: [{ file: 'server/service/watch/listing', find: '{ first }', replace: '{ last: first }' }],
+  },
+  'listing-skips-on-every-page': {
+    description: 'A listing skips the log before each page, and misses changes to the keys that it has listed.',
+    edits: [{ file: 'server/service/watch/listing', find: 'watcher.hasListed ||', replace: '' }],
+  },
+  'listing-skips-split': {
+    description: 'A listing skips the log past a split, so the watch never follows the child.',
+    storyOnly: true,
+    edits: [{ file: 'server/service/watch/listing', find: '!watcher.has(partition)', replace: 'false' }],
+  },
   'watch-waits-for-all-intents': {
     description:
       'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',

@@ -156,7 +156,9 @@ class SimWatcher {
     });
     const begin = (): WatchSink => this.#sink(connection);
     const request = { target: this.#target, from, begin, initial: this.#listing !== undefined };
-    const limits = { scanKeysMax: random.whole(pageKeysMin, pageKeysMax) };
+    const scanKeysMax = random.whole(pageKeysMin, pageKeysMax);
+    // Half of the listings read each partition several times for a page.
+    const limits = { scanKeysMax, ...(scanKeysMax % 2 === 0 && { scanPieceKeysMax: Math.ceil(scanKeysMax / 10) }) };
     node.watch(request, clientContext(beginsWithinMs), limits).then((outcome) => {
       if (this.#connection !== connection) return;
       if (outcome?.type === 'watching') this.#close = outcome.close;

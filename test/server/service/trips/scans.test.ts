@@ -127,6 +127,25 @@ describe('round trips of scans and watches', () => {
       await fill(kv, name, 1000);
       return async () => expect(await listAndWatch(kv, name)).toBe(1000);
     });
-    expect(trips).toEqual({ one: [3, 3], twelve: [3, 3] });
+    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
+  });
+
+  it('a watch that first lists 10 keys, while other keys are written', async () => {
+    const trips = await tripsOf(async ({ kv, name }) => {
+      await fill(kv, name, 10);
+      return async () => {
+        const [listed] = await Promise.all([listAndWatch(kv, name), fill(kv, `other/${name}`, 50)]);
+        expect(listed).toBe(10);
+      };
+    });
+    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
+  });
+
+  it('a page of 200 keys that share a tag below its prefix', async () => {
+    const trips = await tripsOf(async ({ kv, name, home }) => {
+      await fill(kv, name + home, 200);
+      return async () => expect((await scanPage(kv, name, 200)).items).toHaveLength(200);
+    });
+    expect(trips).toEqual({ one: [1, 1], twelve: [2, 2] });
   });
 });

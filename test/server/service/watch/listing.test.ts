@@ -43,7 +43,7 @@ async function list(polled: Polled, incarnation = 1): Promise<string[]> {
     positions: new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]),
   });
   const budget = Object.assign(new MemoryBudget(defaults.limits), { availableBytes: 1000 });
-  const page = new ListingPage(Buffer.from('b'), undefined, false, budget);
+  const page = new ListingPage({ from: Buffer.from('b'), to: undefined, more: false, spans: new Map() }, budget);
   for (const entry of [put('c', 12), put('d', 5)]) page.apply(entry);
   const clock = new VirtualClock();
   const done = new Listing(watcher, {
@@ -85,7 +85,7 @@ test('a page without entries sends a bookmark, which shows the reader that the l
   const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
   const positions = new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]);
   const watcher = new Watcher({ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.alloc(0), target, positions });
-  watcher.list(put('a', 1), partition);
+  watcher.beginPage()(put('a', 1), partition);
   watcher.finishPage(Buffer.from('a\0'));
   expect(cursors).toEqual([]);
   watcher.finishPage(Buffer.from('m'));

@@ -118,7 +118,7 @@ class World {
   }
 
   readonly list = (from: Uint8Array): Promise<ListingPage> => {
-    const page = new ListingPage(from, undefined, false, this.memory);
+    const page = new ListingPage({ from, to: undefined, more: false, spans: new Map() }, this.memory);
     const refused = this.log.map((put) => page.apply(put)).find((one) => one !== undefined);
     return refused === undefined ? Promise.resolve(page) : Promise.reject(new Error('out of memory'));
   };
