@@ -98,6 +98,7 @@ export const schemas = {
       object({ event: { const: 'bookmark' }, cursor: name }, { leader: name }),
       object({ event: { const: 'synced' }, cursor: name }),
       object({ event: { const: 'end' }, data: problem }),
+      object({ event: { const: 'page' }, cursor: name, data: base64 }),
     ],
   },
   watchCursor: object({ cursor: name }),
@@ -152,8 +153,8 @@ export type SchemaName = keyof typeof schemas;
 export type ResponseBody<Name extends SchemaName> = Infer<(typeof schemas)[Name]>;
 /** A response body as the server builds it: an optional field may be undefined. */
 export type OutgoingBody<Name extends SchemaName> = Infer<(typeof schemas)[Name], undefined>;
-/** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. */
-export type WatchLine = Infer<(typeof schemas.watchLine.oneOf)[number]>;
+/** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. It omits `page`, which is opt-in. */
+export type WatchLine = Exclude<Infer<(typeof schemas.watchLine.oneOf)[number]>, { event: 'page' }>;
 
 /**
  * The body of a response, provided that the client's public type `Public` has exactly its fields, apart from those in

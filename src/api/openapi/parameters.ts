@@ -264,6 +264,12 @@ export const parameters = {
       '`leader` any other node that leads most of the watched partitions, and so would send events sooner.',
     { type: 'boolean' },
   ),
+  listingPages: inHeader(
+    'Flotilla-Listing-Pages',
+    'With `true` and JSON lines, the initial listing may have `page` events in place of runs of puts. The data of each ' +
+      'is a binary scan page in base64, without expiry times.',
+    { type: 'boolean' },
+  ),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
   ifNoneMatch: inHeader(

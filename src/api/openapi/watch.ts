@@ -29,6 +29,7 @@ export const watchRoutes: readonly RouteDescription[] = [
           'route',
           'lastEventId',
           'leaderHints',
+          'listingPages',
           'timeoutMs',
           'requestId',
         ],

@@ -2,7 +2,6 @@
 import { EventEmitter } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import { inspect } from 'node:util';
-import { unpooledCopy } from '../../base/buffer-pool.ts';
 import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
@@ -12,11 +11,11 @@ import type { Key } from '../options.ts';
 import type { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { MirrorChange, MirrorEntry, MirrorEvents, WatchChange, WatchEvent } from '../options/watch.ts';
-import { contentOf, withJson } from '../keys/values.ts';
+import { entryOf, type ListedPage } from './mirror-entries.ts';
 
 export interface MirrorSource {
   /** Starts a watch with `initial` and `bookmarks`. */
-  readonly watch: (signal: AbortSignal) => AsyncIterable<WatchEvent>;
+  readonly watch: (signal: AbortSignal) => AsyncIterable<WatchEvent | ListedPage>;
   readonly warning?: Pick<RetryWarning, 'maybeEmit'>;
   /** The first listing fails if it makes no progress for this long. */
   readonly timeoutMs: number;
@@ -182,6 +181,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
           // A listing that passes only expired keys shows its progress with new bookmarks.
           if (listed !== undefined && event.cursor !== bookmark) stall?.refresh();
           bookmark = event.cursor;
+        } else if (event.type === 'page') {
+          for (const [name, entry] of event.entries) listed?.set(name, entry);
+          stall?.refresh();
         } else if (listed === undefined) {
           this.#emitChange(apply(this.#entries, event));
         } else {
@@ -279,10 +281,8 @@ function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
     entries.delete(name);
     return previous && { type: event.type, key, entry: undefined, previous };
   }
-  const { type: _type, cursor: _cursor, partition: _partition, ...entry } = event;
-  // An entry may outlive all its neighbors in a page of Node's Buffer pool, which has up to 64 KiB.
-  Object.assign(entry, contentOf(unpooledCopy(entry.value)), typeof key !== 'string' && { key: unpooledCopy(key) });
-  entries.set(name, withJson(entry));
+  const entry = entryOf(event);
+  entries.set(name, entry);
   return { type: 'put', key: entry.key, entry, previous };
 }
 

@@ -79,6 +79,8 @@ export interface WatchRequest {
   readonly from: string | undefined;
   /** Without `from`, lists the current entries first. */
   readonly initial: boolean;
+  /** The listing may have `page` lines. An older node ignores this. */
+  readonly acceptsPages: boolean;
   /** The time within which a node must first accept the watch. */
   readonly timeoutMs: number;
   /** See `CallLimits.defaultTimeout`. */
@@ -175,6 +177,7 @@ export class ResumableStream {
       'Flotilla-Leader-Hints': 'true',
       'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * nodeTimeoutShare))),
     };
+    if (this.#request.acceptsPages && this.#isListing()) headers['Flotilla-Listing-Pages'] = 'true';
     // The cursor of a cluster with many partitions fits in a header, but may be too long for a URL.
     if (this.#cursor !== undefined) headers['Last-Event-ID'] = this.#cursor;
     const request = { method: 'GET', node, path, headers, body: undefined, timeoutMs, connectTimeoutMs };

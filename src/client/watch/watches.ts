@@ -7,6 +7,8 @@ import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import { RetryWarning } from '../calls/retry-warning.ts';
 import { bytesOf, jsonBytes, keyBytes } from '../calls/request-parts.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { listedPageOf, type ListedPage } from './mirror-entries.ts';
 import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
 import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from '../options/watch.ts';
@@ -15,6 +17,11 @@ import { WatchStarts } from './start-limiter.ts';
 
 type Options = Partial<InitialWatchOptions>;
 type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
+
+interface Decoding<Event> extends Pick<WatchRequest, 'acceptsPages'> {
+  /** Undefined skips the line. */
+  readonly decode: (line: WatchLine) => Event | undefined;
+}
 
 /** The data of a change, in wire format. */
 interface JsonChange {
@@ -44,7 +51,7 @@ export class Watches {
   /** The watch starts at the first iteration. */
   begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
     const stop = new AbortController();
-    const events = this.#events(options, limits, stop);
+    const events = this.#events(options, limits, stop, { acceptsPages: false, decode: eventOf });
     return {
       [Symbol.asyncIterator]() {
         return this;
@@ -56,6 +63,15 @@ export class Watches {
         return events.return(undefined);
       },
     };
+  }
+
+  /** A watch within `keys`, whose listing comes in pages where the node offers them. Only its signal ends it at once. */
+  forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<WatchEvent | ListedPage> {
+    const decode = (line: WatchLine): WatchEvent | ListedPage | undefined =>
+      line.event === 'page' ? listedPageOf(line.data, keys) : eventOf(line);
+    return keys.strip(
+      this.#events(keys.target(options), limits, new AbortController(), { acceptsPages: true, decode }),
+    );
   }
 
   /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
@@ -84,17 +100,22 @@ export class Watches {
     for (const stop of this.#open) stop.abort();
   }
 
-  async *#events(options: Options, limits: Limits, stop: AbortController): AsyncGenerator<WatchEvent, void, undefined> {
+  async *#events<Event extends WatchEvent | ListedPage>(
+    options: Options,
+    limits: Limits,
+    stop: AbortController,
+    { acceptsPages, decode }: Decoding<Event>,
+  ): AsyncGenerator<Event, void, undefined> {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
-    const request = requestOf(options, limits);
+    const request = { ...requestOf(options, limits), acceptsPages };
     const abort = (): void => stop.abort();
     if (this.#closed || signal?.aborted === true) abort();
     const stopListening = signal && onAbort(signal, abort);
     this.#open.add(stop);
     try {
       for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
-        const event = eventOf(line);
+        const event = decode(line);
         if (event !== undefined && !skipped.includes(event.type)) yield event;
         if (stop.signal.aborted) break;
       }
@@ -107,7 +128,10 @@ export class Watches {
   }
 }
 
-function requestOf({ prefix, key, from, initial = false }: Options, limits: Limits): WatchRequest {
+function requestOf(
+  { prefix, key, from, initial = false }: Options,
+  limits: Limits,
+): Omit<WatchRequest, 'acceptsPages'> {
   if (prefix !== undefined && key !== undefined) {
     throw invalidArgument('Pass either key or prefix, not both. Omit both to watch all keys.');
   }

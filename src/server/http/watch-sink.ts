@@ -33,7 +33,7 @@ export const asLines: Format = {
 };
 
 /** A value of this size is held once for all connections that are sending it. */
-const sharedValueBytesMin = 4096;
+export const sharedValueBytesMin = 4096;
 
 interface BodyUse {
   readonly body: Buffer;

@@ -8,6 +8,7 @@ import { failure, isFailure, refusalFailure, type Failure } from '../failure.ts'
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
 import { parseWatch, watchParameters } from '../parse/watch-query.ts';
+import { withPages } from '../watch-pages.ts';
 import { eventStream, ndjson, refuse } from '../watch-resume.ts';
 import { asEvents, asLines, SharedBodies, sinkOf } from '../watch-sink.ts';
 import { endpoint, route, type Reply, type Request } from './endpoint.ts';
@@ -49,6 +50,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   const { target, from, initial } = call;
   const { connection } = exchange;
   const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';
+  const wantsPages = format === asLines && headers['flotilla-listing-pages'] === 'true';
   const streams = streamsOf(kv);
   const isCrowded = (): boolean => streams.open > uncrowdedStreamsMax;
   // A request pipelined after the watch would have to wait for its end.
@@ -76,14 +78,14 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     const requestId = exchange.requestId();
     const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
     const sink = sinkOf({ exchange, stream, format, bodies: streams.bodies, problemOf });
-    if (!wantsHints) return sink;
     const bookmark = (cursor: string): void => {
       // A crowded node names no leader, because all its watches would try to move there at once.
       const best = isCrowded() ? undefined : kv.leaderOfWatch(target);
       const leader = best === config.nodeId ? undefined : best;
       stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader })}\n`);
     };
-    return { ...sink, bookmark };
+    const hinted = wantsHints ? { ...sink, bookmark } : sink;
+    return wantsPages ? withPages(hinted, stream) : hinted;
   };
   const outcome = await kv.watch({ target, from, initial, begin }, { ...caller, timeoutMs });
   if (outcome.type === 'watching') connection.whenClosed(outcome.close);

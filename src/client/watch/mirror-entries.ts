@@ -1,0 +1,46 @@
+/** Builds the entries of a mirror, from events and from the pages of a listing. */
+import { isUtf8 } from 'node:buffer';
+import { decodeBinaryPage } from '../../api/binary-page.ts';
+import { formatETag } from '../../api/etag.ts';
+import { unpooledCopy } from '../../base/buffer-pool.ts';
+import { viewOf } from '../../base/bytes.ts';
+import type { KeySpace } from '../keys/key-space.ts';
+import { unexpectedPage } from '../keys/page-items.ts';
+import { contentOf, withJson } from '../keys/values.ts';
+import type { MirrorEntry } from '../options/watch.ts';
+
+/** Stands for a run of puts in a listing. */
+export interface ListedPage {
+  readonly type: 'page';
+  /** Each with its key's bytes in Latin-1. */
+  readonly entries: readonly (readonly [name: string, entry: MirrorEntry])[];
+}
+
+/** `data` is that of a `page` line. */
+export function listedPageOf(data: unknown, keys: KeySpace): ListedPage {
+  const page = typeof data === 'string' ? decodeBinaryPage(Buffer.from(data, 'base64')) : undefined;
+  if (page === undefined)
+    throw unexpectedPage('The listing is malformed. Check whether a proxy is modifying responses.');
+  const prefixBytes = keys.name.length;
+  // The key that equals the prefix of a namespace has no name in it.
+  const named = page.items.filter(({ key }) => key.length > prefixBytes);
+  const entries = named.map((item) => {
+    const { value, revision } = item;
+    const bytes = viewOf(item.key, prefixBytes, item.key.length);
+    const keyText = bytes.toString();
+    // Decoding replaces every invalid sequence with this character.
+    const key = !keyText.includes('\ufffd') || isUtf8(bytes) ? keyText : bytes;
+    const etag = formatETag(item.generation, revision);
+    const contentType = item.contentType || 'application/octet-stream';
+    return [bytes.toString('latin1'), entryOf({ key, keyText, revision, etag, value, contentType })] as const;
+  });
+  return { type: 'page', entries };
+}
+
+/** Copies the bytes: an entry may outlive all its neighbors in a page of Node's Buffer pool, which has up to 64 KiB. */
+export function entryOf(put: Omit<MirrorEntry, 'text' | 'json'>): MirrorEntry {
+  const { keyText, revision, etag, contentType } = put;
+  const key = typeof put.key === 'string' ? put.key : unpooledCopy(put.key);
+  const { value, text, json } = contentOf(unpooledCopy(put.value));
+  return withJson({ key, keyText, revision, etag, value, text, json, contentType });
+}
