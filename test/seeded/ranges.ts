@@ -10,7 +10,12 @@ import {
   retryCommitted,
   splitWhileQueued,
 } from '../server/node/one-entry-world.ts';
-import { insertTwice, validateBeforeFinish, validateOnDeposedLeader } from '../server/node/range-world.ts';
+import {
+  collectAfterValidation,
+  insertTwice,
+  validateBeforeFinish,
+  validateOnDeposedLeader,
+} from '../server/node/range-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
@@ -61,6 +66,13 @@ export const stories: readonly Story[] = [
     },
     without: 'changed',
     planted: 'unchanged',
+  },
+  {
+    bug: 'validate-before-collect',
+    title: 'a transaction writes a key and into a range, between the validation and the collection of a read of both',
+    run: collectAfterValidation,
+    without: false,
+    planted: true,
   },
   {
     bug: 'guard-skips-unapplied',

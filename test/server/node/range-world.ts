@@ -9,7 +9,7 @@ import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import type { TransactionOutcome } from '../../../src/server/service/transactions/transactions.ts';
 import { prefixQuery } from '../../../src/testing/sim/workload/client.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
-import { put } from '../../core/kv/partition.ts';
+import { get, put } from '../../core/kv/partition.ts';
 import { lead, n } from './backup-world.ts';
 import { Client, start } from './transaction-world.ts';
 import { Nodes, p1 } from './world.ts';
@@ -93,6 +93,18 @@ export async function insertTwice(): Promise<(boolean | string)[]> {
   const second = await commit(other, [mark], { then: [put(keys[1], 'v')] });
   await resume();
   return [await client.done(first), second];
+}
+
+/** A read's ranges pass at once. Its key is collected only after a transaction has changed both. */
+export async function collectAfterValidation(): Promise<boolean | string> {
+  const { nodes, client, other } = await start();
+  const { mark } = await scan(client, 'r/');
+  const resume = holdAll(client, 'collect');
+  const reading = startCommit(client, [mark], { then: [get('count')] });
+  await nodes.until(() => client.kv.transactions.ranges.counts.unchanged === 1);
+  await commit(other, [], { then: [put('r/new', 'v'), put('count', '1')] });
+  await resume();
+  return client.done(reading);
 }
 
 /** n1 is replaced as the leader without noticing. Its successor inserts a key, and n1 then validates an older mark. */

@@ -8,9 +8,11 @@
  * and the key was unlocked. A transaction that was decided earlier holds each of its keys until it has written it, so
  * the last collection includes all its writes. This holds however many commit rounds that transaction took.
  *
- * Ranges are validated after the last collection, so they were unchanged from their scans until beyond that instant.
+ * The validation of ranges begins with the last collection, so they were unchanged from their scans until beyond that
+ * instant.
  *
- * A single partition needs one collection, because its leader reads all keys at one applied index.
+ * A single partition needs one collection, because its leader reads all keys at one applied index. If they differ
+ * from the local ones, the transaction is serialized at that index, so its ranges are validated again afterwards.
  */
 import type { Observation } from '../../../cluster/replica/read/collections.ts';
 import type { KvOutcome, RequestOptions } from '../../../cluster/routing/requests.ts';
@@ -44,12 +46,15 @@ export async function readWithoutLocks(
   // The limit of two-phase commit, divided evenly as among parallel prepares.
   const readBytesMax = Math.floor(Math.min(transactionReadBytesMax, limits.commandBytesMax / 2) / shares.length);
   let observations = shares.map(({ partition, transaction }): Observation | undefined =>
-    isAlone ? undefined : backend.observe(partition, anyCommand.keys(transaction)),
+    isAlone && validate === undefined ? undefined : backend.observe(partition, anyCommand.keys(transaction)),
   );
   for (let collections = 0; collections < collectionsMax; collections += 1) {
     const reads = shares.map(({ partition, transaction: share }, at) => {
       return { type: 'collect', partition, share, readBytesMax, previous: observations[at], failOnStall } as const;
     });
+    const validation = observations.includes(undefined) ? undefined : validate?.();
+    // Its result may not be needed, and an unavailable range must not delay a failed comparison.
+    validation?.catch(() => undefined);
     const outcomes = await (isAlone
       ? Promise.all(reads.map((read) => backend.execute(read, options)))
       : readAll(backend, reads, options.deadlineAt));
@@ -61,9 +66,11 @@ export async function readWithoutLocks(
       if (result.type !== 'prepared') return undefined;
       prepared.push({ result, clockOffsetMs: logTime, ...(shares[at] as Share) });
     }
-    if (isAlone || done.every(({ collected }) => collected?.isUnchanged === true)) {
+    const isUnchanged = done.every(({ collected }) => collected?.isUnchanged === true);
+    if (isAlone || isUnchanged) {
       const { origin, logTime } = done[0] as (typeof done)[number];
-      const ranges = prepared.every(({ result }) => result.holds) ? await validate?.() : undefined;
+      const concurrent = isUnchanged ? validation : undefined;
+      const ranges = prepared.every(({ result }) => result.holds) ? await (concurrent ?? validate?.()) : undefined;
       if (ranges !== undefined && ranges.type !== 'compared') return ranges;
       return { type: 'done', origin, result: combineShares(prepared, ranges?.holds ?? true), logTime, replayed: false };
     }

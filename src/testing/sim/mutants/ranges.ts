@@ -49,6 +49,17 @@ export const rangeMutants = {
     description: 'A range check ignores touches, so it holds for a key whose new TTL has already passed.',
     edits: [{ file: 'cluster/replica/change-log', find: ', ...touched]', replace: ']' }],
   },
+  'validate-before-collect': {
+    description: 'A read keeps the validation of its ranges although its keys have changed since that began.',
+    storyOnly: true,
+    edits: [
+      {
+        file: 'server/service/transactions/read-only',
+        find: 'isUnchanged ? validation : undefined',
+        replace: 'validation',
+      },
+    ],
+  },
   'guard-skips-unapplied': {
     description: 'A leader appends a transaction after checking its ranges only against the applied entries.',
     edits: [{ file: 'cluster/replica/write/range-guards', find: 'names.some(isCompared)', replace: 'false' }],

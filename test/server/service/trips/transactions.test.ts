@@ -76,6 +76,6 @@ describe('round trips of transactions', () => {
       const mark = await markOfTenKeys(kv, name);
       return () => commit(kv, [getOf(home)], [mark]);
     });
-    expect(trips).toEqual({ one: [2, 2], twelve: [2, 2] });
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
   });
 });
