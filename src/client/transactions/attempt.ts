@@ -93,6 +93,7 @@ export class Attempt implements Tx {
     const range = withoutAfter(withPrefix(optionCheckers.txScan, first, second));
     checkedPageSize(range);
     this.#ranges ??= new RangeReads({
+      keys: this.#keys,
       buffer: this.#buffer,
       fetch: (whole, part, request) => this.#fetch(whole, part, request),
       checkOpen: () => this.#checkOpen(),

@@ -3,20 +3,24 @@
  *
  * Safety: the marks cover every position that a scan has passed, so the commit fails if a key there was added, changed
  * or deleted. A function that stops early has not passed the rest of its last page, and must not conflict with writes
- * there. That mark is replaced by one for the part that was read, but only if that part still holds the same items.
+ * there. That mark is narrowed to the part that was read. Where the client cannot do that by itself, it reads the part
+ * again, and takes the new mark only if the part still holds the same items.
  */
 import { isUtf8 } from 'node:buffer';
 import { rangesMax } from '../../api/limits.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
+import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, type FetchedPage, type Listing, type PageRequest, type ScanItem } from '../keys/scan.ts';
 import { contentOf, keyOf, withJson } from '../keys/values.ts';
 import { clientLimits } from '../limits.ts';
 import type { ScanEntry, ScanKey } from '../options.ts';
 import { bytesNamed, nameOf } from './key-names.ts';
+import { narrowMark } from './narrow-mark.ts';
 import type { Write, WriteBuffer } from './write-buffer.ts';
 
 export interface RangeSource {
+  readonly keys: KeySpace;
   /** The function's writes so far. */
   readonly buffer: WriteBuffer;
   /** Fetches a page of `range`, which is a part of the scan `whole`. Keys are relative to the namespace. */
@@ -148,9 +152,14 @@ export class RangeReads {
     if (cursor !== undefined && last !== undefined && nameOf(last.key) === through)
       return { whole: range, read, marks };
 
+    const seen = items.filter(({ key }) => orderOf(range)(nameOf(key), through) <= 0);
+    // A mark also has its page's earliest expiry time, which must not be that of an unread key.
+    const mayExpire = items.slice(seen.length).some((item) => 'folder' in item || item.expiresAt !== undefined);
+    const narrowed = mayExpire ? undefined : narrowMark(marks.at(-1) as string, this.#source.keys.range(read));
+    if (narrowed !== undefined) return { whole: range, read, marks: marks.with(-1, narrowed) };
+
     const before = pages.findLast((page, at) => at < pages.length - 1 && page.items.length > 0)?.items.at(-1);
     const part = before === undefined ? read : partAfter(read, Buffer.from(before.key));
-    const seen = items.filter(({ key }) => orderOf(range)(nameOf(key), through) <= 0);
     const request = { limit: Math.max(1, seen.length), mark: true };
     const again = await this.#source.fetch(range, { ...part, keysOnly: true, metadata: false }, request);
     if (again.cursor === undefined && areSame(again.items, seen)) {

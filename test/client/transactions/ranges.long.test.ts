@@ -238,6 +238,18 @@ describe('tx.scan', () => {
     expect(runs).toEqual([...inside.map(() => 2), ...outside.map(() => 1)]);
   });
 
+  it('commits although a key expires in the part of its page that it has not read', async () => {
+    const { space, outside } = await spaceWith(['r/a']);
+    await space.set('r/b', 'v', { ttl: '1s' });
+    let runs = 0;
+    await space.transaction(async (tx) => {
+      runs += 1;
+      await tx.scan('r/')[Symbol.asyncIterator]().next();
+      await expect.poll(() => outside.has('r/b'), { timeout: 20_000 }).toBe(false);
+    });
+    expect(runs).toBe(1);
+  });
+
   it('applies the writes of its own loop, but does not list the keys that it creates', async () => {
     const { space } = await spaceWith(['a', 'b', 'c']);
     const seen = await space.transaction(async (tx) => {

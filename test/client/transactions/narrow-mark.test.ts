@@ -1,0 +1,50 @@
+/** The client's narrowing of a mark agrees with the server's format. */
+import { expect, test, vi } from 'vitest';
+import type { KeyRange } from '../../../src/client/keys/key-range.ts';
+import { KeySpace } from '../../../src/client/keys/key-space.ts';
+import type { FetchedPage } from '../../../src/client/keys/scan.ts';
+import { narrowMark } from '../../../src/client/transactions/narrow-mark.ts';
+import { RangeReads } from '../../../src/client/transactions/range-reads.ts';
+import { WriteBuffer } from '../../../src/client/transactions/write-buffer.ts';
+import { formatMark } from '../../../src/server/service/scan/mark.ts';
+
+type Bounds = readonly [from: string, to?: string];
+
+function markOf([from, to]: Bounds, partitions?: readonly number[]): string {
+  const bounds = { from: Buffer.from(from), to: to === undefined ? undefined : Buffer.from(to) };
+  const positions = [{ incarnation: 1, index: 300, expiresAt: 5000 }];
+  return formatMark({ ...bounds, cluster: 7, positions, ...(partitions && { partitions }) });
+}
+
+test.each<[Bounds, KeyRange, Bounds | undefined]>([
+  [['b', 'e'], { end: 'cc' }, ['b', 'cc']],
+  [['b', 'e'], { start: 'cc' }, ['cc', 'e']],
+  [['b', 'e'], { start: 'a', end: 'f' }, ['b', 'e']],
+  [[''], { end: 'c' }, ['', 'c']],
+  [[''], { start: 'c' }, ['c']],
+  [['{t}', '{t~'], { prefix: '{t}', end: '{t}c' }, ['{t}', '{t}c']],
+  [['a{t}', 'b'], { prefix: 'a', end: 'a{t}c' }, undefined],
+  [['b', 'e'], { end: 'b' }, undefined],
+])('%j within %j is %j', (whole, part, expected) => {
+  for (const partitions of [undefined, [9]]) {
+    expect(narrowMark(markOf(whole, partitions), part)).toBe(expected && markOf(expected, partitions));
+  }
+});
+
+test('a mark of an unknown version, or with truncated bounds, is left to the node', () => {
+  const bytes = Buffer.from(markOf(['b', 'e']), 'base64url');
+  const truncated = Array.from({ length: 12 }, (_, length) => bytes.subarray(0, length));
+  for (const mark of [Buffer.from(bytes.with(0, 3)), ...truncated]) {
+    expect(narrowMark(mark.toString('base64url'), { end: 'c' })).toBeUndefined();
+  }
+});
+
+test('a scan that stops early makes no second request', async () => {
+  const items = ['a', 'b'].map((key) => ({ key: Buffer.from(key) }));
+  const fetch = vi.fn(() => Promise.resolve({ items, mark: markOf(['n/\0', 'n0']) } as unknown as FetchedPage));
+  const keys = KeySpace.root.child('n/');
+  const reads = new RangeReads({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
+  await reads.scan({}).next();
+  expect(await reads.end()).toMatchObject([{ marks: [markOf(['n/\0', 'n/a\0'])] }]);
+  expect(fetch).toHaveBeenCalledOnce();
+});
