@@ -77,10 +77,10 @@ it('a failed call reports its outcome and code, and still fails', async () => {
 });
 
 it("calls that share requests each have a message, in their caller's async context", async () => {
-  // On a slow machine, the store would otherwise give up on its session, without which it shares no request.
-  const { sessionTimeoutMs } = clientLimits;
-  Object.assign(clientLimits, { sessionTimeoutMs: 30_000 });
-  onTestFinished(() => void Object.assign(clientLimits, { sessionTimeoutMs }));
+  // On a slow machine, the store would otherwise give up on its session or map, and then share no request.
+  const { sessionTimeoutMs, mapTimeoutMs } = clientLimits;
+  Object.assign(clientLimits, { sessionTimeoutMs: 30_000, mapTimeoutMs: 30_000 });
+  onTestFinished(() => void Object.assign(clientLimits, { sessionTimeoutMs, mapTimeoutMs }));
   const seen = new RequestsSeen();
   onTestFinished(() => seen.stop());
   const numbers = Array.from({ length: 2000 }, (_, n) => n);
