@@ -86,9 +86,6 @@ export const clientLimits = {
   pageSizeDefault: 100,
   keysPageSizeDefault: 1000,
   pageSizeMax: 10_000,
-  /** Without `pageSize`, the pages of a long scan grow up to both of these. */
-  grownPageSizeMax: 1000,
-  grownPageBytesMax: 256 * 1024,
   /** The pages of a scan in a transaction after its first. */
   txPageSizeDefault: 1000,
   /** A node sends a line on a watch at least every 5 s. After three missed intervals, the stream counts as dead. */

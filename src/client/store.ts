@@ -393,9 +393,14 @@ export class Store {
   async mirror(prefix: Key, given: MirrorOptions = {}): Promise<Mirror> {
     const options = optionCheckers.mirror.copyOf(given);
     const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
-    const { timeoutMs } = this.#connection.limits(options);
-    const watch = (signal: AbortSignal): AsyncIterable<WatchEvent> => this.watch({ ...options, ...watched, signal });
-    return Mirror.open({ watch, warning: this.#connection.watches.warning, timeoutMs, signal: options.signal });
+    const { watches } = this.#connection;
+    const limits = this.#connection.limits(options);
+    return Mirror.open({
+      watch: (signal) => watches.forMirror(this.#keys, { ...watched, signal }, limits),
+      warning: watches.warning,
+      timeoutMs: limits.timeoutMs,
+      signal: options.signal,
+    });
   }
 
   /**

@@ -10,6 +10,7 @@ import {
   type Range,
   type RangeEntry,
   type RangeOptions,
+  type ReadOptions,
 } from './level-range.ts';
 
 export interface IteratorOptions extends RangeOptions {
@@ -19,7 +20,7 @@ export interface IteratorOptions extends RangeOptions {
 
 type Entry = [key: Buffer, value: Buffer | undefined];
 
-/** Entries per request: as many as the first read after a seek asks for, within these bounds. */
+/** Entries per request: as many as the first read after a seek asks for. Up to the minimum, the scan chooses. */
 const pageSizeMin = 100;
 const pageSizeMax = 1000;
 
@@ -35,6 +36,8 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
   #scan: AsyncGenerator<RangeEntry, void> | undefined;
   /** What remains of the limit. `count` cannot serve, because it is not updated during `all()`. */
   #left: number;
+  /** The entries that were returned since the last seek. */
+  #sinceSeek = 0;
 
   constructor(db: Database, connection: Connection, prefix: Buffer, options: IteratorOptions) {
     super(db, options);
@@ -55,16 +58,16 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
     const entries: Entry[] = [];
     try {
       await this.#connection.run(async (store) => {
-        const { values, signal } = this.#options;
-        const pageSize = Math.min(Math.max(size, pageSizeMin), pageSizeMax);
-        this.#scan ??= readRange(store, unread, { limit: this.#left, pageSize, keysOnly: !values, signal });
         while (entries.length < size) {
+          if (!this.#options.values && size <= pageSizeMin && this.#sinceSeek === pageSizeMin) this.#endScan();
+          this.#scan ??= readRange(store, this.#unread ?? unread, this.#readOptions(size));
           const { done, value: entry } = await this.#scan.next();
           if (done === true) return;
           // The caller may modify the key that it receives, so it gets a copy.
           entries.push([Buffer.from(entry.key.subarray(this.#prefix.length)), entry.value]);
           this.#unread = startingAt(unread, { key: entry.key, inclusive: false });
           this.#left -= 1;
+          this.#sinceSeek += 1;
         }
       });
     } catch (error) {
@@ -80,6 +83,26 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
   protected _seek(target: Buffer): void {
     const key = Buffer.concat([this.#prefix, target]);
     this.#unread = contains(this.#range, key) ? startingAt(this.#range, { key, inclusive: true }) : undefined;
+    this.#sinceSeek = 0;
+    this.#endScan();
+  }
+
+  protected _close(): Promise<void> {
+    this.#endScan();
+    return Promise.resolve();
+  }
+
+  /** A scan of keys would begin with a large page, so it chooses its sizes only after a small one was read. */
+  #readOptions(size: number): ReadOptions {
+    const { values, signal } = this.#options;
+    const mayGrow = size <= pageSizeMin && (values || this.#sinceSeek >= pageSizeMin);
+    const pageSize = mayGrow ? undefined : Math.min(Math.max(size, pageSizeMin), pageSizeMax);
+    return { limit: this.#left, pageSize, keysOnly: !values, signal };
+  }
+
+  /** Ends the retries of a page that the scan has requested ahead. */
+  #endScan(): void {
+    void this.#scan?.return();
     this.#scan = undefined;
   }
 }

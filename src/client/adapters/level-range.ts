@@ -26,7 +26,8 @@ export interface Bound {
 
 export interface ReadOptions {
   readonly limit: number;
-  readonly pageSize: number;
+  /** Undefined lets the pages grow. */
+  readonly pageSize: number | undefined;
   readonly keysOnly: boolean;
   readonly signal?: AbortSignal | undefined;
 }
@@ -81,7 +82,14 @@ async function* readUntil(
   { limit, pageSize, keysOnly, signal }: ReadOptions,
 ): AsyncGenerator<RangeEntry, void> {
   if (limit === 0 || lower.key.compare(end) >= 0) return;
-  const scan = { start: lower.key, end, reverse, keysOnly, pageSize, limit: lower.inclusive ? limit : limit + 1 };
+  const scan = {
+    start: lower.key,
+    end,
+    reverse,
+    keysOnly,
+    ...(pageSize !== undefined && { pageSize }),
+    limit: lower.inclusive ? limit : limit + 1,
+  };
   let left = limit;
   for await (const item of store.scan(signal === undefined ? scan : { ...scan, signal })) {
     const entry = entryOf(item);

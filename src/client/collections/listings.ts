@@ -29,6 +29,9 @@ interface Selection {
 }
 
 const recordsPerRead = 100;
+/** A longer listing by an index reads more small records at once, because each read takes two round trips. */
+const grownRecordsMax = 1000;
+const grownCharactersMax = 1024 * 1024;
 const keysPerCount = 1000;
 
 export function listings<Value>(definition: Definition<Value>, scope: Scope, lookup?: Lookup): Listings<Value, Query> {
@@ -83,11 +86,14 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       if (limit === 0) return;
       let listed = 0;
       let skipped = 0;
+      let sizeMax = recordsPerRead;
       // The more entries have been skipped, the more are read beyond those that are still wanted.
-      const size = (): number => Math.min(limit - listed + skipped, recordsPerRead);
+      const size = (): number => Math.min(limit - listed + skipped, sizeMax);
       for await (const entries of chunksOf(scan(selection, limit), size)) {
         skipped += entries.length;
-        for (const record of await recordsOf(selection, entries)) {
+        const found = await recordsOf(selection, entries);
+        if (lookup !== undefined && !scope.isTransaction) sizeMax = grownSize(found);
+        for (const record of found) {
           const item = await maybeItemOf(definition, record, options, new Deadline(selection.call));
           if (item === undefined) continue;
           yield item;
@@ -135,6 +141,12 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       return count;
     },
   };
+}
+
+function grownSize(found: readonly StoredRecord[]): number {
+  const characters = found.reduce((sum, { text }) => sum + text.length, 1);
+  const fitting = Math.floor((found.length * grownCharactersMax) / characters);
+  return Math.max(recordsPerRead, Math.min(fitting, grownRecordsMax));
 }
 
 /** A listing returns a record at the first of its entries that it meets. That needs no state, so it holds across pages. */

@@ -1,5 +1,7 @@
 /** The `page` lines of a listing, from a node's sink to a mirror. */
 import { expect, it, onTestFinished } from 'vitest';
+import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
+import { connect } from '../../../src/client/connect.ts';
 import { listedPageOf } from '../../../src/client/watch/mirror-entries.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';
 import type { Change } from '../../../src/core/kv/changes.ts';
@@ -58,4 +60,24 @@ it('a page has the cursor of its last entry, and precedes every later line', asy
 
 it('a malformed page is an error', () => {
   for (const data of [undefined, 'AAAA']) expect(() => listedPageOf(data, KeySpace.root)).toThrow('malformed');
+});
+
+it('a mirror gets the same entries from pages as from puts', async () => {
+  const { baseUrl, nextSink } = await start();
+  const store = connect(baseUrl);
+  onTestFinished(() => store.close());
+  const cursor = Buffer.of(listingCursorVersion, 0).toString('base64url');
+  const puts = [put('ü/'), put('ü/a', 0), put('ü/\ufffd🚢', 2, 'text/csv'), put(Buffer.of(...Buffer.from('ü/'), 0xff))];
+  const open = async (send: (sink: WatchSink, change: Change) => void) => {
+    const opening = store.namespace('ü/').mirror('');
+    const sink = await nextSink();
+    for (const change of puts) send(sink, change);
+    sink.synced('c1');
+    return opening;
+  };
+  const paged = await open((sink, change) => sink.listed?.(change, onePartition, () => cursor));
+  const plain = await open((sink, change) => sink.event(change, onePartition, cursor));
+  expect(paged.size).toBe(3);
+  expect(JSON.stringify(paged)).toBe(JSON.stringify(plain));
+  expect([...plain.keys()].map((key) => paged.get(key)?.value.buffer.byteLength)).toEqual([0, 2, 1]);
 });
