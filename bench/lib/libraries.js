@@ -65,6 +65,7 @@ export const libraries = {
   async etcd3(hosts, { isDistant }) {
     const { Etcd3, Range } = await import('etcd3');
     const client = new Etcd3({ hosts, ...(isDistant && { grpcOptions: wideWindow }) });
+    let idleWatch;
     const readTogether = async (keys) => {
       const success = keys.map((key) => ({ request_range: { key: Buffer.from(key) } }));
       return (await client.kv.txn({ success })).responses.map((response) => response.response_range.kvs[0]);
@@ -75,6 +76,8 @@ export const libraries = {
       getAtomic: async (keys) => (await readTogether(keys)).map((entry) => entry?.value),
       list: async (prefix) => (await client.getAll().prefix(prefix).exec()).kvs.map(({ value }) => value),
       async openMirror(prefix) {
+        // Without another watch, etcd3 would close its stream after each mirror, and reopen it.
+        idleWatch ??= await client.watch().key('idle').create();
         const { header, kvs } = await client.getAll().prefix(prefix).exec();
         const watcher = await client.watch().prefix(prefix).startRevision(nextRevision(header)).create();
         // Closing a mirror does not wait for the server either.

@@ -5,7 +5,12 @@ import { withRerun } from '../../bench/lib/rerun.js';
 import { byLayout, headline } from '../../bench/manual/comparisons.js';
 import { generatedPart, pageFiles, readResults, withFigures } from '../../bench/manual/pages.js';
 
-const results = readResults() as Record<string, { command: string; machine: { node: string } }>;
+interface Run {
+  command: string;
+  machine: { node: string };
+}
+
+const results = readResults() as Record<string, Run & { reruns?: Run[] }>;
 const pages = pageFiles.map((file) => readFileSync(file, 'utf8'));
 
 test('the pages show the saved results; if not, run `npm run docs`', () => {
@@ -37,6 +42,10 @@ test.each(Object.keys(results))('the figures of %s come from its default method,
   const parts: Record<string, string> = { queue: 'queue --parts worker', uncounted: 'fleet --rows uncounted' };
   expect(results[name]?.command).toBe(`npm run bench -- ${parts[name] ?? name}`);
   expect(results[name]?.machine.node).toMatch(/^v24\./);
+  for (const { command, machine } of results[name]?.reruns ?? []) {
+    expect(command).toMatch(new RegExp(`^npm run bench -- ${name} --rows \\S+$`));
+    expect(machine.node).toMatch(/^v24\./);
+  }
 });
 
 describe('a comparison', () => {
