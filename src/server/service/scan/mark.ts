@@ -10,6 +10,9 @@
  * The partitions are those of `partitionsOf`, in its order. Version 1 is written unless a split has created one of them.
  * Each takes 3 to 7 bytes in practice, and 5 more if the page has a key of it with a TTL.
  *
+ * Compatibility: clients narrow the bounds of versions 1 and 2 (`client/transactions/narrow-mark.ts`), so a change to
+ * the bounds or to `partitionsOf` needs a new version.
+ *
  * A mark is neither encrypted nor signed. Its keys lie within the scanned range, and its log positions are what
  * revisions and watch cursors show too. Safety: the client controls it, so authorize the decoded range.
  */
