@@ -104,6 +104,7 @@ export const rangeMutants = {
   },
   'failure-unrecorded': {
     description: 'A transaction whose range has changed fails without a look at the result of an earlier attempt.',
+    storyOnly: true,
     edits: [
       {
         file: 'server/service/transactions/one-entry',

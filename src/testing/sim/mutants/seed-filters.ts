@@ -140,7 +140,6 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'validate-past-lock': [transactional, fewFaults, longLogs],
   'guard-skips-unapplied': [oneEntry, longLogs, ({ quality }) => quality.delayMsMax > 4],
   'guard-not-forwarded': [oneEntry, fewFaults],
-  'failure-unrecorded': [oneEntry, longLogs],
   'touch-unchecked': [transactional, fewFaults, longLogs],
   'lease-marks-read-later': [transactional, fewFaults, ({ keyIndex }) => !keyIndex],
   'stale-term-stamp': [
