@@ -154,7 +154,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
         () =>
           acquire(kv, name),
     );
-    expect(trips).toEqual({ one: [3, 9], twelve: [3, 9] });
+    expect(trips).toEqual({ one: [3, 8], twelve: [3, 8] });
   });
 
   it('a try of a free lock', async () => {
@@ -163,7 +163,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
         () =>
           acquire(kv, name, { waitMs: 0 }),
     );
-    expect(trips).toEqual({ one: [3, 9], twelve: [3, 9] });
+    expect(trips).toEqual({ one: [3, 8], twelve: [3, 8] });
   });
 
   it("a free lock with the caller's lease", async () => {
@@ -171,7 +171,7 @@ describe('round trips of leases, locks and prefix deletes', () => {
       const lease = await grant(kv, home);
       return () => acquire(kv, name, { lease });
     });
-    expect(trips).toEqual({ one: [1, 6], twelve: [1, 6] });
+    expect(trips).toEqual({ one: [1, 5], twelve: [1, 5] });
   });
 
   it('a release', async () => {
