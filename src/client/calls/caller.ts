@@ -264,8 +264,7 @@ export class Caller {
     }
     if (call.partition !== undefined) return routing.forPartition(call.partition, refusedBy);
     if (call.prefix === undefined) return routing.anyNode(refusedBy);
-    // A delete of many keys or leases takes several steps with each leader.
-    if (call.method === 'DELETE') return routing.forPrefix(call.prefix, refusedBy);
+    if (call.method === 'DELETE') return routing.forDelete(call.prefix, refusedBy);
     return routing.nearPrefix(call.prefix, refusedBy);
   }
 

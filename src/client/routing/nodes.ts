@@ -36,7 +36,7 @@ export class Nodes {
   /** By URL, with the configured addresses first. */
   readonly #health = new Map<string, Health>();
   #turn = -1;
-  #anyResponded = false;
+  #lastResponder: string | undefined;
 
   constructor(
     named: readonly string[],
@@ -88,6 +88,11 @@ export class Nodes {
   /** A near node, for when the leader is unknown. It stays the same until it fails, so that connections are reused. */
   any(except: ReadonlySet<string>): string {
     return this.distances.nearest(this.#preferred(except))[0] ?? this.#soonest();
+  }
+
+  /** The node that responded last, if it is near and works. */
+  latest(except: ReadonlySet<string>): string | undefined {
+    return this.distances.nearest(this.#preferred(except)).find((url) => url === this.#lastResponder);
   }
 
   /** Chooses near nodes round-robin, for requests that any node can coordinate. */
@@ -162,11 +167,11 @@ export class Nodes {
    */
   blockedByTls(): boolean {
     const failed = [...this.#health.values()].map(({ tlsFailed }) => tlsFailed === true);
-    return this.allFailed() && (this.#anyResponded ? !failed.includes(false) : failed.includes(true));
+    return this.allFailed() && (this.#lastResponder !== undefined ? !failed.includes(false) : failed.includes(true));
   }
 
   responded(url: string): void {
-    this.#anyResponded = true;
+    this.#lastResponder = url;
     const health = this.#health.get(url);
     if (health === undefined || health.works) return;
     health.works = true;

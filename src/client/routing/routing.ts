@@ -59,16 +59,17 @@ export class Routing {
   }
 
   /**
-   * For a call that involves every partition of a prefix: the node that leads more than half of them, which reads those
-   * without asking a peer. If there is none, the nodes share the work.
+   * For a delete in every partition of a prefix: the node that leads more than half of them, or else the one that
+   * responded last. A prefix delete uses no connection that has been idle, and a new one may need an identity check.
    */
-  forPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
-    return this.#prefer(this.leaders.leaderOfPrefix(prefix), except);
+  forDelete(prefix: Uint8Array, except: ReadonlySet<string>): Target {
+    return this.#prefer(this.leaders.leaderOfPrefix(prefix) ?? this.#parts.nodes.latest(except), except);
   }
 
   /**
-   * Like `forPrefix`, for a call that asks each leader once. A much nearer node then crosses the distance no more often
-   * than the client would, and saves the leaders their round as in `forRead`.
+   * For a call that asks each leader of a prefix once: the node that leads more than half of its partitions. If there is
+   * none, the nodes share the work. A much nearer node crosses the distance no more often than the client would, and
+   * saves the leaders their round as in `forRead`.
    */
   nearPrefix(prefix: Uint8Array, except: ReadonlySet<string>): Target {
     const leader = this.leaders.leaderOfPrefix(prefix);

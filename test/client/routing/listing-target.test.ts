@@ -82,6 +82,13 @@ it('spreads grants if no node leads most partitions', async () => {
   expect(await nodesOf(() => store.leases.grant())).toEqual([0, 1, 2]);
 });
 
+it('sends a prefix delete to the node that responded last if no node leads most partitions', async () => {
+  const { store, list, nodesOf } = await start([0, 1, 2, 2]);
+  for (let turn = 0; turn < 3; turn += 1) {
+    await expect.poll(() => nodesOf(() => list('a').then(() => store.deletePrefix('a')), 1)).toHaveLength(1);
+  }
+});
+
 it('does not fetch the map for a few listings', async () => {
   const { list, nodesOf, maps } = await start([1, 1, 1, 1]);
   expect(await nodesOf(() => list('a'), 12)).toEqual([0, 1, 2]);
