@@ -59,8 +59,11 @@ describe('validation', () => {
       version: undefined,
       value: undefined,
     };
-    expect(await commit(client, [mark], { compare: [absent], otherwise: [get(keys[0])] })).toBe(false);
+    const failing = { compare: [absent], otherwise: [get(keys[0])] };
+    expect(await commit(client, [mark], { ...failing, then: [put(keys[0], 'w')] })).toBe(false);
     expect(client.steps.filter((step) => step === 'unchanged')).toHaveLength(1);
+    // A transaction that only reads has no prepare, and validates its ranges beside its comparisons.
+    expect(await commit(client, [mark], failing)).toBe(false);
   });
 
   test('lets only one of two inserts into an empty range commit', async () => {
