@@ -56,6 +56,21 @@ test('a revocation whose response is lost never counts as not applied', async ()
   expect(await client.done(kv.leases.revoke(lease, context))).toMatchObject({ code: 'outcome_unknown' });
 });
 
+test('a revocation whose response is lost does not report the lease that it ended as missing', async () => {
+  const nodes = await twoLeaders();
+  const client = new Client(nodes, 'n3');
+  const lease = await client.grant();
+  await client.done(client.put(p1, lease));
+  const kv = serviceWith(nodes, 'n3', {
+    async delegate(task, input, scope) {
+      await backendOf(nodes, 'n3').delegate(task, input, scope);
+      return 'lost';
+    },
+  });
+  expect(await client.done(kv.leases.revoke(lease, context))).toMatchObject({ code: 'outcome_unknown' });
+  expect(await client.contents(p1)).toEqual([0, 0, 0]);
+});
+
 test.each(['n1', 'n2'])('a second revocation at %s finds no lease', async (at) => {
   const client = new Client(await twoLeaders(), at);
   const lease = await client.grant();

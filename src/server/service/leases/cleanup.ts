@@ -28,19 +28,22 @@ interface EarlierSteps {
 /** The first listing only saves time, so a slow disk must not delay the end of a lease for longer. */
 const guessMsMax = 50;
 
-/** Runs on the partition's leader if possible, and otherwise through `endHere`. */
+/**
+ * Runs on the partition's leader if possible, and otherwise through `endHere`. With `isRepeated`, an attempt on the leader
+ * may have removed the records that are missing.
+ */
 export async function endLeases(
   partitions: LeasePartitions,
   partition: number,
   leases: LeasesToEnd,
   endHere: typeof endAndCleanUp = endAndCleanUp,
-): Promise<EndedLeases> {
+): Promise<EndedLeases & { readonly isRepeated?: true }> {
   const delegated = await partitions.delegate(partition, endLeasesTask, leases);
   if (typeof delegated !== 'string' && delegated.failure?.code !== 'shutting_down') return delegated;
   const { records, failure } = await endHere(partitions, partition, leases);
-  if (delegated === 'declined' || failure === undefined) return { records, failure };
+  if (delegated === 'declined') return { records, failure };
   // Safety: the leader may have ended the leases, so the request must not count as not applied.
-  return { records, failure: refusal('outcome_unknown', failure.detail) };
+  return { records, failure: failure && refusal('outcome_unknown', failure.detail), isRepeated: true };
 }
 
 async function endAndCleanUp(

@@ -157,9 +157,9 @@ export class Leases {
       this.#admit(context) ?? (partitions.exists(id.home) ? undefined : await partitions.unknownHome(id.home));
     if (refused !== undefined) return refused;
     const leases = { ids: [id], owner: this.#requiredOwner(context) };
-    const { records, failure } = await endLeases(partitions, id.home, leases, this.#cleanups.end);
+    const { records, failure, isRepeated } = await endLeases(partitions, id.home, leases, this.#cleanups.end);
     const [record] = records;
-    if (record === undefined) return failure ?? notFound;
+    if (record === undefined) return failure ?? (isRepeated ? possiblyRevoked : notFound);
     if (record.state !== 'ended') return this.#checkOwner(record.owner, context) ?? notOwner;
     if (failure === undefined) return { type: 'revoked' };
     const detail =
@@ -290,6 +290,11 @@ export class Leases {
 const notOwner = refusal(
   'forbidden',
   'The lease belongs to another token. Only that token or an administrator may use it.',
+);
+
+const possiblyRevoked = refusal(
+  'outcome_unknown',
+  "The lease and its keys are gone. The leader's response was lost, so this request may have revoked it.",
 );
 
 export function namesLease(operation: Operation): boolean {
