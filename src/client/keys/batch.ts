@@ -45,6 +45,7 @@ export async function runBatch(
   writing: CallPolicy,
 ): Promise<BatchResult[]> {
   const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
+  const partition = writtenPartition(caller, operations);
   let results: readonly JsonResult[] = [];
   const problemIn = (response: NodeResponse, node: string): Problem | undefined => {
     if (response.headers['flotilla-node'] === undefined) return undefined;
@@ -56,7 +57,7 @@ export async function runBatch(
   };
   let resent: boolean;
   try {
-    const response = await caller.call({ body, problemIn, ...batchCall, ...writing });
+    const response = await caller.call({ body, problemIn, partition, ...batchCall, ...writing });
     if (results.length === 0) jsonOf(response, 'unknown');
     resent = response.resent === true;
   } catch (error) {
@@ -67,6 +68,14 @@ export async function runBatch(
     resent = error.outcome === 'unknown' && !error.retryable;
   }
   return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
+}
+
+/** The partition of all writes, if they share one. Forwarding adds a round trip to a write, but none to a read. */
+function writtenPartition({ routing }: Caller, operations: readonly KeyOperation[]): number | undefined {
+  const partitionOf = ({ key }: KeyOperation): number | undefined => routing.leaders.partitionOf(keyBytes(key));
+  const [first, ...others] = operations.filter(({ op }) => op !== 'get');
+  const partition = first && partitionOf(first);
+  return partition !== undefined && others.every((other) => partitionOf(other) === partition) ? partition : undefined;
 }
 
 /** Safety: a later attempt that fails does not undo what an earlier one did, or may have done. */

@@ -90,7 +90,12 @@ export class Routing {
 
   /** For a call that any node can serve, and the partition's leader without asking a peer. */
   forPartition(partition: number, except: ReadonlySet<string>): Target {
-    return this.#prefer(this.leaders.leaderOf(partition), except);
+    const leader = this.leaders.leaderOf(partition);
+    // After a failover, each such call takes one more round trip until the map is fetched again.
+    if (leader === undefined && this.leaders.hasMap) {
+      this.#unconfirmedCallsLeft = Math.min(this.#unconfirmedCallsLeft, unconfirmedCallsBeforeMap);
+    }
+    return this.#prefer(leader, except);
   }
 
   /** The partition's leader, if it is known and usable. */

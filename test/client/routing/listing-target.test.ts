@@ -1,5 +1,5 @@
 /** Calls for many keys go to the node that leads most of their partitions. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { ok, refusal, startStub, type StubNode } from '../support/stub-node.ts';
@@ -18,9 +18,11 @@ async function start(leaders: number[]) {
       if (pathname === '/v1/cluster/partitions') {
         return ok(state.leaders.map((at, id) => ({ id, range: [id * width], leader: `n${at}`, term: 1 })));
       }
-      if (index === state.refusing || pathname === '/v1/sessions') return refusal('no_leader');
+      if (pathname === '/v1/sessions') return refusal('route_not_found');
+      if (index === state.refusing) return refusal('no_leader');
       served.push(index);
-      return ok({ items: [], count: 0, deleted: 0, results: [{ status: 404 }], id: '2-7', ttlMs: 1000, leases: [] });
+      const results = [{ status: 404 }, { status: 404 }];
+      return ok({ items: [], count: 0, deleted: 0, results, id: '2-7', ttlMs: 1000, leases: [] });
     });
     onTestFinished(() => stub.close());
     stubs.push(stub);
@@ -57,6 +59,19 @@ it('sends a listing within a tag to its leader, and shares the others if no node
   expect(await nodesOf(() => list('user/{a'))).toEqual([0, 1, 2]);
 });
 
+it('sends a batch that writes in one partition to its leader', async () => {
+  const leaders = [0, 1, 2, 2];
+  const { store, nodesOf } = await start(leaders);
+  const leaderOf = (tag: string) => leaders[Math.floor(keyHash(Buffer.from(tag)) / width)];
+  const remove = (...keys: string[]) => store.batch(keys.map((key) => ({ op: 'delete', key })));
+  const tags = ['a', 'b', 'c', 'd', 'e'];
+  for (const tag of tags) {
+    await expect.poll(() => nodesOf(() => remove(`user/{${tag}}`, `order/{${tag}}/1`))).toEqual([leaderOf(tag)]);
+  }
+  const elsewhere = tags.find((tag) => leaderOf(tag) !== leaderOf('a'))!;
+  expect(await nodesOf(() => remove('a', elsewhere))).toEqual([0, 1, 2]);
+});
+
 it('uses another node if the leader refuses, and follows leaders that have moved', async () => {
   const { state, list, nodesOf } = await start([1, 1, 1, 1]);
   await expect.poll(() => nodesOf(() => list('a'))).toEqual([1]);
@@ -74,6 +89,17 @@ it('sends the calls of a lease to the leader of its home, and grants to the lead
     expect(await nodesOf(() => store.leases[call]('2-7'))).toEqual([0]);
     expect(await nodesOf(() => store.leases[call]('opaque'))).toEqual([0, 1, 2]);
   }
+});
+
+it("soon finds the next leader of a lease's home after a refusal", async () => {
+  const { state, store, nodesOf } = await start([0, 1, 2, 2]);
+  const renew = vi.fn(() => store.leases.keepAlive('1-7'));
+  await expect.poll(() => nodesOf(renew)).toEqual([1]);
+  Object.assign(state, { leaders: [0, 0, 2, 2], refusing: 1 });
+  await renew();
+  state.refusing = -1;
+  await expect.poll(() => nodesOf(renew)).toEqual([0]);
+  expect(renew.mock.calls.length).toBeLessThan(500);
 });
 
 it('spreads grants if no node leads most partitions', async () => {
