@@ -45,6 +45,11 @@ export async function batch(kv: KvService, operations: readonly Operation[], exp
   expect(results).toMatchObject(operations.map(() => ({ result: { type: expected } })));
 }
 
+export async function commit(kv: KvService, then: readonly Operation[], marks: readonly string[] = []): Promise<void> {
+  const outcome = await kv.transaction({ type: 'transaction', compare: [], then, otherwise: [] }, context, marks);
+  expect(outcome).toMatchObject({ result: { type: 'transaction', succeeded: true } });
+}
+
 export function fill(kv: KvService, prefix: string, count: number): Promise<void> {
   return batch(kv, keysUnder(prefix, count).map(putOf), 'put');
 }

@@ -1,16 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import { formatMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
-import { context, fill, getOf, putOf, scanPage } from './calls.ts';
+import { commit, fill, getOf, putOf, scanPage } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 
 const tripsOf = await startTripCounter();
-
-async function commit(kv: KvService, then: readonly Operation[], marks: readonly string[] = []): Promise<void> {
-  const outcome = await kv.transaction({ type: 'transaction', compare: [], then, otherwise: [] }, context, marks);
-  expect(outcome).toMatchObject({ result: { type: 'transaction', succeeded: true } });
-}
 
 async function markOfTenKeys(kv: KvService, prefix: string): Promise<string> {
   await fill(kv, prefix, 10);
