@@ -113,7 +113,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(description === undefined ? {} : { description }),
     // OpenAPI 3.1 lists the required roles where OAuth has its scopes.
     ...(access === 'token' ? {} : { security: access === 'public' ? [] : [{ bearer: [access] }, {}] }),
-    parameters: [...(one.parameters ?? []), 'clusterId'].map((each) =>
+    parameters: [...(one.parameters ?? []), 'clusterId', ...(hasMapHints(tag) ? ['leaderOf'] : [])].map((each) =>
       typeof each === 'string' ? reference('parameters', each) : each,
     ),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
@@ -142,13 +142,16 @@ function response(
   tag: TagName,
   isHead: boolean,
 ): Json {
-  const hasCount = tag === 'many keys' || tag === 'leases' || tag === 'locks';
-  const named = hasCount ? [...own, 'Flotilla-Partition-Count' as const] : own;
+  const named = hasMapHints(tag) ? ([...own, 'Flotilla-Partition-Count', 'Flotilla-Leader-Of'] as const) : own;
   return {
     description,
     headers: headerReferences(['Flotilla-Node', 'Flotilla-Cluster', 'X-Request-Id', ...named]),
     ...(content === undefined || isHead ? {} : { content: contentOf(content) }),
   };
+}
+
+function hasMapHints(tag: TagName): boolean {
+  return tag === 'many keys' || tag === 'leases' || tag === 'locks';
 }
 
 function contentOf(content: ContentDescription): Json {

@@ -270,6 +270,7 @@ export const parameters = {
       'is a binary scan page in base64, without expiry times.',
     { type: 'boolean' },
   ),
+  leaderOf: inHeader('Flotilla-Leader-Of', 'A partition whose leader the response should name.', { type: 'integer' }),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
   ifNoneMatch: inHeader(
@@ -301,6 +302,10 @@ export const headers = {
   'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
   'Flotilla-Partition-Count': { description: 'The number of partitions, which a split raises.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
+  'Flotilla-Leader-Of': {
+    description: 'The partition from the request header of this name, a space, and its leader, if the node knows one.',
+    schema: nonEmptyText,
+  },
   'Flotilla-Leader': { description: 'The leader, if it is not the responding node.', schema: nonEmptyText },
   'Flotilla-Revision': { description: 'The revision at which the value was written.', schema: count },
   'Flotilla-Expires-At': {

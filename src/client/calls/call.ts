@@ -1,10 +1,12 @@
 /** The description of a call for `Caller`, and its state across attempts. */
 import { performance } from 'node:perf_hooks';
 import type { Problem } from '../../api/errors.ts';
+import { throughTag } from '../../base/key-hash.ts';
 import type { Refusal } from './responses.ts';
 import type { NodeResponse } from '../http/exchange.ts';
 import type { LoopStalls } from '../http/loop-stalls.ts';
 import type { RetryPolicy } from './outcome.ts';
+import type { Leaders } from '../routing/leaders.ts';
 import type { Target } from '../routing/routing.ts';
 import type { Trace } from './tracing.ts';
 
@@ -49,6 +51,8 @@ export interface Call extends CallPolicy {
   readonly prefix?: Uint8Array;
   /** Routes a call that any node would forward to the leader of this partition. */
   readonly partition?: number | undefined;
+  /** The response about `key` names its leader only on request. */
+  readonly asksForLeader?: true;
   /** Older nodes lack the route, so `route_not_found` is final only when no other node is left to try. */
   readonly newRoute?: true;
   /** Finds an error inside a successful response, to be retried like an error response. */
@@ -77,7 +81,7 @@ export interface SingleAttempt {
   readonly timeoutMs: number;
   /** The node must respond by then, on the clock of `performance.now`, even if its share is not used up. */
   readonly deadlineAtMs: number;
-  /** The tracing headers of its first call. */
+  /** Such as the tracing headers of its first call. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Receives a streamed response. */
   readonly onLine?: (line: string) => void;
@@ -109,6 +113,18 @@ export interface CallState {
   last: Refusal | undefined;
   /** The last attempt was blocked by a stalled transaction's lock. */
   isStalled: boolean;
+}
+
+/**
+ * The only partition of a call whose response would not show that the leader has moved. A node has just used that
+ * partition when it responds, so it knows the current leader.
+ */
+export function partitionToAskAbout(call: Call, leaders: Leaders): number | undefined {
+  const { key, asksForLeader, partition, prefix } = call;
+  if (key !== undefined) return asksForLeader && leaders.partitionOf(key);
+  if (partition !== undefined || prefix === undefined) return partition;
+  const anyKey = leaders.partitionCount === 1 ? prefix : throughTag(prefix);
+  return anyKey && leaders.partitionOf(anyKey);
 }
 
 export function leftMsOf({ call, stalls, deadlineAtMs }: CallState): number {

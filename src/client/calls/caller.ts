@@ -21,6 +21,7 @@ import {
 import { numberHeader } from '../http/response-parts.ts';
 import {
   leftMsOf,
+  partitionToAskAbout,
   type AttemptResult,
   type Call,
   type CallLimits,
@@ -210,7 +211,7 @@ export class Caller {
       return { mayApply: !response.neverSent && response.noEffect !== true };
     }
     if (response.headers['flotilla-node'] !== undefined) this.#nodes.responded(node);
-    this.routing.checkPartitionCount(node, response.headers);
+    this.routing.takeMapHints(node, response.headers);
     const verdict = classifyResponse(response, node);
     const mayApply = verdict.type === 'result' || verdict.refusal.outcome === 'unknown';
     return { mayApply, status: response.status, body: response.body };
@@ -324,6 +325,8 @@ export class Caller {
       : attemptTimes(call, { leftMs, isOnlyNode, isFirst: attempts === 0 });
     const headers = Object.assign(waitHeaders(silenceMs), call.headers, call.trace?.headers);
     if (target.forward) headers['Flotilla-Route'] = 'forward';
+    const asked = partitionToAskAbout(call, this.routing.leaders);
+    if (asked !== undefined) headers['Flotilla-Leader-Of'] = String(asked);
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
     const { method, path, body, upload, unqueued } = call;
     call.onAttempt?.(target.node);
@@ -387,7 +390,7 @@ export class Caller {
     else if (state.call.upload !== undefined) state.mayApply = true;
     if (verdict.type === 'redirect') return this.#redirected(state, verdict, headers);
     if (isFinal(verdict) && key !== undefined) this.routing.learn(node, key, headers);
-    this.routing.checkPartitionCount(node, headers);
+    this.routing.takeMapHints(node, headers);
     if (verdict.type === 'result') return 'result';
     const { refusal, again } = verdict;
     this.#nodes.refused(node, refusal.code);

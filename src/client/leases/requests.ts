@@ -17,7 +17,7 @@ export function homeOf(id: string): number | undefined {
 
 /** A change that is harmless to repeat. */
 export function change(method: 'POST' | 'DELETE', path: string, json?: object): Omit<Call, keyof CallLimits> {
-  const call = { method, path, repeatable: true, newRoute: true } as const;
+  const call = { method, path, repeatable: true, newRoute: true, asksForLeader: true } as const;
   return json === undefined ? call : { ...call, headers, body: Buffer.from(JSON.stringify(json)) };
 }
 

@@ -110,11 +110,12 @@ export class SharedRenewals {
   /** Never rejects. */
   async #request(renewals: readonly Renewal[]): Promise<{ results: RenewalResults | undefined; mayApply: boolean }> {
     const [first] = renewals as [Renewal];
-    const { node } = this.#caller.routing.forPartition(homeOf(first.id) as number, new Set());
+    const home = homeOf(first.id) as number;
+    const { node } = this.#caller.routing.forPartition(home, new Set());
     for (const { limits } of renewals) limits.trace?.countAttempt(node);
     const { mayApply, status, body } = await this.#caller.attempt(node, {
       path: '/v1/leases/keepalive',
-      headers: first.limits.trace?.headers,
+      headers: { 'Flotilla-Leader-Of': String(home), ...first.limits.trace?.headers },
       body: Buffer.from(JSON.stringify({ ids: renewals.map(({ id }) => id) })),
       timeoutMs: first.limits.timeoutMs,
       deadlineAtMs: Infinity,

@@ -112,9 +112,14 @@ export class Leaders {
 
   /** The node has just served the partition. Returns false if the map does not have its address. */
   learnById(partition: number, nodeId: string): boolean {
-    const [node, known] = [this.#nodeUrls.get(nodeId), this.#hints.get(partition)];
-    if (node !== undefined && node !== known?.node) this.#hints.set(partition, { node, term: known?.term ?? 0 });
+    const node = this.#nodeUrls.get(nodeId);
+    if (node !== undefined) this.learnByUrl(partition, node);
     return node !== undefined;
+  }
+
+  learnByUrl(partition: number, node: string): void {
+    const known = this.#hints.get(partition);
+    if (node !== known?.node) this.#hints.set(partition, { node, term: known?.term ?? 0 });
   }
 
   /** Forgets the hint if it names `node`, which is not the leader. */

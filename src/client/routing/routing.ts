@@ -90,12 +90,7 @@ export class Routing {
 
   /** For a call that any node can serve, and the partition's leader without asking a peer. */
   forPartition(partition: number, except: ReadonlySet<string>): Target {
-    const leader = this.leaders.leaderOf(partition);
-    // After a failover, each such call takes one more round trip until the map is fetched again.
-    if (leader === undefined && this.leaders.hasMap) {
-      this.#unconfirmedCallsLeft = Math.min(this.#unconfirmedCallsLeft, unconfirmedCallsBeforeMap);
-    }
-    return this.#prefer(leader, except);
+    return this.#prefer(this.leaders.leaderOf(partition), except);
   }
 
   /** The partition's leader, if it is known and usable. */
@@ -150,8 +145,15 @@ export class Routing {
     if (expected !== undefined && expected !== partition) void this.loader.maybeLoad(node);
   }
 
-  /** Fetches the map again if a response of `node` shows that it lacks partitions. */
-  checkPartitionCount(node: string, headers: IncomingHttpHeaders): void {
+  /** Learns the leader that a response of `node` names on request, and fetches the map again if it lacks partitions. */
+  takeMapHints(node: string, headers: IncomingHttpHeaders): void {
+    const hint = headers['flotilla-leader-of'];
+    if (typeof hint === 'string') {
+      const [partition, nodeId = ''] = hint.split(' ');
+      // The address that has just worked may differ from the advertised one.
+      if (nodeId === headers['flotilla-node']) this.leaders.learnByUrl(Number(partition), node);
+      else this.leaders.learnById(Number(partition), nodeId);
+    }
     const count = numberHeader(headers, 'flotilla-partition-count') ?? 0;
     if (this.leaders.hasMap && count > this.leaders.partitionCount) void this.loader.maybeLoad(node);
   }
@@ -195,7 +197,7 @@ export class Routing {
     return target;
   }
 
-  /** Counts a call whose response names no leader. A store that makes no others learns leaders only from the map. */
+  /** Counts a call whose response may name no leader. A store that makes no others needs the map to find them. */
   #countUnconfirmed(node: string): void {
     this.#unconfirmedCallsLeft -= 1;
     if (this.#unconfirmedCallsLeft > 0) return;

@@ -17,7 +17,7 @@ import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
 import type { Operation } from '../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { AccessKind, KeyAccess, KeyBounds } from './access.ts';
 import type { RequestRates } from './auth/request-rates.ts';
 import { guardScan, guardWatch } from './auth/streams.ts';
@@ -274,6 +274,11 @@ export class KvService {
 
   partitionCount(): number {
     return this.#ports.backend.layout().partitions.length;
+  }
+
+  /** The partition's leader, as far as this node knows. It may be outdated. */
+  leaderOf(partition: number): NodeId | undefined {
+    return this.#ports.backend.leaderOf(partition as PartitionId);
   }
 
   /** Converts a record's `expiresAt` to wall time, given the log time of the outcome that it came with. */

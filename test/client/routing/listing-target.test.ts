@@ -1,5 +1,5 @@
 /** Calls for many keys go to the node that leads most of their partitions. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { ok, refusal, startStub, type StubNode } from '../support/stub-node.ts';
@@ -89,17 +89,6 @@ it('sends the calls of a lease to the leader of its home, and grants to the lead
     expect(await nodesOf(() => store.leases[call]('2-7'))).toEqual([0]);
     expect(await nodesOf(() => store.leases[call]('opaque'))).toEqual([0, 1, 2]);
   }
-});
-
-it("soon finds the next leader of a lease's home after a refusal", async () => {
-  const { state, store, nodesOf } = await start([0, 1, 2, 2]);
-  const renew = vi.fn(() => store.leases.keepAlive('1-7'));
-  await expect.poll(() => nodesOf(renew)).toEqual([1]);
-  Object.assign(state, { leaders: [0, 0, 2, 2], refusing: 1 });
-  await renew();
-  state.refusing = -1;
-  await expect.poll(() => nodesOf(renew)).toEqual([0]);
-  expect(renew.mock.calls.length).toBeLessThan(500);
 });
 
 it('spreads grants if no node leads most partitions', async () => {

@@ -1,5 +1,5 @@
 /** Batches and transactions, as a client sees them. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { localOrigin } from './fake-node.ts';
@@ -28,6 +28,19 @@ const del = (key: string, more = {}) => ({ op: 'delete', key, ...more });
 const valueOf = async (key: string) => (await send(front.baseUrl, { path: `/v1/kv/${key}` })).body.toString();
 
 describe('batch', () => {
+  it.each([
+    ['3', '3 n2'],
+    ['4', undefined],
+    ['3 n1', undefined],
+    ['0x3', undefined],
+    ['', undefined],
+  ])('names the leader of the partition "%s" as %s', async (asked, named) => {
+    const known = vi.spyOn(front.node, 'leaderOf').mockImplementation((id) => (id === 3 ? ('n2' as never) : undefined));
+    const { status, headers } = await batch([get('k')], { 'Flotilla-Leader-Of': asked });
+    known.mockRestore();
+    expect([status, headers['flotilla-leader-of']]).toEqual([200, named]);
+  });
+
   it('returns one result per operation, in order', async () => {
     const answer = await batch([
       put('a', 'one', { ttl: '1h', contentType: 'text/plain' }),

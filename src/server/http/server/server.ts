@@ -27,7 +27,7 @@ import { maybeHandleFast } from './fast-path.ts';
 import type { HttpContext } from '../http-context.ts';
 import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
 import { checkHeaderSize, parserHeaderBytesMax } from './header-limit.ts';
-import { addPartitionCount } from './partition-count.ts';
+import { addMapHints } from './map-hints.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestObserver } from './request-observer.ts';
 import { refuse } from '../watch-resume.ts';
@@ -187,7 +187,7 @@ class Listener implements ExchangeHost {
 
   beforeResponse(exchange: Exchange, status: number, headers: string[]): void {
     this.#observer.beforeResponse(exchange, status, headers);
-    if (status < 300) addPartitionCount(this.#context, exchange.operation, headers);
+    if (status < 300) addMapHints(this.#context, exchange, headers);
   }
 
   refused(code: ErrorCode): void {
