@@ -3,6 +3,11 @@ import { capitalized, figure, geometricMean, ratio, table } from './format.js';
 
 const layouts = { auto: 'One partition', together: '12, leaders together', spread: '12, leaders spread' };
 
+/** The leaders remember a count, so the ratios of the first and of a repeated one would outweigh all others. */
+const isCount = ({ row }) => row === 'uncounted' || row === 'count';
+
+const isComparable = (median) => median.byTarget.etcd3 !== undefined && !isCount(median);
+
 /** For `everyday` and `fleet`. */
 export function byLayout({ medians }) {
   const names = Object.keys(layouts);
@@ -12,16 +17,12 @@ export function byLayout({ medians }) {
     const p99 = `${figure(auto.p99Ms)} / ${etcd3 === undefined ? '–' : figure(etcd3.p99Ms)}`;
     return [capitalized(title), callers, etcd3?.perSecond ?? '–', ...rates, p99];
   });
-  // The leaders remember a repeated count, and its ratio would outweigh all others.
-  const isRemembered = ({ row }) => row === 'count';
-  const compared = medians.filter((one) => one.byTarget.etcd3 !== undefined && !isRemembered(one));
-  const label = medians.some(isRemembered)
-    ? 'Geometric mean, without the repeated count'
-    : 'Geometric mean of the ratios';
+  const compared = medians.filter(isComparable);
+  const label = medians.some(isCount) ? 'Geometric mean, without the counts' : 'Geometric mean of the ratios';
   const means = names.map((name) => ratio(geometricMean(compared.map(({ byTarget }) => byTarget[name].ratio))));
   return table(
     ['Calls per second', 'Callers', '`etcd3`', ...Object.values(layouts), 'p99 ms'],
-    rows.length === 1 ? rows : [...rows, [label, '', '', ...means.map((mean) => `**${mean}**`), '']],
+    [...rows, [label, '', '', ...means.map((mean) => `**${mean}**`), '']],
   );
 }
 
@@ -53,14 +54,13 @@ export function plainHttp({ ratios }) {
 }
 
 /** The README's table: four common calls, the first count, and the worst of the other calls in each of its two layouts. */
-export function headline({ everyday, fleet, uncounted, client }) {
-  const compared = [...everyday.medians, ...fleet.medians].filter(({ byTarget }) => byTarget.etcd3 !== undefined);
+export function headline({ everyday, fleet, client }) {
+  const compared = [...everyday.medians, ...fleet.medians].filter(isComparable);
   const worstIn = (layout) =>
     compared.reduce((worst, one) => (one.byTarget[layout].ratio < worst.byTarget[layout].ratio ? one : worst));
   const common = compared.filter(({ row }) => ['get', 'set', 'mixed'].includes(row));
-  const rows = [
-    ...new Set([concurrentSets(client), ...common, worstIn('auto'), worstIn('spread'), ...uncounted.medians]),
-  ];
+  const firstCount = fleet.medians.find(({ row }) => row === 'uncounted');
+  const rows = [...new Set([concurrentSets(client), ...common, worstIn('auto'), worstIn('spread'), firstCount])];
   return table(
     ['Calls per second', 'Callers', '`etcd3`', layouts.auto, layouts.spread],
     rows

@@ -15,9 +15,9 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
   (path) => new URL(`../../${path}`, import.meta.url),
 );
 
-/** By the name of the benchmark. `uncounted` is a row of `fleet`. */
+/** By the name of the benchmark. */
 const sections = {
-  ...{ everyday: byLayout, fleet: byLayout, uncounted: byLayout, client: manyCallers, compare: plainHttp },
+  ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
   distance,
   scale,

@@ -38,9 +38,8 @@ test('every saved result is shown, and no table of figures is written by hand', 
 });
 
 test.each(Object.keys(results))('the figures of %s come from its default method, on Node.js 24', (name) => {
-  // These sections show only a part of a benchmark.
-  const parts: Record<string, string> = { queue: 'queue --parts worker', uncounted: 'fleet --rows uncounted' };
-  expect(results[name]?.command).toBe(`npm run bench -- ${parts[name] ?? name}`);
+  // The queue's section shows only a part of its benchmark.
+  expect(results[name]?.command).toBe(`npm run bench -- ${name === 'queue' ? 'queue --parts worker' : name}`);
   expect(results[name]?.machine.node).toMatch(/^v24\./);
   for (const { command, machine } of results[name]?.reruns ?? []) {
     expect(command).toMatch(new RegExp(`^npm run bench -- ${name} --rows \\S+$`));
@@ -69,9 +68,9 @@ describe('a comparison', () => {
     ]);
   });
 
-  test('leaves a remembered count out of the mean', () => {
-    const shown = byLayout({ medians: [row('count', 16_000, 500), row('set', 250, 500)] });
-    expect(shown).toContain('| Geometric mean, without the repeated count |  |  | **0.25** |');
+  test('leaves the counts out of the mean', () => {
+    const shown = byLayout({ medians: [row('uncounted', 1, 1), row('count', 16_000, 500), row('set', 250, 500)] });
+    expect(shown).toContain('| Geometric mean, without the counts |  |  | **0.25** |');
   });
 
   test('takes rows from a later run, and names only the runs that it still shows', () => {
@@ -88,8 +87,8 @@ describe('a comparison', () => {
 
   test('in the README includes the worst call of each layout', () => {
     const everyday = { medians: [row('get', 2000, 2000), row('slow', 300, 900), row('other', 400, 400)] };
-    const fleet = { medians: [row('far', 3000, 100)] };
+    const fleet = { medians: [row('uncounted', 20, 20), row('far', 3000, 100)] };
     const titles = headline({ ...results, everyday, fleet }).match(/^\| \w+/gm);
-    expect(titles?.slice(1).toSorted()).toEqual(['| Count', '| Far', '| Get', '| Set', '| Slow']);
+    expect(titles?.slice(1).toSorted()).toEqual(['| Far', '| Get', '| Set', '| Slow', '| Uncounted']);
   });
 });
