@@ -49,4 +49,9 @@ export const keptSeeds: readonly KeptSeed[] = [
     swarm: { zoned: false, archived: true, splits: true, seconds: 10 },
   },
   { title: 'a zone gives up the majority that it got while another was lost', seed: 299, swarm: { zoned: true } },
+  {
+    title: 'a split waits for a move that the writes outrun',
+    seed: 2,
+    swarm: { transactional: true, splits: true, partitions: 1, heavyWriters: 0, seconds: 35 },
+  },
 ];
