@@ -11,7 +11,6 @@ import { open } from '../../src/embedded/open.ts';
 import { FaultyDisks } from '../../src/testing/chaos/disk.ts';
 import { straceMissing, unsyncedLogFiles, watchSyncs } from '../process/support/strace.ts';
 import { answeredTooEarly, type Interval } from '../process/support/sync-calls.ts';
-import { wallClock } from '../process/support/wall-clock.ts';
 import { root, runNode, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
 const writes = 10;
@@ -23,17 +22,17 @@ function prepareDisks(): FaultyDisks | string {
   return FaultyDisks.prepare(folder);
 }
 
-/** Times each write in the process that makes it, on the clock of strace. */
+/** Reads the position of the trace in the process that makes each write, just before and after it. */
 async function acknowledgedTooEarly(host: Driven, writer: Driven): Promise<string[]> {
-  const localOffset = wallClock()() - Number(process.hrtime.bigint()) / 1e6;
-  const watch = await watchSyncs(host.child.pid ?? 0, join(scratchDirectory(), 'strace'));
-  const now = `Number(process.hrtime.bigint()) / 1e6 + ${localOffset}`;
+  const trace = join(scratchDirectory(), 'strace');
+  const watch = await watchSyncs([host.child.pid ?? 0], trace);
+  const now = `process.getBuiltinModule('node:fs').statSync(${JSON.stringify(trace)}).size`;
   const intervals: Interval[] = [];
   for (let n = 0; n < writes; n += 1) {
     const timed = `({ sentAt: ${now}, _: await store.set('key/${n}', 'value'), answeredAt: ${now} })`;
     intervals.push((await writer.ask(timed)) as Interval);
   }
-  return answeredTooEarly(intervals, [await watch.stop()], 1);
+  return answeredTooEarly(intervals, await watch.stop(), 1);
 }
 
 it('has synced each write of the host and of a guest before it is acknowledged', async ({ skip }) => {

@@ -11,7 +11,6 @@ import { openConnection } from '../support/one-connection.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
 import { straceMissing, unsyncedLogFiles, watchSyncs } from '../support/strace.ts';
 import { answeredTooEarly } from '../support/sync-calls.ts';
-import { wallClock } from '../support/wall-clock.ts';
 
 const puts = 40;
 const majority = 2;
@@ -70,10 +69,9 @@ test('the check fails for nodes that respond without waiting for their fsync', a
 async function putsAnsweredTooEarly(cluster: TestCluster): Promise<string[]> {
   const leader = await cluster.leaderOf(1);
   if (leader === undefined) throw new Error('a cluster that is ready knows its leader');
-  const watches = await Promise.all(
-    cluster.nodes.map(({ pid, nodeId }) => watchSyncs(pid ?? 0, join(cluster.dataRoot, `${nodeId}.strace`))),
-  );
-  const connection = await openConnection(leader.url, wallClock());
+  const pids = cluster.nodes.map(({ pid }) => pid ?? 0);
+  const watch = await watchSyncs(pids, join(cluster.dataRoot, 'strace'));
+  const connection = await openConnection(leader.url, watch.position);
   const answered = [];
   for (let index = 0; index < puts; index += 1) {
     const put = await connection.put(`/v1/kv/key-${index}`, 'value');
@@ -81,5 +79,5 @@ async function putsAnsweredTooEarly(cluster: TestCluster): Promise<string[]> {
     answered.push(put);
   }
   connection.close();
-  return answeredTooEarly(answered, await Promise.all(watches.map((watch) => watch.stop())), majority);
+  return answeredTooEarly(answered, await watch.stop(), majority);
 }

@@ -11,7 +11,7 @@ export interface OneConnection {
   close(): void;
 }
 
-/** Uses a raw socket for exact timing. Assumes that each response arrives in one chunk, as small ones do. */
+/** Uses a raw socket, so that `clock` is read without delay. A small response arrives in one chunk. */
 export async function openConnection(url: string, clock: () => number): Promise<OneConnection> {
   const { hostname, port } = new URL(url);
   const socket = connect({ host: hostname, port: Number(port), noDelay: true });

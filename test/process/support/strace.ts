@@ -1,11 +1,13 @@
-/** Observes a running process's fsyncs and synchronous writes with strace, independently of the program. */
+/** Observes running processes' fsyncs and synchronous writes with strace, independently of the program. */
 import { spawn, spawnSync } from 'node:child_process';
-import { constants, readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { constants, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { parseSyncCalls, type SyncCall } from './sync-calls.ts';
 
 export interface SyncWatch {
-  /** Detaches from the process, and returns all completed calls. */
-  stop(): Promise<readonly SyncCall[]>;
+  /** The current size of the output, which orders the caller's events among the traced calls. */
+  readonly position: () => number;
+  /** Detaches, and returns the completed calls of each process. Rejects if strace ended early and so missed calls. */
+  stop(): Promise<SyncCall[][]>;
 }
 
 /** Why fsyncs cannot be traced on this machine, or undefined if they can. */
@@ -22,16 +24,17 @@ export function straceMissing(): string | undefined {
 const addedDelayUs = 40_000;
 
 /**
- * Delays each fsync and positional write slightly. Resolves once all threads except the main one are traced, and
+ * Delays each fsync and positional write slightly. Resolves once all threads except the main ones are traced, and
  * rejects if strace cannot attach. No response waits for a sync on the main thread, and delaying its HIGHWATER writes
  * would make a premature response appear to be on time.
  */
-export async function watchSyncs(pid: number, file: string): Promise<SyncWatch> {
+export async function watchSyncs(pids: readonly number[], file: string): Promise<SyncWatch> {
   const calls = 'fdatasync,fsync,pwrite64';
   const slower = `inject=${calls}:delay_enter=${addedDelayUs}`;
-  const threads = readdirSync(`/proc/${pid}/task`).filter((thread) => thread !== String(pid));
+  const threadsByProcess = pids.map((pid) => readdirSync(`/proc/${pid}/task`).filter((id) => id !== String(pid)));
+  const threads = threadsByProcess.flat();
   // Prints the paths of descriptors, but not the written data.
-  const form = ['-y', '-s', '0', '-ttt', '-T', '-o', file];
+  const form = ['-y', '-s', '0', '-o', file];
   const words = [...form, '-e', `trace=${calls}`, '-e', slower, ...threads.flatMap((thread) => ['-p', thread])];
   const strace = spawn('strace', words, { stdio: ['ignore', 'ignore', 'pipe'] });
   const exited = new Promise<void>((resolve) => strace.once('exit', () => resolve()));
@@ -45,11 +48,14 @@ export async function watchSyncs(pid: number, file: string): Promise<SyncWatch> 
     void exited.then(() => reject(new Error(`strace ended: ${said.trim()}`)));
   });
   return {
+    position: () => statSync(file).size,
     async stop() {
-      const unsynced = unsyncedLogFiles(pid);
+      const unsynced = pids.flatMap(unsyncedLogFiles);
+      if ((strace.exitCode ?? strace.signalCode) !== null) throw new Error(`strace ended early: ${said.trim()}`);
       strace.kill('SIGINT');
       await exited;
-      return parseSyncCalls(readFileSync(file, 'utf8'), unsynced);
+      const synced = parseSyncCalls(readFileSync(file, 'utf8'), unsynced);
+      return threadsByProcess.map((own) => synced.filter(({ thread }) => own.includes(thread)));
     },
   };
 }

@@ -1,13 +1,23 @@
-/** Parses fsyncs from strace output, and checks that a majority had fsynced before each response. */
+/**
+ * Parses fsyncs from strace output, and checks that a majority had fsynced before each response.
+ *
+ * Events are ordered by their position in that output, in bytes. strace writes a call's start before the call runs, and
+ * its result before the thread continues, so the size of the output divides past calls from future ones. Time stamps
+ * would not: a response follows its fsync by about a millisecond, and the wall clock can be stepped by more than that.
+ */
 
-/** One fsync, fdatasync or synchronous write. Times are wall clock milliseconds. */
+/** One fsync, fdatasync or synchronous write. */
 export interface SyncCall {
+  readonly thread: string;
+  /** The size of the output before the call's start was written. */
   readonly startedAt: number;
+  /** The size of the output after its result was written. */
   readonly endedAt: number;
   /** 0 means that earlier writes are durable. */
   readonly result: number;
 }
 
+/** The size of the output just before a request was sent, and just after its response arrived. */
 export interface Interval {
   readonly sentAt: number;
   readonly answeredAt: number;
@@ -23,46 +33,50 @@ export function answeredTooEarly(
   majority: number,
 ): string[] {
   return requests.flatMap(({ sentAt, answeredAt }, index) => {
-    const synced = nodes.filter((calls) =>
-      calls.some((call) => call.result === 0 && call.startedAt > sentAt && call.endedAt < answeredAt),
-    ).length;
-    if (synced >= majority) return [];
-    return [`request ${index} was answered after ${(answeredAt - sentAt).toFixed(2)} ms, fsynced by ${synced}`];
+    const synced = nodes.map((calls) =>
+      calls.some((call) => call.result === 0 && call.startedAt >= sentAt && call.endedAt <= answeredAt),
+    );
+    if (synced.filter(Boolean).length >= majority) return [];
+    return [`request ${index}, synced by node: ${synced.join()}`];
   });
 }
 
-const unfinished = /^(?<thread>\d+) .*(?= <unfinished \.\.\.>$)/;
-const resumed = /^(?<thread>\d+) +[\d.]+ <\.\.\. \w+ resumed>(?<rest>.*)$/;
-const sync = /^\d+ +(?<at>[\d.]+) f(?:data)?sync\(.*\) += (?<result>-?\d+).* <(?<took>[\d.]+)>$/;
+const traced = /^(?<thread>\d+) +(?<text>.*)\n/gm;
+const unfinished = ' <unfinished ...>';
+const resumed = /^<\.\.\. \w+ resumed>/;
+const sync = /^f(?:data)?sync\(.*\) += (?<result>-?\d+)/;
 /** A write to a Raft log file. Its result is the number of bytes written. */
-const logWrite =
-  /^\d+ +(?<at>[\d.]+) pwrite64\(\d+<(?<file>[^>]*\.wal)>, .*\) += (?<written>-?\d+).* <(?<took>[\d.]+)>$/;
+const logWrite = /^pwrite64\(\d+<(?<file>[^>]*\.wal)>, .*\) += (?<written>-?\d+)/;
 
 /**
- * Parses the output of `strace -y -ttt -T -e trace=fdatasync,fsync,pwrite64 -o file`. Omits unfinished calls, writes to
- * files outside the Raft log, and writes to the `unsynced` files, which are open without O_DSYNC.
+ * Parses the output of `strace -y -e trace=fdatasync,fsync,pwrite64 -o file`, which is ASCII. Omits unfinished calls,
+ * writes to files outside the Raft log, and writes to the `unsynced` files, which are open without O_DSYNC.
  */
 export function parseSyncCalls(output: string, unsynced: readonly string[] = []): SyncCall[] {
-  return wholeCalls(output).flatMap((line) => {
-    const call = (sync.exec(line) ?? logWrite.exec(line))?.groups;
+  return wholeCalls(output).flatMap(({ text, ...rest }) => {
+    const call = (sync.exec(text) ?? logWrite.exec(text))?.groups;
     if (call === undefined || unsynced.includes(call['file'] ?? '')) return [];
-    const startedAt = 1000 * Number(call['at']);
-    const endedAt = startedAt + 1000 * Number(call['took']);
-    const result = Number(call['result'] ?? (Number(call['written']) > 0 ? 0 : -1));
-    return [{ startedAt, endedAt, result }];
+    return [{ ...rest, result: Number(call['result'] ?? (Number(call['written']) > 0 ? 0 : -1)) }];
   });
+}
+
+interface TracedCall extends Omit<SyncCall, 'result'> {
+  readonly text: string;
 }
 
 /** Joins the two lines of a call that other threads interrupted, at the position where it ended. */
-function wholeCalls(output: string): string[] {
-  const begun = new Map<string, string>();
-  return output.split('\n').flatMap((line) => {
-    const begin = unfinished.exec(line);
-    if (begin !== null) {
-      begun.set(begin.groups?.['thread'] ?? '', begin[0]);
+function wholeCalls(output: string): TracedCall[] {
+  const begun = new Map<string, TracedCall>();
+  return [...output.matchAll(traced)].flatMap((line) => {
+    const { thread = '', text = '' } = line.groups ?? {};
+    const call = { thread, text, startedAt: line.index, endedAt: line.index + line[0].length };
+    if (text.endsWith(unfinished)) {
+      begun.set(thread, { ...call, text: text.slice(0, -unfinished.length) });
       return [];
     }
-    const end = resumed.exec(line)?.groups;
-    return [end === undefined ? line : `${begun.get(end['thread'] ?? '') ?? ''}${end['rest'] ?? ''}`];
+    if (!resumed.test(text)) return [call];
+    const start = begun.get(thread);
+    if (start === undefined) return [];
+    return [{ ...start, text: start.text + text.replace(resumed, ''), endedAt: call.endedAt }];
   });
 }
