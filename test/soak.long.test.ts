@@ -74,6 +74,15 @@ test('the summary of several runs has their failures, unfinished files, slowest 
   expect(output).toMatch(/The ten slowest files:\n( +\d+ s {2}test\/.*\n){2}\n1 passed, 3 failed, 0 skipped\n$/);
 });
 
+test('the summary shows the value that an assertion rejected', () => {
+  const rejected = "Array.from({ length: 30 }, (_, index) => 'fault ' + index)";
+  const code = `import { expect, test } from 'vitest'; test('lists', () => expect(${rejected}).toEqual([]));`;
+  writeFileSync(join(project, 'test/lists.test.ts'), code);
+  onTestFinished(() => rmSync(join(project, 'test/lists.test.ts')));
+  shell('TEST_LOG=lists.log node_modules/.bin/vitest run --config config/vitest.config.ts lists');
+  expect(shell('node config/test/print-log.js lists.log').output).toContain('fault 29');
+});
+
 test.each([
   ['node config/test/soak.js --minutes soon', 'Expected a positive number'],
   ['node config/test/soak.js nothing', 'no random test matches nothing'],

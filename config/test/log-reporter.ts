@@ -37,7 +37,9 @@ function append(name: string, result: object): void {
   if (log) appendFileSync(log, `${JSON.stringify({ name: `${name} (Node ${process.versions.node})`, ...result })}\n`);
 }
 
-function describe({ message, stack = '' }: SerializedError): string {
+/** An assertion's message abbreviates the value that it rejected, so the value follows in full. */
+function describe({ message, stack = '', actual }: SerializedError): string {
   const ownFrames = stack.split('\n').filter((line) => /^\s+at (?!.*(node_modules|node:))/.test(line));
-  return [message, ...ownFrames].join('\n');
+  const received = typeof actual === 'string' && actual !== 'undefined' ? [`Received: ${actual}`] : [];
+  return [message, ...ownFrames, ...received].join('\n');
 }
