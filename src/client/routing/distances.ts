@@ -46,9 +46,12 @@ export class Distances {
 
   /** The nodes that are about as near as the nearest, in their given order. All of them if none is measured. */
   nearest(nodes: string[]): string[] {
-    const trusted = narrow(nodes, (node) => !this.isSuspect(node));
-    const leastMs = Math.min(...trusted.map((node) => this.msTo(node) ?? Infinity));
-    return narrow(trusted, (node) => this.msTo(node) !== undefined && !this.#isFartherThan(leastMs, node));
+    return this.#withoutFarther(nodes, (leastMs, node) => this.#isFartherThan(leastMs, node));
+  }
+
+  /** Like `nearest`, but keeps the nodes that are only a little farther, which may be an effect of load. */
+  nearby(nodes: string[]): string[] {
+    return this.#withoutFarther(nodes, (leastMs, node) => isMuchNearer(leastMs, this.msTo(node)));
   }
 
   /** Whether `node` is so much nearer than `leader` that the extra hop through it costs little. */
@@ -146,6 +149,12 @@ export class Distances {
       .filter(([, distance]) => nowMs >= distance.nextProbeAtMs && isWanted(distance))
       .sort(([, one], [, other]) => one.nextProbeAtMs - other.nextProbeAtMs)
       .map(([node]) => node);
+  }
+
+  #withoutFarther(nodes: string[], isFarther: (leastMs: number, node: string) => boolean): string[] {
+    const trusted = narrow(nodes, (node) => !this.isSuspect(node));
+    const leastMs = Math.min(...trusted.map((node) => this.msTo(node) ?? Infinity));
+    return narrow(trusted, (node) => this.msTo(node) !== undefined && !isFarther(leastMs, node));
   }
 
   #probesAgree(node: string, factor: number): boolean {

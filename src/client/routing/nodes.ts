@@ -97,9 +97,12 @@ export class Nodes {
 
   /** Chooses near nodes round-robin, for requests that any node can coordinate. */
   next(except: ReadonlySet<string>): string {
-    const preferred = this.distances.nearest(this.#preferred(except));
-    this.#turn += 1;
-    return preferred[this.#turn % Math.max(1, preferred.length)] ?? this.#soonest();
+    return this.#takeTurn(this.distances.nearest(this.#preferred(except)));
+  }
+
+  /** Like `next`, among all nodes that are not much farther than the nearest. */
+  nextNearby(except: ReadonlySet<string>): string {
+    return this.#takeTurn(this.distances.nearby(this.#preferred(except)));
   }
 
   /** Whether a node that works is much nearer than `leader`. */
@@ -213,6 +216,11 @@ export class Nodes {
   describe(): string {
     const failed = [...this.#health].filter(([, { consecutiveFailures }]) => consecutiveFailures > 0);
     return failed.map(([url, { reason }]) => `${this.#nameOf(url)}: ${reason}`).join(', ');
+  }
+
+  #takeTurn(urls: readonly string[]): string {
+    this.#turn += 1;
+    return urls[this.#turn % Math.max(1, urls.length)] ?? this.#soonest();
   }
 
   #preferred(except: ReadonlySet<string>): string[] {

@@ -2,13 +2,16 @@
  * Chooses the node for a watch. The leader of its keys is preferred, because a follower learns of a commit one message
  * later. Once a leader reports that it serves many watches, or if it is far, the near nodes take turns instead.
  *
+ * A burst of watches delays the probes of the other nodes, so a crowded node can seem to be the only near one. Its
+ * watches would never leave it. Nodes that seem a little farther therefore take turns too while any node is crowded.
+ *
  * Everything here is a hint: any node can serve any watch.
  */
 import { performance } from 'node:perf_hooks';
 import type { Nodes } from '../routing/nodes.ts';
 import type { Routing } from '../routing/routing.ts';
 
-/** How long a leader is not preferred after it was crowded or did not take a watch. */
+/** How long a node counts as crowded, and a leader that did not take a watch is not preferred. */
 const avoidMs = 10_000;
 
 export interface WatchedKeys {
@@ -26,6 +29,7 @@ export class WatchPlacement {
   readonly #routing: Routing;
   readonly #nodes: Nodes;
   readonly #avoidedUntilMs = new Map<string, number>();
+  #crowdedUntilMs = 0;
 
   constructor(routing: Routing, nodes: Nodes) {
     this.#routing = routing;
@@ -37,7 +41,8 @@ export class WatchPlacement {
     const leader = type === 'key' ? leaders.leaderOfKey(bytes) : leaders.leaderOfPrefix(bytes);
     if (leader !== undefined && !except.has(leader) && this.#mayPrefer(leader, except))
       return { node: leader, isPreferred: true };
-    const node = this.#nodes.next(except);
+    const isCrowded = performance.now() < this.#crowdedUntilMs;
+    const node = isCrowded ? this.#nodes.nextNearby(except) : this.#nodes.next(except);
     if (this.#nodes.count > 1) this.#routing.prober.onRequest(node);
     return { node, isPreferred: false };
   }
@@ -54,6 +59,11 @@ export class WatchPlacement {
     if (!this.#isAvoided(leader)) this.#nodes.randomizeTurn();
     this.#avoidedUntilMs.set(leader, performance.now() + avoidMs);
     this.#routing.probeAll();
+  }
+
+  /** A node has reported that it serves many watches. */
+  onCrowded(): void {
+    this.#crowdedUntilMs = performance.now() + avoidMs;
   }
 
   #mayPrefer(leader: string, except: ReadonlySet<string> = new Set()): boolean {

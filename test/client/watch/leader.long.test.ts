@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store, type WatchOptions } from '../../../src/client/connect.ts';
 import { Leaders } from '../../../src/client/routing/leaders.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { fixDistances } from '../support/fixed-distances.ts';
 
 /** Leaves CPU time for the moves, and is short enough that writes overlap them. */
 const writePauseMs = 10;
@@ -59,7 +60,10 @@ it('new watches of a key, a tag and a prefix start at the leader', async () => {
   expect(await watchers()).toEqual({ [(await leader()).nodeId]: 3 });
 });
 
-it('many watches spread over the nodes', async () => {
+// A burst of watches delays the probes of the followers, which then seem farther than the leader.
+it.each([1, 9])('many watches spread over the nodes, with followers at %d ms', async (followerMs) => {
+  const { url: leaderUrl } = await leader();
+  fixDistances((url) => (url === leaderUrl ? 1 : followerMs));
   const store = await warmStore();
   await Promise.all(Array.from({ length: 200 }, (_, n) => start(store, { key: `k${n}` })));
   const total = async () => Object.values(await watchers()).reduce((sum, count) => sum + count);
