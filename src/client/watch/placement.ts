@@ -61,7 +61,7 @@ export class WatchPlacement {
     this.#routing.probeAll();
   }
 
-  /** A node has reported that it serves many watches. */
+  /** A node serves many watches, or is too old to report its load. */
   onCrowded(): void {
     this.#crowdedUntilMs = performance.now() + avoidMs;
   }

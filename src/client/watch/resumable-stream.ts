@@ -192,7 +192,7 @@ export class ResumableStream {
       learnNodes(node);
       // An older node does not report its load, so it keeps this watch but attracts no more.
       const load = response.headers['flotilla-watch-load'];
-      if (load === 'high') placement.onCrowded();
+      if (load !== 'low') placement.onCrowded();
       if (isPreferred && load !== 'low') placement.avoid(node);
       if (isPreferred && load === 'high') {
         response.close();

@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { fixDistances } from '../support/fixed-distances.ts';
 import {
   bookmark,
   ok,
@@ -52,7 +53,7 @@ async function atFollower(atLeader: ReturnType<Script>) {
   await store.status();
   const moves = () =>
     leader.requests.filter(({ url }) => url.pathname === '/v1/watch').map(({ headers }) => headers['last-event-id']);
-  return { store, old: streams[0]!, next, moves, pass: (ms: number) => (nowMs += ms) };
+  return { store, leader, old: streams[0]!, next, moves, pass: (ms: number) => (nowMs += ms) };
 }
 
 it('stays at first, and then continues at the leader from the bookmark, without the rest of the old stream', async () => {
@@ -80,8 +81,9 @@ it.each([
   expect([await next(), await next(), moves()]).toEqual(['c5', 'c6', ['c1', 'c5']]);
 });
 
-it('an older leader, which reports no load, gets only its share of many watches', async () => {
-  const { store, moves } = await atFollower(streamWith(undefined, bookmark('c0')));
+it.each([1, 9])('an older leader, which reports no load, shares many watches with a node at %d ms', async (ms) => {
+  const { store, leader, moves } = await atFollower(streamWith(undefined, bookmark('c0')));
+  fixDistances((url) => (url === leader.url ? 1 : ms));
   for (let count = 0; count < 9; count += 1)
     await store.watch({ key: 'k', bookmarks: true })[Symbol.asyncIterator]().next();
   expect(moves()).toHaveLength(5);
