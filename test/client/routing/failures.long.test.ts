@@ -3,6 +3,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { connect, FlotillaError, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { fixDistances } from '../support/fixed-distances.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
 import { ok, redirectRule, refusal, startStub, written, type Script, type StubNode } from '../support/stub-node.ts';
 
@@ -112,6 +113,7 @@ describe('a lost response', () => {
   });
 
   it('on a connection that the node has just closed is no reason to avoid the node', async () => {
+    fixDistances();
     const one = await stub((_, count) => (count === 2 ? undefined : written));
     const two = await stub(() => written);
     const store = storeOf([one.url, two.url]);

@@ -2,12 +2,14 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { connect } from '../../../src/client/connect.ts';
+import { fixDistances } from '../support/fixed-distances.ts';
 import { ok, refusal, startStub, type StubNode } from '../support/stub-node.ts';
 
 const width = 2 ** 32 / 4;
 
 /** Three nodes and four partitions. `state.leaders` has the index of each partition's leader. */
 async function start(leaders: number[]) {
+  fixDistances();
   const state = { leaders, refusing: -1 };
   const served: number[] = [];
   const stubs: StubNode[] = [];
