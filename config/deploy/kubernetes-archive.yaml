@@ -27,7 +27,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: archive
-          image: flotilla:0.6.0
+          image: flotilla:0.7.0
           args: [backup, 's3://backups/flotilla', --follow, --credentials]
           env:
             - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }

@@ -90,7 +90,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:0.6.0
+          image: flotilla:0.7.0
           args: [start, --config, /etc/flotilla/$(POD)/config.json]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
