@@ -88,7 +88,13 @@ export const lockRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Release a lock, or leave its queue',
         description: 'The lease stays. Repeating the request is harmless.',
         parameters: ['lockName', 'lockLease', 'lockToken', ...common],
-        responses: [{ status: 204, description: 'The contender neither holds the lock nor waits for it.' }],
+        responses: [
+          {
+            status: 204,
+            description: 'The contender neither holds the lock nor waits for it.',
+            headers: ['Flotilla-Not-Held'],
+          },
+        ],
         problems: changing,
       },
     },

@@ -320,6 +320,10 @@ export const headers = {
     description: 'The stale read reflects every write committed at least this many milliseconds ago.',
     schema: count,
   },
+  'Flotilla-Not-Held': {
+    description: 'Present if the lock was no longer held with `token`: it had been released, broken or lost.',
+    schema: { enum: ['true'] },
+  },
   'Flotilla-Scan': {
     description: 'With `per-partition`, each partition is read linearizably. With `snapshot`, all at one moment.',
     schema: { enum: ['per-partition', 'snapshot'] },

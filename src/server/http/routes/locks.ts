@@ -41,7 +41,9 @@ const contender = { lease: parameter(parseLease), token: parameter(parseToken), 
 const release = endpoint({ ...forwarded, query: contender }, async ({ kv, variable, query, caller }) => {
   const name = parseName(variable);
   if (isFailure(name)) return name;
-  return (await kv.locks.release({ name, lease: query.lease, token: query.token }, caller)) ?? noContent;
+  const outcome = await kv.locks.release({ name, lease: query.lease, token: query.token }, caller);
+  if (outcome?.type === 'not_held') return { type: 'reply', status: 204, headers: ['Flotilla-Not-Held', 'true'] };
+  return outcome ?? noContent;
 });
 
 const get = endpoint(metered({}), async ({ kv, variable, caller }) => {

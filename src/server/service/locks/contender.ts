@@ -19,6 +19,11 @@ const contentType = 'text/plain; charset=utf-8; flotilla=lock';
 /** `outdated`: the key exists, but was created before a forced recovery or a restore. */
 export type Presence = 'present' | 'gone' | 'outdated';
 
+/** A release found that the key is gone, or has another revision than the token. */
+export interface NotHeld {
+  readonly type: 'not_held';
+}
+
 interface Applied {
   readonly type: 'transaction';
   readonly succeeded: boolean;
@@ -136,10 +141,11 @@ export class Contender {
   }
 
   /** Deletes the key. With a token, only if it is still the key's revision. */
-  async release(token: number | undefined): Promise<Refusal | undefined> {
+  async release(token: number | undefined): Promise<Refusal | NotHeld | undefined> {
     const compare = token === undefined ? [] : [{ key: this.key, revision: token }];
     const applied = await this.#transact(compare, [this.#delete()], []);
-    return isRefusal(applied) ? applied : undefined;
+    if (isRefusal(applied)) return applied;
+    return applied.succeeded ? undefined : { type: 'not_held' };
   }
 
   /** A direct put can keep the content type but detach the lease. Such a key would hold the lock forever. */

@@ -16,7 +16,7 @@ import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { resumeScan } from '../scan/cursor.ts';
 import { prefixBounds } from '../scan/merge.ts';
 import { Acquisition, type Grant } from './acquisition.ts';
-import { Contender } from './contender.ts';
+import { Contender, type NotHeld } from './contender.ts';
 import { glance, type Glance } from './glance.ts';
 import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
 import { checkName, contenderKey, lockPrefix } from './names.ts';
@@ -96,7 +96,7 @@ export class Locks {
   async release(
     { name, lease, token }: { readonly name: string; readonly lease: string; readonly token: number | undefined },
     context: RequestContext,
-  ): Promise<Refusal | undefined> {
+  ): Promise<Refusal | NotHeld | undefined> {
     const key = contenderKey(name, lease);
     const deadlineAt = deadlineOf(this.#ports, context);
     const refused =
@@ -104,8 +104,8 @@ export class Locks {
       checkKey(key, this.#ports.limits.keyBytesMax) ??
       this.#access.authorize(context.principal, 'write', key);
     if (refused !== undefined) return refused;
-    const failure = await new Contender(this.#ports, key, () => deadlineAt).release(token);
-    return failure && namingLock(name, failure);
+    const outcome = await new Contender(this.#ports, key, () => deadlineAt).release(token);
+    return isRefusal(outcome) ? namingLock(name, outcome) : outcome;
   }
 
   async get(name: string, context: RequestContext): Promise<LockState | Refusal> {
