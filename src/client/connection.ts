@@ -1,4 +1,5 @@
 /** The state that a store shares with its namespaces: connections, watches, leases and the default timeout. */
+import { errorMessage } from '../base/errors.ts';
 import { AuthCalls } from './admin/auth.ts';
 import { Backups } from './admin/backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './calls/caller.ts';
@@ -6,6 +7,7 @@ import { ClusterCalls } from './admin/cluster.ts';
 import type { LeaseConnection } from './leases/connection.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
+import { Revocations } from './leases/revocations.ts';
 import { SharedRenewals } from './leases/shared-renewals.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
 import { WaitingLines } from './leases/waiting-lines.ts';
@@ -33,7 +35,8 @@ export class Connection implements LeaseConnection {
   readonly auth: AuthCalls;
   readonly keeper: LeaseKeeper;
   readonly renewals: LeaseConnection['renewals'];
-  readonly spareLeases = new SpareLeases((lease) => this.discardLease(lease));
+  readonly revocations: Revocations;
+  readonly spareLeases = new SpareLeases((lease) => this.#discardSpare(lease));
   readonly waitingLines = new WaitingLines();
   readonly nestedCalls = new NestedCalls();
   readonly #timeoutMs: number | undefined;
@@ -50,6 +53,7 @@ export class Connection implements LeaseConnection {
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
     this.keeper = new LeaseKeeper(caller);
+    this.revocations = new Revocations(this.keeper);
     this.renewals = options.autoBatch === false ? this.keeper : new SharedRenewals(caller, this.keeper);
     this.#timeoutMs = options.timeoutMs;
   }
@@ -70,28 +74,46 @@ export class Connection implements LeaseConnection {
     return { timeoutMs, defaultTimeout, signal, trace, idempotencyKey: options.idempotencyKey };
   }
 
-  /** Revokes a lease in the background. If that fails, the lease expires. */
-  discardLease(lease: LeaseState): void {
-    this.keeper.drop(lease);
-    if (!this.keeper.isClosed) this.keeper.revoke(lease.id, this.limits({})).catch(() => undefined);
-  }
-
   close(): Promise<void> {
     // A listener on a lease's signal may call this again before `#close` has returned.
     if (!this.keeper.isClosed) this.#closing = this.#close();
     return this.#closing;
   }
 
+  /** A spare lease holds nothing, so it may as well expire. */
+  #discardSpare({ id }: LeaseState): void {
+    if (!this.keeper.isClosed) this.keeper.revoke(id, this.limits({})).catch(() => undefined);
+  }
+
   /** Closes everything synchronously if there are no leases to revoke. */
   async #close(): Promise<void> {
-    const ids = new Set([...this.keeper.close(), ...this.spareLeases.close()]);
+    const used = new Map([...this.keeper.close(), ...this.revocations.close()].map((lease) => [lease.id, lease]));
+    const ids = new Set([...used.keys(), ...this.keeper.revoking, ...this.spareLeases.close()]);
     this.watches.close();
     this.backups.close();
-    if (ids.size > 0) {
-      const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, leaseLimits.revokeOnCloseMs) };
-      await Promise.allSettled([...ids].map((id) => this.keeper.revoke(id, limits)));
-    }
+    if (ids.size > 0) await this.#revokeOnClose([...ids], used);
     this.caller.close();
     this.operations.close();
+  }
+
+  /** Warns instead of rejecting, because programs close their store while they shut down or handle another error. */
+  async #revokeOnClose(ids: readonly string[], used: ReadonlyMap<string, LeaseState>): Promise<void> {
+    const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, leaseLimits.revokeTimeoutMs) };
+    const failures: { readonly id: string; readonly error: unknown }[] = [];
+    const revoke = async (id: string): Promise<void> => {
+      const lease = used.get(id);
+      if (lease?.beforeClose !== undefined) await lease.beforeClose();
+      await this.keeper.revoke(id, limits).catch((error: unknown) => {
+        if (lease !== undefined) failures.push({ id, error });
+      });
+    };
+    await Promise.all(ids.map(revoke));
+    const [first] = failures;
+    if (first === undefined || this.keeper.observer?.isComplete === true) return;
+    const leases = failures.length === 1 ? `lease ${first.id}` : `${failures.length} leases, such as ${first.id}`;
+    process.emitWarning(
+      `The store closed without revoking ${leases}, so locks and keys may stay until the TTL ends. ${errorMessage(first.error)}`,
+      { type: 'FlotillaWarning', code: 'FLOTILLA_LEASE_NOT_REVOKED' },
+    );
   }
 }

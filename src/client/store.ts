@@ -12,9 +12,10 @@ import { KeySpace } from './keys/key-space.ts';
 import { Election } from './leases/election.ts';
 import { grantLease, LeaseCalls } from './leases/lease-calls.ts';
 import { Lease } from './leases/lease.ts';
-import { LockCalls, takeLock, waitForLock, whileHolding } from './leases/lock-calls.ts';
+import { LockCalls, takeLock, waitForLock } from './leases/lock-calls.ts';
 import { lockNameOf } from './leases/lock-names.ts';
 import { Lock, type LockWork } from './leases/lock.ts';
+import { whileHolding } from './leases/while-holding.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions, TryLockOptions } from './options/leases.ts';
 import { libraryHooks, type StoreHooks } from './library-hooks.ts';
 import { Mirror } from './watch/mirror.ts';
@@ -435,7 +436,10 @@ export class Store {
     return takeLock(this.#connection, this.#keys, name, optionCheckers.tryLock.copyOf(options), 0);
   }
 
-  /** Runs `work` under a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile. */
+  /**
+   * Runs `work` under a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile, or `close`
+   * released it before `work` had ended.
+   */
   withLock<Result>(name: string, work: LockWork<Result>, options?: LockOptions): Promise<Result>;
   withLock<Result>(name: string, options: LockOptions, work: LockWork<Result>): Promise<Result>;
   async withLock<Result>(name: string, first: unknown, second: unknown = {}): Promise<Result> {
@@ -508,7 +512,8 @@ export class Store {
 
   /**
    * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls
-   * fail with `closed`; writes already sent have outcome `unknown`. Never rejects: a lease that is not revoked expires.
+   * fail with `closed`; writes already sent have outcome `unknown`. A running function of `withLock` first gets a second
+   * to end. Never rejects: a lease that is not revoked expires, and causes the warning `FLOTILLA_LEASE_NOT_REVOKED`.
    */
   close(): Promise<void> {
     return this.#connection.close();

@@ -3,7 +3,7 @@ import type { WriteSettings } from '../keys/sender.ts';
 import type { BatchOptions } from '../options.ts';
 import type { TransactionConnection } from '../transactions/connection.ts';
 import type { LeaseKeeper } from './keeper.ts';
-import type { LeaseState } from './lease-state.ts';
+import type { Revocations } from './revocations.ts';
 import type { SharedRenewals } from './shared-renewals.ts';
 import type { SpareLeases } from './spare-leases.ts';
 import type { WaitingLines } from './waiting-lines.ts';
@@ -11,8 +11,8 @@ import type { WaitingLines } from './waiting-lines.ts';
 export interface LeaseConnection extends TransactionConnection {
   readonly keeper: LeaseKeeper;
   readonly renewals: Pick<SharedRenewals, 'renewOnce'>;
+  readonly revocations: Revocations;
   readonly spareLeases: SpareLeases;
   readonly waitingLines: WaitingLines;
   writing(options: BatchOptions): WriteSettings;
-  discardLease(lease: LeaseState): void;
 }

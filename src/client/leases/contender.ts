@@ -35,6 +35,8 @@ export class Contender {
   readonly lease: LeaseState;
   /** The lease was spare, and no response has shown since that it still exists. */
   hasUnconfirmedLease = false;
+  /** The release found that the lock had been broken before. */
+  wasBroken = false;
   readonly #connection: LeaseConnection;
   readonly #leaseKind: string;
   /** An attempt to join has no known outcome. It may still arrive, even after the release, and join the queue again. */
@@ -84,7 +86,8 @@ export class Contender {
       if (hasCode(error, 'lease_not_found')) this.lease.lose('expired or was revoked during the wait.', error);
       const reason = signal?.aborted === true ? new FlotillaError(abortedRefusal(signal)) : this.#leaseError();
       // The caller does not wait for this, because the cluster may be down.
-      this.#connection.discardLease(this.lease);
+      this.#connection.keeper.drop(this.lease);
+      this.#connection.revocations.revoke(this.lease, this.#connection.limits({})).catch(() => undefined);
       throw reason ?? error;
     } finally {
       ticket.leave();
@@ -92,20 +95,31 @@ export class Contender {
     }
   }
 
-  /** If this fails, the lease is no longer renewed, so the lock is free within its TTL. */
+  /** If this fails, the lease is no longer renewed, and is revoked in the background. */
   async release({ token }: Grant, limits: CallLimits): Promise<void> {
-    const { caller, keeper } = this.#connection;
-    if (keeper.isClosed) return;
-    if (this.#canKeepLease()) {
-      // With the token, a delayed copy of this request cannot release the next lock that uses the lease.
-      const path = `${this.name.path}?lease=${encodeURIComponent(this.lease.id)}&token=${token}`;
-      await caller.call({ ...change('DELETE', path), key: this.name.prefix, ...limits }).catch((error: unknown) => {
-        keeper.drop(this.lease);
-        this.lease.lose('was given up after a failed release.');
-        if (!hasCode(error, 'lease_not_found') && !keeper.isClosed) throw error;
-      });
+    const { keeper, revocations } = this.#connection;
+    if (this.#connection.keeper.isClosed) return;
+    this.lease.beforeClose = undefined;
+    try {
+      if (this.lease.check() === undefined) await this.#deleteKey(token, limits);
+    } catch (error) {
+      keeper.drop(this.lease);
+      this.lease.lose('was given up after a failed release.');
+      if (!hasCode(error, 'lease_not_found') && !keeper.isClosed) {
+        revocations.revokeLater(this.lease);
+        throw error;
+      }
     }
     await this.#finish(limits);
+  }
+
+  async #deleteKey(token: number, limits: CallLimits): Promise<void> {
+    // With the token, a delayed copy of this request cannot release the next lock that uses the lease.
+    const path = `${this.name.path}?lease=${encodeURIComponent(this.lease.id)}&token=${token}`;
+    const call = { ...change('DELETE', path), key: this.name.prefix, ...limits };
+    const { headers, resent } = await this.#connection.caller.call(call);
+    // A missing key proves nothing if an earlier attempt may have deleted it, or the lease has ended meanwhile.
+    this.wasBroken = headers['flotilla-not-held'] === 'true' && resent !== true && this.lease.check() === undefined;
   }
 
   /** Repeats bounded requests, so that a frozen node is noticed. The contender keeps its place between them. */
@@ -198,11 +212,11 @@ export class Contender {
   }
 
   async #finish(limits: CallLimits): Promise<void> {
-    const { keeper, spareLeases } = this.#connection;
+    const { keeper, spareLeases, revocations } = this.#connection;
     this.lease.onEnd = undefined;
     keeper.drop(this.lease);
     if (this.#canKeepLease()) spareLeases.put(this.#leaseKind, this.lease);
-    else if (!keeper.isClosed) await keeper.revoke(this.lease.id, limits);
+    else await revocations.revoke(this.lease, limits);
   }
 }
 

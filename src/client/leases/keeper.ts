@@ -19,6 +19,8 @@ const lastingCodes: ReadonlySet<string> = new Set(['unauthenticated', 'forbidden
 
 /** Learns which leases end with this store. An embedded store records them for its host. */
 export interface KeptLeases {
+  /** Whether the leases that the store fails to revoke end with it all the same. */
+  readonly isComplete: boolean;
   keep(id: string): void;
   /** The cluster has confirmed that the lease is gone. */
   ended(id: string): void;
@@ -47,6 +49,11 @@ export class LeaseKeeper {
 
   get hasLeases(): boolean {
     return this.#kept.size > 0;
+  }
+
+  /** The ids of the revocations in flight. */
+  get revoking(): ReadonlySet<string> {
+    return this.#revoking;
   }
 
   /** A grant whose response is lost leaves an empty lease behind, which expires. */
@@ -93,15 +100,15 @@ export class LeaseKeeper {
     if (this.#kept.size === 0) this.#cancelTimer();
   }
 
-  /** Ends every lease locally, and returns the ids that remain to be revoked. */
-  close(): string[] {
+  /** Ends every lease locally, and returns those that remain to be revoked. */
+  close(): LeaseState[] {
     this.#closed = true;
     const leases = [...this.#kept];
     for (const lease of leases) {
       this.drop(lease);
       lease.end(new FlotillaError(closedRefusal));
     }
-    return [...leases.map(({ id }) => id), ...this.#revoking];
+    return leases;
   }
 
   async #start(call: Call): Promise<LeaseState> {

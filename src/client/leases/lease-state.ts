@@ -22,6 +22,8 @@ export class LeaseState {
   obstacle: FlotillaError | undefined;
   /** Called once, when the lease ends. */
   onEnd: ((reason: FlotillaError) => void) | undefined;
+  /** A store that closes waits for this before it revokes the lease. */
+  beforeClose: (() => Promise<void>) | undefined;
   #endedBy: FlotillaError | undefined;
 
   constructor({ id, ttlMs }: LeaseTerm, sentAtMs: number) {

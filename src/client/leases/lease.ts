@@ -21,6 +21,7 @@ export class Lease implements AsyncDisposable {
   /** Use `store.lease`. */
   constructor(connection: LeaseConnection, state: LeaseState) {
     connection.keeper.keep(state);
+    connection.revocations.forget(state.id);
     const controller = clockedController(() => state.check());
     state.onEnd = (reason) => controller.abort(reason);
     this.id = state.id;
@@ -30,18 +31,18 @@ export class Lease implements AsyncDisposable {
     this.#state = state;
   }
 
-  /** Ends the lease and deletes its keys. If this fails, the lease is no longer renewed, and expires. */
+  /** Ends the lease and deletes its keys. If this fails, the store repeats it in the background and at `close`. */
   async revoke(options: CallOptions = {}): Promise<void> {
     optionCheckers.revokeLease.check(options);
     this.#stop('revoked');
-    const { keeper } = this.#connection;
-    if (!keeper.isClosed) await keeper.revoke(this.id, this.#connection.limits(options));
+    await this.#connection.revocations.revoke(this.#state, this.#connection.limits(options));
     this.#needsRevoking = false;
   }
 
   /** Stops renewing without revoking. The lease expires unless something else renews it, such as `leases.resume`. */
   abandon(): void {
     this.#stop('abandoned');
+    this.#connection.revocations.forget(this.id);
     this.#connection.keeper.observer?.abandon(this.id);
     this.#needsRevoking = false;
   }

@@ -12,8 +12,13 @@ export const leaseLimits = {
   keepAliveTimeoutMsMax: 10_000,
   /** The number of ids that a node accepts in one request. */
   keepAliveIdsMax: 1000,
-  /** How long `close` tries to revoke the store's leases. The remaining ones expire. */
-  revokeOnCloseMs: 3000,
+  /** The timeout of a revocation in the background or at `close`. */
+  revokeTimeoutMs: 3000,
+  /** The pause before a failed revocation is repeated doubles from the minimum to the maximum. */
+  revokeRetryMsMin: 100,
+  revokeRetryMsMax: 2000,
+  /** How long `close` leaves its lock to a running function of `withLock`, which may itself be waiting for `close`. */
+  workOnCloseMs: 1000,
   /** How long a released lock's lease is kept for reuse, and the fraction of its TTL that may have elapsed. */
   spareLeaseMs: 1000,
   spareLeaseAgeShare: 0.4,

@@ -9,7 +9,7 @@ import type { CallOptions } from '../options.ts';
 import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
 import { lockNameOf, lockNamespaceOf } from './lock-names.ts';
-import { Lock, type LockWork } from './lock.ts';
+import { Lock } from './lock.ts';
 import type { ListLocksOptions, LockInfo, LockOptions, TryLockOptions } from '../options/leases.ts';
 import { list, read } from './requests.ts';
 
@@ -103,17 +103,5 @@ export async function takeLock(
     }
   } finally {
     onStarted();
-  }
-}
-
-export async function whileHolding<Result>(lock: Lock, work: LockWork<Result>): Promise<Result> {
-  try {
-    const result = await work(lock);
-    const reason: unknown = lock.signal.reason;
-    if (!hasCode(reason, 'lock_lost')) return result;
-    const detail = `The function finished, but may have overlapped with another holder. ${reason.detail}`;
-    throw new FlotillaError({ code: 'lock_lost', detail, outcome: 'unknown', retryable: false, cause: reason });
-  } finally {
-    await lock[Symbol.asyncDispose]();
   }
 }

@@ -26,6 +26,9 @@ import type { BranchResultOf, OperationNames, TransactionOf, TxnResultOf, Uncond
 
 export type LockWork<Result> = (lock: Lock) => Result | PromiseLike<Result>;
 
+/** Not a member, so that it is no part of the public type. */
+export const contenders = new WeakMap<Lock, Contender>();
+
 /**
  * Created by `store.lock` or `election.campaign`. Keeps the process alive until it is released or lost.
  *
@@ -60,6 +63,7 @@ export class Lock implements AsyncDisposable {
     this.#connection = connection;
     this.#keys = keys;
     this.#contender = contender;
+    contenders.set(this, contender);
     this.#controller = clockedController(() => lease.check());
     this.signal = this.#controller.signal;
     this.#keyCheck = setInterval(() => void this.#checkKey(), lease.ttlMs * leaseLimits.leaseRenewShare).unref();
@@ -106,7 +110,7 @@ export class Lock implements AsyncDisposable {
 
   /**
    * Passes the lock to the next waiter. Does nothing more when called again, and succeeds if the lock was lost. If it
-   * fails, the lock is free within its TTL.
+   * fails, the store repeats it in the background and at `close`.
    */
   async release(options: CallOptions = {}): Promise<void> {
     optionCheckers.release.check(options);

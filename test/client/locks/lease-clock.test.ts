@@ -1,8 +1,9 @@
 /** Renewal and loss of leases and locks, against scripted nodes and a manual clock. */
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Lock, Store } from '../../../src/client/connect.ts';
 import { ok, refusal, startStub, type Script, type StubResponse, type StubRequest } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
@@ -153,7 +154,7 @@ it('a lease is revoked, not reused, if a lost request might still join the queue
   const { store, routes } = await cluster({ 'POST /v1/locks/a': (_, count) => (count === 1 ? undefined : granted) });
   await store.withLock('a', () => undefined);
   await store.lock('a');
-  expect(routes().slice(3)).toEqual(['DELETE /v1/leases/L1', 'POST /v1/leases', 'POST /v1/locks/a']);
+  expect(routes().slice(4)).toEqual(['DELETE /v1/leases/L1', 'POST /v1/leases', 'POST /v1/locks/a']);
 });
 
 it('a lock that could not be released is no longer renewed', async () => {
@@ -179,4 +180,123 @@ it('close revokes the leases, even if a listener closes the store again', async 
   respond();
   await closed;
   await expect(store.lease()).rejects.toMatchObject({ code: 'closed' });
+});
+
+describe('withLock', () => {
+  const lost = { code: 'lock_lost', outcome: 'unknown' };
+  const notHeld = { status: 204, headers: { 'Flotilla-Node': 'stub', 'Flotilla-Not-Held': 'true' } };
+
+  it('rejects if its function outlasts close, even one that it called itself', async () => {
+    const { store, of } = await cluster();
+    await expect(store.withLock('a', () => store.namespace('n/').close())).rejects.toMatchObject(lost);
+    expect(of('DELETE /v1/leases/L1')).toHaveLength(1);
+  });
+
+  it('keeps its lock during close until a function that stops in time has ended', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const revocations = new EventEmitter();
+    const { store, of } = await cluster({ 'DELETE /v1/leases/L1': () => (revocations.emit('other'), ok({})) });
+    await store.lease();
+    const revokedMeanwhile = await store.withLock('a', async ({ signal }) => {
+      void store.close();
+      expect(signal.reason).toMatchObject({ code: 'closed' });
+      await once(revocations, 'other');
+      return of('DELETE /v1/leases/L2').length;
+    });
+    await store.close();
+    expect([revokedMeanwhile, of('DELETE /v1/leases/L2').length]).toEqual([0, 1]);
+  });
+
+  it.each<[string, (store: Store, lock: Lock) => unknown]>([
+    ['returns at once', () => (nowMs = 900)],
+    ['releases it', (_, lock) => ((nowMs = 900), void lock.release())],
+    ['closes the store', (store) => ((nowMs = 900), void store.close())],
+    ['had closed the store before', (store) => (void store.close(), (nowMs = 900))],
+  ])('rejects if the lock expires while a function blocks the event loop, and the function %s', async (_, work) => {
+    const { store } = await cluster();
+    await expect(store.withLock('a', (lock) => work(store, lock))).rejects.toMatchObject(lost);
+  });
+
+  it('resolves if its function releases the lock itself', async () => {
+    const { store } = await cluster();
+    expect(await store.withLock('a', (lock) => lock.release().then(() => (nowMs = 900)))).toBe(900);
+  });
+
+  it('rejects if the release finds that the lock was broken', async () => {
+    const { store } = await cluster({ 'DELETE /v1/locks/a': () => notHeld });
+    await expect(store.withLock('a', () => 1)).rejects.toMatchObject(lost);
+    await expect(store.withLock('a', (lock) => lock.release())).rejects.toMatchObject(lost);
+  });
+
+  it.each<[string, Script]>([
+    ['an earlier attempt had released it', (_, count) => (count === 1 ? undefined : notHeld)],
+    ['it expired during the release', () => ((nowMs = 900), notHeld)],
+  ])('resolves if the lock is gone because %s', async (_, release) => {
+    const { store } = await cluster({ 'DELETE /v1/locks/a': release });
+    expect(await store.withLock('a', () => 1)).toBe(1);
+  });
+});
+
+describe('a lease that could not be given up', () => {
+  const ignore = () => undefined;
+  const ways: [string, (store: Store) => Promise<unknown>][] = [
+    ['withLock', (store) => store.withLock('a', ignore)],
+    ['an aborted release', async (store) => (await store.lock('a')).release({ signal: AbortSignal.abort() })],
+    ['resign', (store, election = store.election('a')) => election.campaign().then(() => election.resign())],
+    ['revoke', async (store) => (await store.lease()).revoke()],
+    ['a failed acquisition', (store) => store.lock('refused')],
+  ];
+
+  /** Its nodes refuse every release and revocation until `recover` is called. */
+  async function failing() {
+    let isDown = true;
+    let revoked = 0;
+    const started = await cluster({
+      'POST /v1/locks/refused': () => refusal('internal_error'),
+      'DELETE /v1/locks/a': () => refusal('internal_error'),
+      'DELETE /v1/leases/L1': () => (isDown ? refusal('forbidden') : ((revoked += 1), ok({}))),
+    });
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(ignore);
+    onTestFinished(() => warn.mockRestore());
+    const refused = (count: number) =>
+      vi.waitUntil(() => started.of('DELETE /v1/leases/L1').length >= count, waitLimits);
+    return { ...started, warn, refused, recover: () => (isDown = false), revoked: () => revoked };
+  }
+
+  it.each(ways)('is revoked in the background after %s', async (_, giveUp) => {
+    const { store, refused, recover, revoked } = await failing();
+    await giveUp(store).catch(ignore);
+    await refused(1);
+    recover();
+    await vi.waitUntil(() => revoked() === 1, waitLimits);
+  });
+
+  it.each(ways)('is revoked by close after %s', async (_, giveUp) => {
+    const { store, warn, recover, revoked } = await failing();
+    await giveUp(store).catch(ignore);
+    recover();
+    await store.close();
+    expect(revoked()).toBeGreaterThan(0);
+    expect(warn).not.toHaveBeenCalled();
+  });
+
+  it('causes a warning if close fails too', async () => {
+    const { store, warn } = await failing();
+    await store.withLock('a', ignore);
+    await store.close();
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining('L1'), { type: 'FlotillaWarning', code: 'FLOTILLA_LEASE_NOT_REVOKED' }],
+    ]);
+  });
+
+  it('is left alone once it is abandoned', async () => {
+    const { store, recover, revoked } = await failing();
+    const lease = await store.lease();
+    await lease.revoke().catch(ignore);
+    lease.abandon();
+    recover();
+    await store.close();
+    expect(revoked()).toBe(0);
+  });
 });

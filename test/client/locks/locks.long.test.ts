@@ -141,9 +141,10 @@ describe('a lock', () => {
     await lock.release();
   });
 
-  it('can be taken again by a holder that never noticed that it was broken', async () => {
+  it('fails withLock if only the release finds it broken, and can be taken again', async () => {
     await store.withLock('broken', { ttl }, () => undefined);
-    await store.withLock('broken', { ttl }, () => breakLock('broken'));
+    const broken = store.withLock('broken', { ttl }, () => breakLock('broken'));
+    await expect(broken).rejects.toMatchObject({ code: 'lock_lost', outcome: 'unknown' });
     expect(await store.tryLock('broken', { ttl })).toBeDefined();
   });
 
