@@ -101,6 +101,24 @@ describe('lock', () => {
     expect([code, stderr]).toEqual([75, expect.stringContaining('Lock "lost" was lost.')]);
   });
 
+  it('exits with 75 if the lock was broken just before the command ended', async () => {
+    const running = flotilla(
+      'lock',
+      'broken',
+      '--ttl',
+      '1h',
+      '--',
+      'sh',
+      '-c',
+      'trap "exit 0" USR1; echo up; while :; do sleep 0.1; done',
+    );
+    await running.prints(/up/);
+    await store.leases.revoke((await holderOf('broken'))!.lease);
+    running.child.kill('SIGUSR1');
+    const { code, stderr } = await running.finished;
+    expect([code, stderr]).toEqual([75, expect.stringContaining('Lock "broken" was lost.')]);
+  });
+
   it('takes the command with it when it is killed', async () => {
     const running = flotilla(
       'lock',

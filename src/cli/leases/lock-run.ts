@@ -3,6 +3,7 @@ import { hostname } from 'node:os';
 import { parseTtl } from '../../api/ttl.ts';
 import type { Lock, LockHolder } from '../../client/connect.ts';
 import { leaseLimits } from '../../client/leases/limits.ts';
+import { releaseAfterWork } from '../../client/leases/while-holding.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { hasGroups, runGuarded } from '../child/guarded-command.ts';
@@ -40,6 +41,7 @@ export function runLock(name: string, command: readonly string[], flags: LockFla
       process.exitCode = await runCommand(lock, command, flags);
       // Only now: the next holder must not start while the command is stopping.
       if (lock.signal.aborted) await lock[Symbol.asyncDispose]();
+      else await releaseAfterWork(lock);
     } else {
       await printLines(flags, { name, token: lock.token, key: lock.key }, [String(lock.token)]);
       await interruption.orLoss(lock.signal);
