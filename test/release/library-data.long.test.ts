@@ -8,7 +8,7 @@ import { queue } from '../../src/client/queue/queue.ts';
 import { all } from '../client/support/intercepted.ts';
 import { work } from '../client/queue/queue-workers.ts';
 import { releasesFrom } from './support/builds.js';
-import { albumRecords, albumsDefinition, deadIds, schedules } from './support/record-libraries.js';
+import { albumRecords, albumsDefinition, deadIds, postsDefinition, schedules } from './support/record-libraries.js';
 import { openRecorded, useRecordedStore } from './support/recorded-store.ts';
 
 const idsOf = (items: readonly { id: string }[]) => items.map(({ id }) => id);
@@ -135,5 +135,22 @@ describe.each(releasesFrom('2c9f3268'))('%s', (commit) => {
     const { runs, started } = work(queue<string>(store, 'rescheduled'), () => undefined);
     await started();
     expect(runs[0]).toMatchObject({ data: 'new', attempt: 1 });
+  });
+});
+
+describe.each(releasesFrom('bb443d0b'))('%s', (commit) => {
+  let store: Store;
+  useRecordedStore(commit, (opened) => (store = opened));
+
+  test('the indexes on the size of an array work without a build, and no released entry stays', async () => {
+    const posts = collection(store, 'posts', postsDefinition);
+    expect(idsOf(await all(posts.by('popular').list({ equals: ['raft', 2] })))).toEqual(['liked']);
+    expect(idsOf(await all(posts.by('replies').list({ equals: 1 })))).toEqual(['liked']);
+    await posts.delete('liked');
+    expect(await store.count('posts/index/')).toBe(0);
+  });
+
+  test('the shared store has the feature level at which it was created', async () => {
+    expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: 6 });
   });
 });

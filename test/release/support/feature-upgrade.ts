@@ -74,6 +74,7 @@ const startingPoints: Record<string, { releasedVersion: string; level: number; p
   '1d702b92': { releasedVersion: '0.3.0', level: 4, partitions: 12 },
   '11f499e6': { releasedVersion: '0.4.0', level: 5 },
   '2c9f3268': { releasedVersion: '0.5.0', level: 6 },
+  bb443d0b: { releasedVersion: '0.6.0', level: 6 },
 };
 
 /** Declares the tests of one release. */

@@ -35,6 +35,16 @@ export const albumRecords = {
   empty: { label: { code: 'E-0' }, tags: [], tracks: [] },
 };
 
+/** Version 0.5 left records out of these indexes, which hold the size of an array that `multiEntry` does not expand. */
+export const postsDefinition = {
+  // The types refuse these paths, but JavaScript can use them.
+  schema: /** @type {z.ZodType<Record<string, string | number>>} */ (z.any()),
+  indexes: /** @type {const} */ ({
+    popular: { fields: ['tags', 'likes.length'], multiEntry: true },
+    replies: { fields: ['comments.replies.length'], multiEntry: true },
+  }),
+};
+
 /** The dead letters of one key, in the order in which they were added. Their shards are in another order. */
 export const deadIds = [1, 2, 3, 4, 5, 6].map((n) => `event-${n}`);
 
@@ -48,9 +58,13 @@ export const schedules = {
 const lifeMs = 3000 * 86_400_000;
 
 export async function writeLibraries(build, store) {
-  const albums = (await load(build, 'client/collections/collection.js')).collection(store, 'albums', albumsDefinition);
+  const { collection } = await load(build, 'client/collections/collection.js');
+  const albums = collection(store, 'albums', albumsDefinition);
   await albums.buildIndexes();
   for (const [id, album] of Object.entries(albumRecords)) await albums.insert(id, album);
+  const posts = collection(store, 'posts', postsDefinition);
+  await posts.buildIndexes();
+  await posts.insert('liked', { tags: ['js', 'raft'], likes: ['a', 'b'], comments: [{ replies: ['c'] }] });
 
   const { queue } = await load(build, 'client/queue/queue.js');
   await writeKeyedJobs(queue(store, 'keyed', { attempts: 1 }));

@@ -1,8 +1,8 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
  * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
- * acknowledged, a backup and an export of it, an archive, and the directories of embedded stores and of unfinished and
- * abandoned splits. Run it once per release; a recorded release never changes.
+ * acknowledged, a backup and an export of it, an archive, and the directories of embedded stores, of unfinished and
+ * abandoned splits and of a cluster in zones. Run it once per release; a recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -20,6 +20,7 @@ import { recordSplits } from './record-splits.js';
 import { recordSurface } from './record-surface.js';
 import { openAccounts, stallableCopy, stallTransactions } from './record-transactions.js';
 import { recordTypes } from './record-types.js';
+import { recordZones } from './record-zones.js';
 
 const [build, out] = process.argv.slice(2).map((path) => resolve(path));
 mkdirSync(out, { recursive: true });
@@ -30,6 +31,7 @@ await level4.recordShared(build, out);
 await recordSplits(build, out);
 await recordAbandoned(build, out);
 await recordArchive(build, out);
+await recordZones(build, out);
 
 // Addresses are stored with the data. These ports lie below the range from which test clusters choose.
 const member = (n) => ({ nodeId: `n${n}`, http: `http://127.0.0.1:${14710 + n}`, peer: `127.0.0.1:${14810 + n}` });
