@@ -170,7 +170,7 @@ describe('what is written during a question', () => {
     return running.finished;
   }
 
-  it.each(['del', 'import'])('is kept by %s', async (command) => {
+  it.each(['del', 'import'])('is kept by %s only if the key is new', async (command) => {
     const prefix = `asked/${command}/`;
     const file = join(cluster.dataRoot, 'asked.jsonl');
     writeFileSync(file, JSON.stringify({ key: `${prefix}imported`, value: 'v' }));
@@ -178,16 +178,19 @@ describe('what is written during a question', () => {
     await setAll(...keys.slice(0, 2));
     const words = [command, '--prefix', prefix, ...(command === 'import' ? [file, '--prune'] : [])];
     const { code, stdout, stderr } = await confirmAfter(words, () => setAll(...keys.slice(1)));
-    expect(await Promise.all(keys.map((key) => store.has(key)))).toEqual([false, true, true]);
-    expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 1')]);
-    expect(stderr).toContain('kept 2 keys');
+    expect(await Promise.all(keys.map((key) => store.has(key)))).toEqual([false, false, true]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 2')]);
+    expect(stderr).toContain('kept 1 key');
   });
 
-  it('is kept by queue clear', async () => {
+  it('is kept by queue clear only if the job is new', async () => {
     const jobs = queue(store, 'asked-jobs');
-    await jobs.add(1);
+    await jobs.add(1, { id: 'replaced' });
     const words = ['queue', 'clear', 'asked-jobs', '--state', 'waiting'];
-    const { stdout } = await confirmAfter(words, () => jobs.add(2, { id: 'new' }));
+    const { stdout } = await confirmAfter(words, async () => {
+      await jobs.add(2, { id: 'new' });
+      await jobs.add(3, { id: 'replaced', replace: true });
+    });
     expect(stdout).toMatch(/Delete 1 waiting job .* deleted 1 waiting job\n/);
     expect(await jobs.get('new')).toMatchObject({ state: 'waiting' });
   });

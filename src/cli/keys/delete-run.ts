@@ -76,7 +76,7 @@ export async function deleteShown(store: Store, shown: Surplus): Promise<number>
     throw error;
   });
   if (kept > 0) {
-    printNotice(`warning: kept ${keyCount(kept)} that changed after the count. Stop the writers, and run this again.`);
+    printNotice(`warning: kept ${keyCount(kept)} created after the count. Stop the writers, and run this again.`);
   }
   return deleted;
 }

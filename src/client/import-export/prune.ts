@@ -1,5 +1,5 @@
 /** Deletes keys under a prefix in two passes, so that the user can confirm the first, and the second never exceeds it. */
-import { FlotillaError, type Key, type Store } from '../connect.ts';
+import type { Key, Store } from '../connect.ts';
 import { KeySet } from './key-set.ts';
 
 export interface PruneScope {
@@ -16,19 +16,17 @@ export interface Surplus {
   readonly leased: number;
   readonly first: Key | undefined;
   readonly last: Key | undefined;
-  /** Each key to delete, with its ETag. */
-  readonly versions: KeySet;
+  readonly counted: KeySet;
 }
 
 export interface Pruned {
   readonly deleted: number;
-  /** The number of keys that stay because they were written after `findSurplus` had passed them. */
+  /** The number of keys that stay because they were created after `findSurplus` had passed them. */
   readonly kept: number;
 }
 
 interface PruneCandidate {
   readonly key: Key;
-  readonly etag: string;
   readonly isSpared: boolean;
 }
 
@@ -41,34 +39,32 @@ export async function findSurplus(store: Store, scope: PruneScope): Promise<Surp
     leased: 0,
     first: undefined,
     last: undefined,
-    versions: new KeySet(),
+    counted: new KeySet(),
   };
   for await (const candidate of candidates(store, scope)) {
     surplus[candidate.isSpared ? 'leased' : 'keys'] += 1;
     if (candidate.isSpared) continue;
     surplus.first ??= candidate.key;
     surplus.last = candidate.key;
-    surplus.versions.add(versionOf(candidate));
+    surplus.counted.add(Buffer.from(candidate.key));
   }
   return surplus;
 }
 
-/** Safety: each delete requires a version that `findSurplus` has counted. */
-export async function deleteSurplus(store: Store, { scope, versions }: Surplus): Promise<Pruned> {
+/** Deletes only keys that `findSurplus` has counted, but whatever their value is now: one in use must not survive. */
+export async function deleteSurplus(store: Store, { scope, counted }: Surplus): Promise<Pruned> {
   const pruned = { deleted: 0, kept: 0 };
-  const wave: PruneCandidate[] = [];
+  const wave: Key[] = [];
   const flush = async (): Promise<void> => {
-    const deletes = wave.splice(0).map(({ key, etag }) => store.delete(key, { ifMatch: etag }));
-    for (const result of await Promise.allSettled(deletes)) {
-      if (result.status === 'fulfilled') pruned.deleted += Number(result.value.deleted);
-      else if (result.reason instanceof FlotillaError && result.reason.code === 'precondition_failed') pruned.kept += 1;
-      else throw result.reason;
+    for (const result of await Promise.allSettled(wave.splice(0).map((key) => store.delete(key)))) {
+      if (result.status === 'rejected') throw result.reason;
+      pruned.deleted += Number(result.value.deleted);
     }
   };
-  for await (const candidate of candidates(store, scope)) {
-    if (candidate.isSpared) continue;
-    if (!versions.has(versionOf(candidate))) pruned.kept += 1;
-    else if (wave.push(candidate) === deletesAtOnce) await flush();
+  for await (const { key, isSpared } of candidates(store, scope)) {
+    if (isSpared) continue;
+    if (!counted.has(Buffer.from(key))) pruned.kept += 1;
+    else if (wave.push(key) === deletesAtOnce) await flush();
   }
   await flush();
   return pruned;
@@ -77,12 +73,7 @@ export async function deleteSurplus(store: Store, { scope, versions }: Surplus):
 async function* candidates(store: Store, { prefix, imported }: PruneScope): AsyncGenerator<PruneCandidate> {
   // Older nodes cannot list metadata, so it is requested only where leases matter.
   const entries = store.scan({ prefix, keysOnly: true, metadata: imported !== undefined });
-  for await (const { key, etag, metadata } of entries) {
-    if (imported?.has(Buffer.from(key)) !== true) yield { key, etag, isSpared: metadata?.leased === true };
+  for await (const { key, metadata } of entries) {
+    if (imported?.has(Buffer.from(key)) !== true) yield { key, isSpared: metadata?.leased === true };
   }
-}
-
-/** An ETag ends with its second quote, so the result is unambiguous. */
-function versionOf({ key, etag }: PruneCandidate): Buffer {
-  return Buffer.concat([Buffer.from(etag), Buffer.from(key)]);
 }
