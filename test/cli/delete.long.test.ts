@@ -197,9 +197,11 @@ describe('what is written during a question', () => {
 });
 
 it.each([
-  [['import', '-', '--prefix', '']],
-  [['import', '-', '--prefix', '', '--into', 'unset/copy/']],
-  [['import', '-', '--into', '']],
+  [['import', '-', '--prefix', '', '--prune', '--yes']],
+  [['import', '-', '--prefix', 'unset/', '--into', '', '--prune', '--yes']],
+  [['import', '.', '--prefix', '']],
+  [['import', '.', '--prefix', '', '--into', 'unset/copy/']],
+  [['import', '.', '--into', '']],
   [['import', '-', '--into', '--dry-run']],
   [['import', '-', '--at', '']],
   [['import', '-', '--cluster', '']],
@@ -224,10 +226,25 @@ it.each([
   expect([await store.count('unset/'), (await store.get('unset/key'))?.etag]).toEqual([1, etag]);
 });
 
-it('an unset variable does not renew the certificates of all nodes', async () => {
+it.each([
+  [['--prefix', ''], 'widened/key'],
+  [['--into', ''], 'widened/key'],
+  [['--prefix', '', '--into', 'widened/copy/'], 'widened/copy/widened/key'],
+])('an unset variable in %j imports a whole file, with a warning', async (words, key) => {
+  await store.deletePrefix('widened/');
+  const input = JSON.stringify({ key: 'widened/key', value: 'v' });
+  const { code, stderr } = await flotilla(['import', '-', ...words], { input });
+  expect([code, stderr]).toEqual([0, expect.stringContaining(`warning: ${words[0]} is empty`)]);
+  expect(await store.has(key)).toBe(true);
+});
+
+it('an unset variable renews the certificates of all nodes, with a warning', async () => {
   const directory = join(cluster.dataRoot, 'certificates');
   expect((await runInProcess(['init', '--nodes', 'n1=127.0.0.1', '--out', directory])).code).toBe(0);
-  expect(await runInProcess(['cert', 'renew', '', '--dir', directory])).toMatchObject({ code: 2, stdout: '' });
+  expect(await runInProcess(['cert', 'renew', '', '--dir', directory])).toMatchObject({
+    code: 0,
+    stderr: 'flotilla: warning: the node id is empty, so all nodes are renewed\n',
+  });
 });
 
 it.each<[string[], Setting, string]>([

@@ -2,6 +2,7 @@
 import { Option, type Command } from 'commander';
 import { addPointOptions } from '../backup/archive-options.ts';
 import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/commands.ts';
+import { printWarning } from '../terminal/report.ts';
 import type { ExportFlags } from './export-run.ts';
 import type { ImportFlags } from './import-run.ts';
 
@@ -29,23 +30,28 @@ export function addImportExportCommands(program: Command): void {
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, flags: ImportFlags, command: Command) => {
-      const problem = scopeProblem(flags, command);
-      if (problem !== undefined) program.error(`flotilla: ${problem}`);
+      await checkScope(file, flags, command);
       const { runImport } = await import('./import-run.ts');
       await runImport(file, flags);
     });
 }
 
-/** An unset shell variable must not widen an import. Without quotes, it turns the next option into the value. */
-function scopeProblem({ prefix, into, prune }: ImportFlags, { options }: Command): string | undefined {
+/**
+ * An unset shell variable widens an import to all keys. Scripts rely on that to load a file, which gets a warning.
+ * From an archive it would set back a live cluster, and with `--prune` it would delete keys.
+ */
+async function checkScope(file: string, { prefix, into, prune }: ImportFlags, command: Command): Promise<void> {
   if (prune === true && (!prefix || into === '')) {
-    return '--prune needs a --prefix, and neither that nor --into may be empty';
+    command.error('flotilla: --prune needs a --prefix, and neither that nor --into may be empty');
   }
-  if (prefix === '')
-    return 'The prefix is empty. Pass a prefix of at least one byte, or omit --prefix to import all keys.';
-  if (into === undefined) return undefined;
-  if (into === '' && prefix === undefined) return '--into is empty. Omit it to import all keys under their own names.';
-  const [name] = into.split('=');
-  const isOption = options.some(({ long, short }) => name === long || name === short);
-  return isOption ? `--into needs a prefix, but is followed by the option ${name}` : undefined;
+  // Without quotes, an unset variable turns the next option into the value.
+  const [name] = into?.split('=') ?? [];
+  if (name !== undefined && command.options.some(({ long, short }) => name === long || name === short)) {
+    command.error(`flotilla: --into needs a prefix, but is followed by the option ${name}`);
+  }
+  const empty = prefix === '' ? '--prefix' : prefix === undefined && into === '' ? '--into' : undefined;
+  if (empty === undefined) return;
+  const { isArchive } = await import('../backup/archive-input.ts');
+  if (await isArchive(file)) command.error(`flotilla: ${empty} is empty. Omit it to import all keys of the archive.`);
+  printWarning(`${empty} is empty, so all keys are imported${into ? '' : ' under their own names'}`);
 }

@@ -2,6 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
+import { printWarning } from '../terminal/report.ts';
 import type { CertOptions, InitOptions, IssueOptions } from './run.ts';
 
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, each with an optional @ZONE, separated by commas';
@@ -41,9 +42,7 @@ export function addInitCommands(program: Command): void {
     .argument('[nodeIds...]', 'the nodes to renew (default: all)')
     .action(async (given: string[], options: CertOptions) => {
       const ids = given.flatMap((text) => list(text));
-      // An unset shell variable must not select all nodes.
-      if (given.length > 0 && ids.length === 0)
-        cert.error('flotilla: the node id is empty. Omit it to renew all nodes.');
+      if (given.length > 0 && ids.length === 0) printWarning('the node id is empty, so all nodes are renewed');
       await (await import('./run.ts')).runRenew(ids, options);
     });
   directoryOption(cert.command('forget'))

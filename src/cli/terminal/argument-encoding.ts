@@ -5,8 +5,8 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
-import { redactTokens } from '../../base/tokens.ts';
 import { escapeField } from './escape.ts';
+import { printWarning } from './report.ts';
 
 const replacement = '\ufffd';
 
@@ -51,8 +51,8 @@ function originalsOf(text: string, file: 'cmdline' | 'environ'): Buffer[] {
 }
 
 function warn(subject: string): void {
-  process.stderr.write(
-    `flotilla: warning: ${escapeField(redactTokens(subject))} contains U+FFFD. Unless you typed that character, ` +
-      'it has replaced bytes that are not UTF-8: convert them, and repeat the command.\n',
+  printWarning(
+    `${subject} contains U+FFFD. Unless you typed that character, it has replaced bytes that are not UTF-8: ` +
+      'convert them, and repeat the command.',
   );
 }

@@ -1,5 +1,7 @@
 /** Helpers for the command line's messages. */
 import { relative, resolve } from 'node:path';
+import { redactTokens } from '../../base/tokens.ts';
+import { escapeField } from './escape.ts';
 
 export const usageExitCode = 2;
 
@@ -7,6 +9,10 @@ export const usageExitCode = 2;
 export function reportProblems(problems: readonly string[]): void {
   for (const problem of problems) process.stderr.write(`flotilla: bad configuration: ${problem}\n`);
   process.exitCode = usageExitCode;
+}
+
+export function printWarning(message: string): void {
+  process.stderr.write(`flotilla: warning: ${escapeField(redactTokens(message))}\n`);
 }
 
 /** The path relative to the working directory, or absolute if it is outside. */

@@ -1,0 +1,5 @@
+import { test } from 'vitest';
+import { workingTree } from './support/builds.js';
+import { runShellScripts } from './support/shell-scripts.ts';
+
+test('shell scripts that were written for 2c9f3268 still work', () => runShellScripts(workingTree));
