@@ -20,6 +20,7 @@ import { reportProblems, usageExitCode } from './terminal/report.ts';
 import { exitForWriteFailure, isWriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
+import { warnOfNoEffect, warnOfRepeatedOptions } from './unused-options.ts';
 import { version } from '../base/version.ts';
 
 export interface NodeStart {
@@ -77,6 +78,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addEmbeddedCommands(program);
   addHelp(program);
   explainUsageErrors(program);
+  warnOfRepeatedOptions(program);
   return program;
 }
 
@@ -176,7 +178,9 @@ function addSim(program: Command): void {
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
-    .action(async (options: SimOptions) => {
+    .action(async (options: SimOptions, command: Command) => {
+      if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
+      else warnOfNoEffect(command, ['--seeds', '--from', '--minutes'], 'with --seed');
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');
       const flags = parseSimFlags(options);
       if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);

@@ -8,6 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { writeBackup } from '../../src/api/backup/writer.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
+import { TestArchive } from '../archive/fake-cluster.ts';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
@@ -270,5 +271,47 @@ describe('one prefix', () => {
       deleted: 2500,
     });
     expect(await keysWith('pruned')).toEqual(['pruned', 'pruned/a', 'pruned/b']);
+  });
+});
+
+describe('several prefixes', () => {
+  const prefixes = (...texts: string[]): string[] => texts.flatMap((prefix) => ['--prefix', prefix]);
+
+  it('are all exported, in key order and each key once', async () => {
+    for (const key of ['out/a/1', 'out/b/1', 'out/c/1']) await store.set(key, 'v');
+    const { stdout, stderr } = await flotilla(['export', ...prefixes('out/c/', 'out/a/1', 'out/a/', 'out/c/')]);
+    expect([stdout.match(/out\/[^"]*/g), stderr]).toEqual([['out/a/1', 'out/c/1'], '']);
+  });
+
+  it('are all imported from an archive, with a warning of one that is empty or matches nothing', async () => {
+    const archive = new TestArchive();
+    await archive.pointWith({ 'in/user/1': 'v', 'in/other/1': 'v' });
+    await archive.pointWith({ 'in/order/1': 'v', 'in/user/2': 'v' });
+    const words = ['import', archive.directory, ...prefixes('', 'in/user/', 'in/typo/', 'in/user/1', 'in/order/')];
+    const { code, stdout, stderr } = await flotilla(words);
+    expect([code, stdout]).toEqual([0, 'imported 3 keys: 3 new, 0 replaced\n']);
+    expect(stderr.match(/(?<=warning: ).*/gi)).toEqual([
+      'an empty --prefix is ignored, because another follows it',
+      'No key in it has the prefix "in/typo/".',
+    ]);
+    expect(await keysWith('in/')).toEqual(['in/order/1', 'in/user/1', 'in/user/2']);
+  });
+
+  it.each([
+    [
+      ['--prune', '--yes'],
+      ['last/a/extra', 'last/b/1'],
+    ],
+    [
+      ['--into', 'last/c/'],
+      ['last/a/extra', 'last/c/1'],
+    ],
+  ])('with %j are cut to the last, with a warning', async (words, keys) => {
+    await store.deletePrefix('last/');
+    await store.set('last/a/extra', 'v');
+    const input = lines({ key: 'last/a/2', value: 'v' }, { key: 'last/b/1', value: 'v' });
+    const { code, stderr } = await flotilla(['import', '-', ...prefixes('last/a/', 'last/b/'), ...words], input);
+    expect([code, await keysWith('last/')]).toEqual([0, keys]);
+    expect(stderr).toContain(`warning: only the last --prefix is used with ${words[0]}, not "last/a/"`);
   });
 });

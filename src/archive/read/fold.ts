@@ -27,7 +27,7 @@ export interface FoldOptions {
   /** For temporary files. It must be empty, and the caller deletes it. */
   readonly directory: string;
   /** Omits all other keys. */
-  readonly prefix?: Uint8Array | undefined;
+  readonly prefixes?: readonly Uint8Array[] | undefined;
   /** Replaces fields of the last file's header. */
   readonly header?: Partial<BackupHeader>;
   readonly idle?: IdleTime | undefined;
@@ -50,7 +50,7 @@ export async function* fold(options: FoldOptions): AsyncGenerator<Buffer, void, 
     for await (const increment of options.increments) {
       try {
         if (last !== undefined) checkFit(last, increment);
-        for await (const records of timed(increment, options.prefix)) await newest.add(records);
+        for await (const records of timed(increment, options.prefixes)) await newest.add(records);
       } finally {
         await increment.close();
       }
@@ -60,7 +60,7 @@ export async function* fold(options: FoldOptions): AsyncGenerator<Buffer, void, 
     await newest.flush();
     base = await options.base();
     if (first !== undefined) checkFit(base, first);
-    const batches = merged(timed(base, options.prefix), newest, afterIdleTime((last ?? base).position, options.idle));
+    const batches = merged(timed(base, options.prefixes), newest, afterIdleTime((last ?? base).position, options.idle));
     yield* writeBackup({ header: { ...wholeHeader((last ?? base).header, options), ...options.header }, batches });
   } finally {
     await base?.close();
@@ -97,11 +97,11 @@ function checkFit(previous: FoldedFile, increment: FoldedFile): void {
   if (!continues(previous.position, increment)) throw increment.misfit();
 }
 
-async function* timed(file: FoldedFile, prefix: Uint8Array | undefined): AsyncGenerator<readonly TimedRecord[]> {
+async function* timed(file: FoldedFile, prefixes: FoldOptions['prefixes']): AsyncGenerator<readonly TimedRecord[]> {
   const logTimeOf = logTimesAt(file.position);
   for await (const records of file.batches) {
     yield records
-      .filter(({ key }) => hasPrefix(key, prefix))
+      .filter(({ key }) => prefixes?.some((prefix) => hasPrefix(key, prefix)) ?? true)
       .map((record) => (record.ttlMs === 0 ? record : { ...record, ttlMs: logTimeOf(record.key) + record.ttlMs }));
   }
 }
@@ -121,7 +121,7 @@ async function* merged(
 }
 
 /** A part of the keys has no position, because no increment may be applied to it. */
-function wholeHeader(last: BackupHeader, { prefix }: FoldOptions): BackupHeader {
+function wholeHeader(last: BackupHeader, { prefixes }: FoldOptions): BackupHeader {
   const { since: _since, archive: _archive, position, ...header } = last;
-  return prefix === undefined && position !== undefined ? { ...header, position } : header;
+  return prefixes === undefined && position !== undefined ? { ...header, position } : header;
 }

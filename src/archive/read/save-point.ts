@@ -16,7 +16,7 @@ export interface PointRequest {
   readonly atMs: number | undefined;
   readonly clusterId: string | undefined;
   /** Omits all other keys. */
-  readonly prefix?: Uint8Array | undefined;
+  readonly prefixes?: readonly Uint8Array[] | undefined;
   /** The header gets the archive's highest generation. */
   readonly isForRestore: boolean;
   /** It also gets the archive's newest roles and tokens, even if the marker has none. */
@@ -105,8 +105,8 @@ async function save(contents: ArchiveContents, route: readonly ArchiveFile[], re
     const directory = await mkdtemp(join(request.directory, 'newest-'));
     const output = await open(path, 'w', 0o600);
     try {
-      const { prefix, header, idle } = request;
-      for await (const chunk of fold({ base, increments: increments(), directory, prefix, header, idle })) {
+      const { prefixes, header, idle } = request;
+      for await (const chunk of fold({ base, increments: increments(), directory, prefixes, header, idle })) {
         await output.writeFile(chunk);
       }
     } finally {

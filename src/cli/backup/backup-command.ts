@@ -3,6 +3,7 @@ import { backupLimits } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
 import { followLimits } from '../../archive/limits.ts';
 import { clientCommand } from '../keys/commands.ts';
+import { warnOfNoEffect } from '../unused-options.ts';
 import { addClusterOption, time } from './archive-options.ts';
 import type { FollowFlags } from './follow-run.ts';
 import type { InspectFlags } from './inspect-run.ts';
@@ -54,17 +55,18 @@ export function addBackupCommand(program: Command): void {
     }
     if (flags.follow === true && file === '-')
       program.error('flotilla: --follow needs a directory or s3://bucket/path');
-    await run(file, flags);
+    await run(file, flags, command);
   });
 }
 
-async function run(file: string, flags: Flags): Promise<void> {
+async function run(file: string, flags: Flags, command: Command): Promise<void> {
   if (flags.follow === true) return (await import('./follow-run.ts')).runFollow(file, flags);
   if (flags.list === true) return (await import('./inspect-run.ts')).runList(file, flags);
   const { isArchive } = await import('./archive-input.ts');
   if (flags.verify === true && (await isArchive(file))) {
     return (await import('./inspect-run.ts')).runVerifyArchive(file, flags);
   }
+  warnOfNoEffect(command, ['--cluster'], 'on a file');
   const { runBackup, runVerify } = await import('./backup-run.ts');
   return flags.verify === true ? runVerify(file, flags) : runBackup(file, flags);
 }

@@ -1,26 +1,46 @@
 /** The commands that copy keys out of and into a live cluster. */
 import { Option, type Command } from 'commander';
 import { addPointOptions } from '../backup/archive-options.ts';
-import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/commands.ts';
+import { argumentOrPrefix, clientCommand, type PrefixOption } from '../keys/commands.ts';
 import { printWarning } from '../terminal/report.ts';
+import { warnOfEarlierValues } from '../unused-options.ts';
 import type { ExportFlags } from './export-run.ts';
 import type { ImportFlags } from './import-run.ts';
 
+type GivenImportFlags = Omit<ImportFlags, 'prefixes'> & { readonly prefix?: readonly string[] };
+
 export function addImportExportCommands(program: Command): void {
-  prefixCommand(program, 'export')
+  addExport(program);
+  addImport(program);
+}
+
+function addExport(program: Command): void {
+  // Commander would replace the collected values at a --prefix without one.
+  const given: (string | null)[] = [];
+  clientCommand(program, 'export')
     .description('print keys with their values, content types and TTLs as JSON Lines')
+    .argument('[prefix]', 'only keys with this prefix')
+    .option('--prefix [prefix]', 'the same as the argument; repeatable')
+    .on('option:prefix', (value: string | null) => given.push(value))
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
     .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
-      const prefix = argumentOrPrefix(program, argument, flags);
+      const last = argumentOrPrefix(program, argument, flags) ?? '';
       const { runExport } = await import('./export-run.ts');
-      await runExport(prefix ?? '', flags);
+      await runExport([...given.filter((value) => value !== null), last], flags);
     });
+}
+
+function addImport(program: Command): void {
   const formats = ['flotilla', 'etcd', 'consul'];
   const prune = new Option('--prune', 'also delete the keys under the target prefix that the file lacks');
   addPointOptions(clientCommand(program, 'import'))
     .description('load keys from a backup, an archive, or an export of Flotilla, etcd or Consul')
     .argument('<file>', 'the file, - for standard input, or an archive: a directory or s3://bucket/path')
-    .option('--prefix <prefix>', 'take only the keys with this prefix')
+    .option(
+      '--prefix <prefix>',
+      'take only the keys with this prefix; repeatable, except with --into or --prune',
+      collect,
+    )
     .option('--into <prefix>', 'put them under this prefix instead')
     .addOption(prune.conflicts('allowPartial'))
     .option('-y, --yes', 'prune without asking')
@@ -29,18 +49,35 @@ export function addImportExportCommands(program: Command): void {
     .option('--skip-leased', 'skip keys that had a lease in etcd')
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
-    .action(async (file: string, flags: ImportFlags, command: Command) => {
+    .action(async (file: string, given: GivenImportFlags, command: Command) => {
+      const flags = { ...given, prefixes: usedPrefixes(given) };
       await checkScope(file, flags, command);
       const { runImport } = await import('./import-run.ts');
       await runImport(file, flags);
     });
 }
 
+function collect(text: string, previous: readonly string[] = []): readonly string[] {
+  return [...previous, text];
+}
+
+/** Safety: a script may repeat `--prefix` to override it. That must not prune more keys, or select all of them. */
+function usedPrefixes({ prefix: given = [], into, prune }: GivenImportFlags): readonly string[] {
+  if (prune === true || into !== undefined) {
+    warnOfEarlierValues('--prefix', given, prune === true ? 'with --prune' : 'with --into');
+    return given.slice(-1);
+  }
+  if (given.at(-1) === '' || !given.includes('')) return given;
+  printWarning('an empty --prefix is ignored, because another follows it');
+  return given.filter((prefix) => prefix !== '');
+}
+
 /**
  * An unset shell variable widens an import to all keys. Scripts rely on that to load a file, which gets a warning.
  * From an archive it would set back a live cluster, and with `--prune` it would delete keys.
  */
-async function checkScope(file: string, { prefix, into, prune }: ImportFlags, command: Command): Promise<void> {
+async function checkScope(file: string, { prefixes, into, prune }: ImportFlags, command: Command): Promise<void> {
+  const prefix = prefixes.at(-1);
   if (prune === true && (!prefix || into === '')) {
     command.error('flotilla: --prune needs a --prefix, and neither that nor --into may be empty');
   }

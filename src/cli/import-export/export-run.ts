@@ -20,12 +20,12 @@ interface Counts {
 /** Lines are collected up to this length before they are written. */
 const writeCharacters = 64 * 1024;
 
-export async function runExport(prefix: string, flags: ExportFlags): Promise<void> {
+export async function runExport(prefixes: readonly string[], flags: ExportFlags): Promise<void> {
   const { output = '-' } = flags;
   await withStore(flags, async (store) => {
-    if (output === '-' || output === '/dev/stdout') return exportTo(print, store, prefix);
+    if (output === '-' || output === '/dev/stdout') return exportTo(print, store, prefixes);
     const fill = (write: Write): Promise<Counts> =>
-      exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefix);
+      exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefixes);
     try {
       const counts = await ((await isStream(output)) ? writeStream : writeAtomically)(output, fill);
       return await printLines(flags, counts, [`exported ${countOf(counts.keys, 'key')}`]);
@@ -36,14 +36,18 @@ export async function runExport(prefix: string, flags: ExportFlags): Promise<voi
 }
 
 /** `write` resolves to false once the reader has gone. */
-async function exportTo(write: (text: string) => Promise<boolean>, store: Store, prefix: string): Promise<Counts> {
+async function exportTo(
+  write: (text: string) => Promise<boolean>,
+  store: Store,
+  prefixes: readonly string[],
+): Promise<Counts> {
   const writer = new ExportWriter();
   // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
   const progress = write === print ? undefined : new Progress({ label: 'Exporting', unit: 'keys' });
   let text = writer.header();
   let leasedKeys = 0;
   try {
-    for await (const record of exportRecords(store, prefix, () => (leasedKeys += 1))) {
+    for await (const record of exportRecords(store, prefixes, () => (leasedKeys += 1))) {
       text += writer.record(record);
       progress?.add(1);
       if (text.length < writeCharacters) continue;

@@ -26,13 +26,13 @@ export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions,
 
 export async function runImport(path: string, flags: ImportFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { at, cluster: clusterId, prefix, ifAbsent, dryRun, prune } = flags;
+    const { at, cluster: clusterId, prefixes, ifAbsent, dryRun, prune } = flags;
     // First, so that a wrong address or token shows before a long pipe is read.
     const cluster = await ClusterCheck.create(store, ifAbsent === true || dryRun === true || prune === true);
     const wanted = definedOnly({
       at,
       cluster: clusterId,
-      prefix: prefix === undefined ? undefined : Buffer.from(prefix),
+      prefixes: prefixes.length === 0 ? undefined : prefixes.map((prefix) => Buffer.from(prefix)),
     });
     await withPoint(path, { ...wanted, isForRestore: false }, async (point) => {
       let file: InputFile | undefined;

@@ -11,7 +11,7 @@ export function addInitCommands(program: Command): void {
   program
     .command('init')
     .description('create the certificates, tokens and configuration of a secure cluster')
-    .requiredOption('--nodes <list>', `the initial members: ${nodesHelp}`, list)
+    .requiredOption('--nodes <list>', `the initial members: ${nodesHelp}; repeatable`, list)
     .requiredOption('--out <directory>', 'where to write the files; nothing is overwritten', path)
     .addOption(nodesPerHostOption())
     .option('--cluster-name <name>', 'name of the cluster', 'flotilla')
@@ -26,8 +26,12 @@ export function addInitCommands(program: Command): void {
         'replicas per partition (default: 3, or 1 with fewer than three nodes)',
       ).choices(['1', '3', '5', '7']),
     )
-    .option('--leader-zones <list>', 'zones in which leaders run while they can (default: any)', list)
-    .option('--alt-names <list>', "further host names for every certificate, such as a load balancer's", list)
+    .option('--leader-zones <list>', 'zones in which leaders run while they can; repeatable (default: any)', list)
+    .option(
+      '--alt-names <list>',
+      "further host names for every certificate, such as a load balancer's; repeatable",
+      list,
+    )
     .addOption(daysOption())
     .action(async (options: InitOptions) => (await import('./run.ts')).runInit(options));
 

@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseWait } from '../../api/ttl.ts';
 import { clientCommand, warnAfterDashes } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
+import { warnOfNoEffect } from '../unused-options.ts';
 import type { GrantFlags } from './lease-run.ts';
 import type { ElectFlags, LockFlags } from './lock-run.ts';
 
@@ -90,6 +91,7 @@ function addLock(program: Command): void {
       const tail = process.argv.slice(process.argv.length - command.length);
       if (command.some((word, i) => word !== tail[i])) askForDashes();
       if (command.length === 0) {
+        warnOfNoEffect(lock, ['--kill-after'], 'without a command');
         await warnAfterDashes(`no command was given, so the lock ${JSON.stringify(name)} is held until Ctrl-C`);
       }
       await (await locks()).runLock(name, command, flags);
@@ -102,13 +104,14 @@ function addElect(program: Command): void {
     .argument('[value]', 'what observers see while this candidate leads, such as its address')
     .option('-l, --observe', 'print the leader and each new one until Ctrl-C')
     .addOption(new Option('--listen').hideHelp().implies({ observe: true }))
-    .action(async (name: string, value: string | undefined, flags: ElectFlags) => {
+    .action(async (name: string, value: string | undefined, flags: ElectFlags, elect: Command) => {
       if (value !== undefined && flags.observe === true) {
         program.error('flotilla: use either a value or --observe, not both');
       }
       if (value === undefined && flags.observe !== true) {
         await warnAfterDashes('no value was given, so this prints the leader and does not campaign');
       }
+      if (value === undefined) warnOfNoEffect(elect, ['--ttl', '--wait', '--try'], 'without a value to campaign with');
       const { runLeader, runLock, runObserve } = await locks();
       if (value !== undefined) await runLock(name, [], { ...flags, value });
       else await (flags.observe === true ? runObserve : runLeader)(name, flags);

@@ -8,7 +8,22 @@ const pageSize = 1000;
 const concurrentGetsMax = 32;
 
 /** Omits leased keys, and calls `onLeased` for each. Imported without its lease, a lock would be held for ever. */
-export async function* exportRecords(store: Store, prefix: string, onLeased: () => void): AsyncGenerator<ExportRecord> {
+export async function* exportRecords(
+  store: Store,
+  prefixes: readonly string[],
+  onLeased: () => void,
+): AsyncGenerator<ExportRecord> {
+  for (const prefix of disjointInOrder(prefixes)) yield* recordsUnder(store, prefix, onLeased);
+}
+
+/** Omits each prefix that another covers, so that no key is read twice. */
+function disjointInOrder(prefixes: readonly string[]): string[] {
+  return [...new Set(prefixes)]
+    .filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)))
+    .sort((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)));
+}
+
+async function* recordsUnder(store: Store, prefix: string, onLeased: () => void): AsyncGenerator<ExportRecord> {
   let last: Key | undefined;
   try {
     for await (const { key, value, metadata } of store.scan({ prefix, pageSize, metadata: true })) {

@@ -13,9 +13,9 @@ export interface ImportOptions extends DumpOptions {
   readonly dryRun?: boolean | undefined;
   readonly ifAbsent?: boolean | undefined;
   readonly skipLeased?: boolean | undefined;
-  /** Takes only the records whose keys start with it. */
-  readonly prefix?: string | undefined;
-  /** Replaces `prefix` in their keys. */
+  /** Takes only the records whose keys start with one of them, or all without any. `into` and `prune` allow one. */
+  readonly prefixes: readonly string[];
+  /** Replaces the prefix in their keys. */
   readonly into?: string | undefined;
   /** The caller will delete the other keys under the target prefix. */
   readonly prune?: boolean | undefined;
@@ -50,6 +50,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const problems: InputError[] = [];
   const dropped = { lease: 0, flags: 0 };
   const keys = options.prune === true ? new KeySet() : undefined;
+  const unmatched = new Set(options.prefixes.filter((prefix) => prefix !== ''));
   let [records, moreProblems] = [0, 0];
   const report = (problem: InputError | undefined): void => {
     if (problem === undefined) return;
@@ -57,7 +58,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     else moreProblems += 1;
   };
   try {
-    for await (const record of selected(read, parser, options)) {
+    for await (const record of selected(read, parser, options, (prefix) => unmatched.delete(prefix))) {
       records += 1;
       if (!(record instanceof InputError)) keys?.add(record.key);
       if (record instanceof InputError) report(record);
@@ -72,8 +73,8 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     problems.push(error instanceof InputError ? error : new InputError(error.message));
   }
   problems.push(...(await cluster.oversized()));
-  const noMatch =
-    records === 0 && options.prefix ? `No key in it has the prefix ${quoted(options.prefix)}.` : undefined;
+  const noMatches = Array.from(unmatched, (prefix) => `No key in it has the prefix ${quoted(prefix)}.`);
+  const [noMatch] = noMatches;
   if (keys !== undefined && problems.length === 0) {
     // Safety: a mistyped prefix, or a point from before the keys existed, would delete them all.
     report(
@@ -85,11 +86,11 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
-  const warnings = noMatch === undefined ? [...parser.warnings] : [noMatch];
+  const warnings = records === 0 && noMatch !== undefined ? noMatches : [...parser.warnings, ...noMatches];
   return { format, records, keys, dropped, problems, moreProblems, warnings };
 }
 
-export function targetPrefix({ prefix = '', into = prefix }: ImportOptions): string {
+export function targetPrefix({ prefixes: [prefix = ''], into = prefix }: ImportOptions): string {
   return into;
 }
 
@@ -122,21 +123,28 @@ export async function writeDump(
   await flush();
 }
 
-/** The records under the prefix, with the keys that they get. A bad record counts wherever it is. */
+/** The records under the prefixes, with the keys that they get. A bad record counts wherever it is. */
 async function* selected(
   read: Rereadable,
   parser: DumpParser,
   options: ImportOptions,
+  onMatch?: (prefix: string) => void,
 ): AsyncGenerator<ImportRecord | InputError> {
-  const from = Buffer.from(options.prefix ?? '');
-  const to = Buffer.from(targetPrefix(options));
+  const texts = options.prefixes.length === 0 ? [''] : options.prefixes;
+  const prefixes = texts.map((text) => ({ text, bytes: Buffer.from(text) }));
+  const to = options.into === undefined ? undefined : Buffer.from(options.into);
   for await (const record of readDump(read, parser)) {
-    if (record instanceof InputError) yield record;
-    else if (from.equals(record.key.subarray(0, from.length))) {
-      const key = options.into === undefined ? record.key : Buffer.concat([to, record.key.subarray(from.length)]);
-      if (key.length > 0) yield { ...record, key };
-      else yield new InputError(`Without its prefix, the key ${quoted(record.key)} is empty.`, record.place);
+    if (record instanceof InputError) {
+      yield record;
+      continue;
     }
+    const matches = prefixes.filter(({ bytes }) => bytes.equals(record.key.subarray(0, bytes.length)));
+    for (const { text } of matches) onMatch?.(text);
+    const [from] = matches;
+    if (from === undefined) continue;
+    const key = to === undefined ? record.key : Buffer.concat([to, record.key.subarray(from.bytes.length)]);
+    if (key.length > 0) yield { ...record, key };
+    else yield new InputError(`Without its prefix, the key ${quoted(record.key)} is empty.`, record.place);
   }
 }
 

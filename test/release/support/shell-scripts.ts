@@ -44,7 +44,8 @@ async function deleteWhileRewritten(flotilla: Flotilla, store: Store): Promise<v
 
 async function passEmptyVariables(flotilla: Flotilla, store: Store, directory: string): Promise<void> {
   const input = JSON.stringify({ key: 'imported', value: 'v' });
-  const imported = await flotilla(['import', '-', '--prefix', '', '--into', '', '--timeout', '60s'], { input }).finished;
+  const imported = await flotilla(['import', '-', '--prefix', '', '--into', '', '--timeout', '60s'], { input })
+    .finished;
   expect.soft([imported.code, await store.has('imported')]).toEqual([0, true]);
 
   await flotilla(['init', '--nodes', 'n1=127.0.0.1', '--out', directory]).finished;
