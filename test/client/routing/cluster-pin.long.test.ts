@@ -1,6 +1,6 @@
 /** A store stays in one cluster, whatever takes over one of its addresses. */
 import type { RequestListener } from 'node:http';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { expectProblem } from '../../server/http/expect-response.ts';
@@ -114,15 +114,7 @@ it('uses an address again once the cluster has it back', async () => {
   expect((await store.get('k'))?.text()).toBe('v');
 });
 
-/** On a busy machine an address seems far, and the probes of its distance would look like identity checks. */
-function stopClock(): void {
-  const nowMs = performance.now();
-  const now = vi.spyOn(performance, 'now').mockReturnValue(nowMs);
-  onTestFinished(() => now.mockRestore());
-}
-
 it('checks an address once for all its connections', async () => {
-  stopClock();
   const address = await addressOf(relayTo(ours));
   const store = storeOf(address.url);
   for (const length of [3, 12]) await Promise.all(Array.from({ length }, () => store.get('k')));
@@ -138,7 +130,6 @@ function closingRelayTo(front: Front): RequestListener {
 }
 
 it('checks a proxy that closes each connection once, and again after a failure', async () => {
-  stopClock();
   const proxy = await addressOf(closingRelayTo(ours));
   const store = storeOf(proxy.url, { failFast: true });
   for (let count = 0; count < 5; count += 1) await store.get('k');
@@ -149,7 +140,6 @@ it('checks a proxy that closes each connection once, and again after a failure',
 });
 
 it('checks an address again if it closes a connection that it had kept open, as a stopping node does', async () => {
-  stopClock();
   const address = await addressOf(relayTo(ours));
   const store = storeOf(address.url, { failFast: true });
   await store.status();

@@ -1,6 +1,9 @@
 /** Which nodes count as near, and which are worth a probe. */
-import { expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { Distances } from '../../../src/client/routing/distances.ts';
+import { measureDistances } from '../../steady-distances.ts';
+
+beforeEach(measureDistances);
 
 function measured(roundTripsMs: Record<string, number>, samples = 4) {
   const clock = { nowMs: 0 };

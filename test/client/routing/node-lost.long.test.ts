@@ -6,7 +6,7 @@ import { startCluster, type TestCluster } from '../../start-cluster.ts';
 let cluster: TestCluster;
 let store: Store;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 6 });
+  cluster = await startCluster({ nodes: 3, partitions: 6, failover: true });
 });
 afterAll(async () => {
   await store.close();

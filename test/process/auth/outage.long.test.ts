@@ -21,7 +21,7 @@ async function statusOf(token: keyof typeof tokens, target: string, method = 'GE
 
 beforeAll(async () => {
   const settings = { auth: { policyMaxAgeMs: 5000 } };
-  cluster = await startCluster({ secure: true, partitions: 3, settings });
+  cluster = await startCluster({ secure: true, partitions: 3, settings, failover: true });
   tokens.admin = cluster.token;
   ({ token: tokens.monitor, id: expiringId } = await createToken('monitor', '1d'));
   tokens.join = (await createToken('join')).token;

@@ -10,7 +10,7 @@ const patience = { timeout: 60_000, interval: 50 };
 
 test('a wiped node and a forced recovery keep tokens required, and the recovery warns of lost revocations', async () => {
   const environment: Record<string, string> = {};
-  const cluster = await startCluster({ partitions: 2, environment: () => environment });
+  const cluster = await startCluster({ partitions: 2, environment: () => environment, failover: true });
   onTestFinished(() => cluster.close());
   const [left, wiped, other] = cluster.nodes as [TestNode, TestNode, TestNode];
   const create = async (role: string): Promise<{ id: string; token: string }> => {

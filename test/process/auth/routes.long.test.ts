@@ -5,7 +5,6 @@ import { newToken } from '../../../src/base/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
 /** `read` and `write` are the rule `token` plus that grant on the key. `contend` is both grants on a lock. */
@@ -132,7 +131,7 @@ async function createToken(role: string, ttl?: string): Promise<{ id: string; to
 
 beforeAll(async () => {
   const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
-  cluster = await startCluster({ secure: true, partitions: 3, environment, settings: steadySettings });
+  cluster = await startCluster({ secure: true, partitions: 3, environment });
   const locks = ['locks/{in-'];
   const grants = {
     read: { read: ['in-', ...locks] },

@@ -12,7 +12,7 @@ const callers = 24;
 const patience = { timeout: 120_000, interval: 100 };
 
 async function started(partitions: number, nodes = 3) {
-  const cluster = await startCluster({ partitions, nodes });
+  const cluster = await startCluster({ partitions, nodes, failover: true });
   const store = connect(
     cluster.nodes.map(({ url }) => url),
     { timeoutMs: 60_000 },

@@ -4,7 +4,7 @@ import { connect } from '../../../src/client/connect.ts';
 import { startCluster } from '../../start-cluster.ts';
 
 test('50,000 concurrent sets on a new store all succeed with default options', async () => {
-  const cluster = await startCluster();
+  const cluster = await startCluster({ failover: true });
   onTestFinished(() => cluster.close());
   await using store = connect(cluster.nodes.map(({ url }) => url));
   const results = await Promise.all(Array.from({ length: 50_000 }, (_, i) => store.set(`burst/${i}`, 'x'.repeat(256))));

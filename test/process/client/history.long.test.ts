@@ -16,7 +16,7 @@ async function replaced(cluster: TestCluster, node: TestNode): Promise<void> {
 }
 
 test('the history is linearizable, no write is lost or doubled, and not_applied is true', async () => {
-  const cluster = await startCluster({ partitions });
+  const cluster = await startCluster({ partitions, failover: true });
   onTestFinished(() => cluster.close());
   const urls = cluster.nodes.map(({ url }) => url);
   const [store, otherStore] = [connect(urls), connect(urls)];

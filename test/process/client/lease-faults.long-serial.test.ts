@@ -10,7 +10,7 @@ const ttlMs = 5000;
 let cluster: TestCluster;
 let admin: Store;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: partitions.length });
+  cluster = await startCluster({ nodes: 3, partitions: partitions.length, failover: true });
   admin = connect(
     cluster.nodes.map(({ url }) => url),
     { timeoutMs: 30_000 },

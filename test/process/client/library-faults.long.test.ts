@@ -249,7 +249,7 @@ test.runIf(bavail * bsize < reserveBytesMax)(
 );
 
 async function start(options: ClusterOptions) {
-  const cluster = await startCluster(options);
+  const cluster = await startCluster({ ...options, failover: true });
   onTestFinished(() => cluster.close());
   const store = connect(
     cluster.nodes.map(({ url }) => url),

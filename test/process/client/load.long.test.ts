@@ -6,7 +6,7 @@ import { startCluster, type ClusterOptions, type TestCluster } from '../../start
 import { sharedRequests } from '../support/shared-requests.ts';
 
 async function start(options: ClusterOptions): Promise<{ cluster: TestCluster; store: Store }> {
-  const cluster = await startCluster(options);
+  const cluster = await startCluster({ ...options, failover: true });
   onTestFinished(() => cluster.close());
   const store = connect(
     cluster.nodes.map(({ url }) => url),

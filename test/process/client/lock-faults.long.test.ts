@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { Rig } from '../../../src/testing/chaos/rig.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { startCluster, type TestNode } from '../../start-cluster.ts';
+import { startForFaults, type TestNode } from '../../start-cluster.ts';
 
 const script = fileURLToPath(new URL('../support/lock-worker.js', import.meta.url));
 const patience = { timeout: 60_000, interval: 50 };
@@ -22,7 +22,7 @@ let rig: Rig;
 let store: Store;
 const workers: ReturnType<typeof startWorker>[] = [];
 beforeAll(async () => {
-  rig = await Rig.start({ nodes: 3, partitions: 3, startCluster });
+  rig = await Rig.start({ nodes: 3, partitions: 3, startCluster: startForFaults });
   store = connect(urls(), { timeoutMs: 30_000 });
 });
 afterEach(async () => {

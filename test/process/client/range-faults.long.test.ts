@@ -122,7 +122,7 @@ function start(name: string, { prefixes, change, holds }: Workload, stores: read
 }
 
 test('a cap, a moving key and an index hold through kills and freezes', { timeout: 600_000 }, async () => {
-  const cluster = await startCluster({ partitions: 4 });
+  const cluster = await startCluster({ partitions: 4, failover: true });
   // A store's own transactions take turns, so only those of different stores race at the nodes.
   const stores = [1, 2, 3].map(() => connect(cluster.nodes.map(({ url }) => url)));
   onTestFinished(async () => {

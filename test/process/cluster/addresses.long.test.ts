@@ -54,7 +54,7 @@ describe.each([false, true])('with TLS and tokens: %s', (secure) => {
   }
 
   beforeAll(async () => {
-    cluster = await startCluster({ partitions: 3, secure });
+    cluster = await startCluster({ partitions: 3, secure, failover: true });
     client = new HttpClient({ ca: cluster.ca, token: cluster.token });
     for (const { nodeId, url, peer } of cluster.nodes) at.set(nodeId, { http: url, peer });
     store = open(nodes()[0]);

@@ -15,7 +15,7 @@ interface Member {
 }
 
 test('no write is lost while nodes join, one is drained and one is lost permanently', async () => {
-  const cluster = await startCluster({ partitions, settings });
+  const cluster = await startCluster({ partitions, settings, failover: true });
   try {
     const writer = new Writer(cluster);
     await writer.some();
@@ -49,7 +49,7 @@ test('no write is lost while nodes join, one is drained and one is lost permanen
 describe('on three nodes', () => {
   let cluster: TestCluster;
   beforeAll(async () => {
-    cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } } });
+    cluster = await startCluster({ partitions, settings: { placement: { idleStepMs: 100 } }, failover: true });
   });
   afterAll(() => cluster.close());
 

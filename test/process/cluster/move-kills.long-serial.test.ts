@@ -50,7 +50,7 @@ const kills: readonly (readonly [step: string, Role])[] = [
 const partitions = 16;
 
 test('every move ends despite kills', async () => {
-  const cluster = await startCluster({ nodes: 4, partitions, settings });
+  const cluster = await startCluster({ nodes: 4, partitions, settings, failover: true });
   try {
     const writes = new Writes(cluster);
     await writes.some(valuesPerPartition * partitions);

@@ -5,13 +5,12 @@ import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
-import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
   const { press, field, panel, row, sees } = tab;
   let cluster: TestCluster;
-  beforeAll(async () => void (cluster = await startCluster({ partitions: 4, settings: patientStatus })));
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 4 })));
   afterAll(() => cluster.close());
 
   const open = (path: string) => tab.page.goto(cluster.nodes[0]!.url + path);

@@ -4,13 +4,12 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
-import { patientStatus } from '../support/steady-settings.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
   const { panel, sees } = tab;
   let cluster: TestCluster;
-  beforeAll(async () => void (cluster = await startCluster({ partitions: 12, settings: patientStatus })));
+  beforeAll(async () => void (cluster = await startCluster({ partitions: 12 })));
   afterAll(() => cluster.close());
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);

@@ -13,7 +13,9 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
 
   describe('on three nodes', () => {
-    beforeAll(async () => void (cluster = await startCluster({ partitions: 1, settings: patientStatus })));
+    beforeAll(
+      async () => void (cluster = await startCluster({ partitions: 1, settings: patientStatus, failover: true })),
+    );
     afterAll(() => cluster.close());
 
     it('shows failures and values marked as stale without a quorum, and current values when it is back', async () => {
@@ -88,7 +90,13 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
 
   it('reports a folder delete and a count that a lost partition interrupts, and finishes later', async () => {
     tab.allowFailedRequests('503|504');
-    cluster = await startCluster({ nodes: 2, partitions: 2, replicationFactor: 1, settings: patientStatus });
+    cluster = await startCluster({
+      nodes: 2,
+      partitions: 2,
+      replicationFactor: 1,
+      settings: patientStatus,
+      failover: true,
+    });
     onTestFinished(() => cluster.close());
     const ops = Array.from({ length: 40 }, (_, n) => ({ op: 'put', key: `logs/${n}`, value: 'v' }));
     await cluster.request('POST', '/v1/batch', { body: JSON.stringify({ ops }) });

@@ -4,10 +4,10 @@ import { faultKinds, type FaultKind } from '../../../src/testing/chaos/faults.ts
 import { Rig } from '../../../src/testing/chaos/rig.ts';
 import { leadersTogether, run } from '../../../src/testing/chaos/run.ts';
 import { seed } from '../../seed.ts';
-import { startCluster, startTimeoutMs, type ClusterOptions } from '../../start-cluster.ts';
+import { startForFaults, startTimeoutMs, type ClusterOptions } from '../../start-cluster.ts';
 import { answersBeforeFsync, programWith } from '../support/patched-program.ts';
 
-const options = { seed, nodes: 3, partitions: 3, perSecond: 100, startCluster } as const;
+const options = { seed, nodes: 3, partitions: 3, perSecond: 100, startCluster: startForFaults } as const;
 
 test(`seed ${seed}: under any fault, acknowledged writes survive and reads are linearizable`, async () => {
   const said: string[] = [];
@@ -49,7 +49,7 @@ test(`seed ${seed}: with TLS, tokens and leaders together, splits that meet faul
 });
 
 test('the proxies know which node dials, although TLS hides the handshake', async () => {
-  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true, startCluster });
+  const rig = await Rig.start({ nodes: 3, partitions: 2, secure: true, startCluster: startForFaults });
   onTestFinished(() => rig.close());
   const [isolated, other] = rig.nodes;
   const states = async () => {
@@ -69,7 +69,7 @@ test('a power cut exposes nodes that acknowledge before their fsync completes', 
   try {
     const kinds: FaultKind[] = ['power cut'];
     const start = (given?: ClusterOptions) => program.startCluster({ ...given, timeoutMs: startTimeoutMs });
-    const patched = { ...options, partitions: 6, perSecond: 200, startCluster: start as typeof startCluster };
+    const patched = { ...options, partitions: 6, perSecond: 200, startCluster: start as typeof startForFaults };
     // The first or second power cut usually exposes the bug and ends the run.
     const { broken } = await run({ ...patched, seconds: 180, kinds, say: () => undefined });
     found.push(...broken);

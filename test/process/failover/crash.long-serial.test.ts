@@ -26,7 +26,7 @@ const countingRoundsMin = 3;
 const recoveryMsMax = 60_000;
 
 test('no acknowledged write is lost and no read is stale while leaders are killed', async () => {
-  const cluster = await startCluster({ partitions: partitionCount });
+  const cluster = await startCluster({ partitions: partitionCount, failover: true });
   try {
     const load = await startLoad({
       cluster,

@@ -10,7 +10,13 @@ const patience = { timeout: 60_000, interval: 200 };
 
 test('the other zones serve meanwhile, and the leaders return', { timeout: 240_000 }, async () => {
   const settings = { placement: { leaderZones: ['c'], evenLeadersAfterMs: 0 } };
-  const { zones, cluster } = await startInZones({ zones: ['a', 'b', 'c'], roundTripMs: 80, partitions: 3, settings });
+  const { zones, cluster } = await startInZones({
+    zones: ['a', 'b', 'c'],
+    roundTripMs: 80,
+    partitions: 3,
+    settings,
+    failover: true,
+  });
   const store = connect(cluster.nodes[0]!.url);
   onTestFinished(() => store.close());
   const diagnosis = async () => {

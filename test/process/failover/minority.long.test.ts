@@ -15,7 +15,7 @@ const settings = { raft, limits: { requestTimeoutMsDefault: 60_000 } };
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ partitions, settings });
+  cluster = await startCluster({ partitions, settings, failover: true });
 });
 afterEach(() => {
   for (const node of cluster.nodes) if (node.state === 'paused') node.resume();

@@ -8,7 +8,7 @@ import { skipWithout, systemHas } from '../../system.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, partitions: 6 });
+  cluster = await startCluster({ nodes: 3, partitions: 6, failover: true });
 });
 afterAll(async () => {
   await cluster.close();

@@ -7,7 +7,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { seed } from '../../seed.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 import { everyRefusal } from './refused.ts';
 import { askEach, fuzz } from './run.ts';
 
@@ -20,7 +19,7 @@ let cluster: TestCluster;
 let nodes: string[];
 beforeAll(async () => {
   // An election would cause a legitimate 503.
-  cluster = await startCluster({ partitions: 4, settings: steadySettings });
+  cluster = await startCluster({ partitions: 4 });
   nodes = cluster.nodes.map(({ url }) => url);
 });
 afterAll(() => cluster.close());

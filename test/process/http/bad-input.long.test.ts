@@ -12,16 +12,13 @@ import { startCluster, type TestCluster, type TestNode } from '../../start-clust
 import { violations } from '../../testing/chaos/violations.ts';
 import { startLoad } from '../../../src/testing/chaos/load.ts';
 import { seededRandom } from '../../seed.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 
 const random = seededRandom('garbage');
 
 const settings = {
-  // Only garbage could cause an election.
-  ...steadySettings,
   // Incomplete connections must time out during the test.
-  transport: { ...steadySettings.transport, handshakeTimeoutMs: 3000 },
-  limits: { ...steadySettings.limits, headersTimeoutMs: 3000, connectionCheckIntervalMs: 100 },
+  transport: { handshakeTimeoutMs: 3000 },
+  limits: { headersTimeoutMs: 3000, connectionCheckIntervalMs: 100 },
 };
 
 test('garbage on peer and HTTP ports crashes no node, changes no data and forces no election', async () => {

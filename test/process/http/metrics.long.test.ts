@@ -3,13 +3,12 @@ import { get } from 'node:http';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { parseExposition, valueOf, type Family } from '../../server/metrics/exposition.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 
 let cluster: TestCluster;
 beforeAll(async () => {
   // These timeouts outlast the test's HTTP client, so a scrape that waited for a quorum or a peer would fail.
   const limits = { requestTimeoutMsDefault: 60_000, statusTimeoutMs: 60_000 };
-  cluster = await startCluster({ nodes: 3, partitions: 4, settings: { ...steadySettings, limits } });
+  cluster = await startCluster({ nodes: 3, partitions: 4, settings: { limits } });
 });
 afterAll(async () => {
   await cluster.close();

@@ -11,11 +11,7 @@ import { run } from '../../cli/program.ts';
 let cluster: SecureTestCluster;
 let store: Store;
 beforeAll(async () => {
-  cluster = await startCluster({
-    secure: true,
-    partitions: 3,
-    settings: { limits: { statusTimeoutMs: 10_000 } },
-  });
+  cluster = await startCluster({ secure: true, partitions: 3 });
   store = connect(cluster.nodes[0]!.url, { tls: { ca: cluster.ca }, token: cluster.token, timeoutMs: 30_000 });
 });
 afterAll(async () => {

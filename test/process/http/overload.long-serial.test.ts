@@ -12,7 +12,7 @@ import { FaultyDisks } from '../../../src/testing/chaos/disk.ts';
 import { startCluster, type Response, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { RawConnection } from '../../server/http/http-client.ts';
 import { parseExposition, valueOf } from '../../server/metrics/exposition.ts';
-import { patientStatus, steadySettings } from '../support/steady-settings.ts';
+import { patientStatus } from '../support/steady-settings.ts';
 
 /** About five hundred small writes a second. */
 const slowDisk = { syncDelayMs: 20, syncMsPerKiB: 5 };
@@ -47,6 +47,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
   cluster = await startCluster({
     partitions: 3,
     settings: patientStatus,
+    failover: true,
     environment: (nodeId) => disks.environment(nodeId),
   });
   await put('read', value);
@@ -91,7 +92,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
 /** Stalls all disks until some writes are queued. Each write has its own connection, so that none waits for another. */
 test('writes that arrive during a brief disk stall wait for it to end', async () => {
   // A busy machine takes longer to send them all. A write waits only if its timeout exceeds `stallWaitMs`.
-  const settings = { ...steadySettings, limits: { stallWaitMs: 30_000, requestTimeoutMsDefault: 60_000 } };
+  const settings = { limits: { stallWaitMs: 30_000, requestTimeoutMsDefault: 60_000 } };
   cluster = await startCluster({ partitions: 3, settings, environment: (nodeId) => disks.environment(nodeId) });
   await Promise.all(Array.from({ length: 50 }, (_, number) => put(`before-${number}`, value)));
   for (const { nodeId } of cluster.nodes) disks.set(nodeId, { stalled: true });

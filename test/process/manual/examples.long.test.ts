@@ -2,14 +2,13 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 import { recipeCases } from './recipes.ts';
 
 const read = (page: string) => readFileSync(new URL(`../../../${page}`, import.meta.url), 'utf8');
 
 let terminal: ManualTerminal;
 beforeAll(async () => {
-  terminal = await ManualTerminal.open(steadySettings);
+  terminal = await ManualTerminal.open();
 });
 afterAll(() => terminal.close());
 

@@ -5,14 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ManualTerminal } from '../support/manual-terminal.ts';
-import { patientStatus } from '../support/steady-settings.ts';
 
 const read = (page: string) => readFileSync(new URL(`../../../docs/operations/${page}`, import.meta.url), 'utf8');
 const patience = { timeout: 120_000, interval: 250 };
 
 let terminal: ManualTerminal;
 beforeEach(async () => {
-  terminal = await ManualTerminal.open(patientStatus);
+  terminal = await ManualTerminal.open();
 });
 afterEach(() => terminal.close());
 

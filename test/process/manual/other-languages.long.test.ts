@@ -13,7 +13,6 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { freePorts } from '../../../src/testing/ports.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { ManualTerminal } from '../support/manual-terminal.ts';
-import { steadySettings } from '../support/steady-settings.ts';
 
 const docs = fileURLToPath(new URL('../../../docs', import.meta.url));
 const page = readFileSync(join(docs, 'guides/other-languages.md'), 'utf8');
@@ -24,7 +23,7 @@ const programs = [
 
 let cluster: TestCluster;
 beforeAll(async () => {
-  cluster = await startCluster({ partitions: 1, settings: steadySettings });
+  cluster = await startCluster({ partitions: 1 });
 });
 afterAll(() => cluster.close());
 

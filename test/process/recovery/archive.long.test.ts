@@ -38,7 +38,7 @@ const patience = { timeout: 90_000, interval: 50 };
 const accounts = 8;
 
 async function openCluster(options: ClusterOptions) {
-  const cluster = await startCluster(options);
+  const cluster = await startCluster({ ...options, failover: true });
   const server = cluster.nodes.map(({ url }) => url).join();
   const store = connect(server, { timeoutMs: 30_000 });
   onTestFinished(() => store.close().then(() => cluster.close()));

@@ -20,7 +20,7 @@ interface Partition {
 }
 
 test('one of three survives: all its data is served again, and two new nodes restore full replication', async () => {
-  const cluster = await startCluster({ partitions: 4, settings });
+  const cluster = await startCluster({ partitions: 4, settings, failover: true });
   try {
     const [left, ...lost] = cluster.nodes as [TestNode, TestNode, TestNode];
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`);
@@ -92,7 +92,7 @@ test('one of three survives: all its data is served again, and two new nodes res
 });
 
 test('two of five survive: given the same plan, each partition continues from the more complete replica', async () => {
-  const cluster = await startCluster({ nodes: 5, replicationFactor: 5, partitions: 2, settings });
+  const cluster = await startCluster({ nodes: 5, replicationFactor: 5, partitions: 2, settings, failover: true });
   try {
     const [behind, ahead, ...lost] = cluster.nodes as [TestNode, TestNode, ...TestNode[]];
     await putAll(cluster, ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'], 'early');
@@ -131,7 +131,7 @@ test('two of five survive: given the same plan, each partition continues from th
 });
 
 test('only some partitions lost their majority: the others are untouched, and all regain full replication', async () => {
-  const cluster = await startCluster({ nodes: 5, replicationFactor: 3, partitions: 8, settings });
+  const cluster = await startCluster({ nodes: 5, replicationFactor: 3, partitions: 8, settings, failover: true });
   try {
     const keys = Array.from({ length: 60 }, (_, i) => `key-${i}`);
     const written = await putAll(cluster, keys, 'v');

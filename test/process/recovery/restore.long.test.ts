@@ -65,6 +65,7 @@ describe('a cluster of three nodes', () => {
 
   beforeAll(async () => {
     cluster = await startCluster({
+      failover: true,
       partitions: 3,
       environment: (id) => ({ FLOTILLA_LIMITS_FAST_PATH: String(id !== 'n2') }),
     });

@@ -49,7 +49,7 @@ describe('copies of one directory, taken as a split proceeds', () => {
   const copyAt = (step = 'end'): string => join(cluster.dataRoot, step);
 
   beforeAll(async () => {
-    cluster = await startCluster({ partitions: 1, settings });
+    cluster = await startCluster({ partitions: 1, settings, failover: true });
     survivor = cluster.nodes[0]!;
     writer = connect(survivor.url, { timeoutMs: 30_000 });
     const lease = await writer.lease({ ttl: '1h' });
@@ -89,7 +89,7 @@ describe('copies of one directory, taken as a split proceeds', () => {
 });
 
 test('a recovery just after a cancel keeps every key in the parent, which can be split again', async () => {
-  const cluster = await startCluster({ partitions: 1, settings });
+  const cluster = await startCluster({ partitions: 1, settings, failover: true });
   onTestFinished(() => cluster.close());
   const survivor = cluster.nodes[0]!;
   await using store = connect(survivor.url, { timeoutMs: 30_000 });

@@ -35,7 +35,7 @@ let victim: TestNode;
 let pristine: string;
 
 beforeAll(async () => {
-  cluster = await startCluster({ partitions: 3, settings: { placement: { idleStepMs: 100 } } });
+  cluster = await startCluster({ partitions: 3, settings: { placement: { idleStepMs: 100 } }, failover: true });
   // Few enough at a time that a node admits them all, however slow its disk is.
   const putsAtOnce = 30;
   for (let from = 0; from < keys.length; from += putsAtOnce) {

@@ -26,7 +26,7 @@ let cluster: TestCluster;
 const partitionOf = new Map<string, number>();
 
 beforeAll(async () => {
-  cluster = await startCluster({ partitions: 2, settings });
+  cluster = await startCluster({ partitions: 2, settings, failover: true });
   await putAll('first');
 });
 afterAll(() => cluster.close());

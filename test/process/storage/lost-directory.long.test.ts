@@ -32,6 +32,7 @@ describe('among three nodes', () => {
     directory = fs.mkdtempSync(join(tmpdir(), 'flotilla-disks-'));
     disks = FaultyDisks.prepare(directory);
     cluster = await startCluster({
+      failover: true,
       partitions: 3,
       environment: (nodeId) => (typeof disks === 'string' ? {} : disks.environment(nodeId)),
     });

@@ -47,7 +47,7 @@ test.each(logStores)(
   'every acknowledged write survives a power cut of all nodes, with the log in %s',
   async (logStore) => {
     const settings = { storage: { logStore } };
-    const cluster = await startCluster({ partitions, environment, settings });
+    const cluster = await startCluster({ partitions, environment, settings, failover: true });
     try {
       const { history, kept } = await writeAndCutPower(cluster);
       // The syncs were recorded, so each node kept its written data.
@@ -62,7 +62,12 @@ test.each(logStores)(
 // Each log store gets one of the two faults. `fsync.long.test.ts` pairs them the other way round.
 test('the test finds the loss when nodes do not fsync', async () => {
   await expectLoss(
-    await startCluster({ partitions, environment, settings: { storage: { logStore: 'leveldb', sync: false } } }),
+    await startCluster({
+      partitions,
+      environment,
+      settings: { storage: { logStore: 'leveldb', sync: false } },
+      failover: true,
+    }),
   );
 });
 

@@ -16,7 +16,7 @@ const onePartition = { partitions: 1, settings: { placement: { idleStepMs: 100 }
 // The tests of each group share a cluster, which only the last one leaves unusable.
 describe('the directories of all nodes', () => {
   beforeAll(async () => {
-    cluster = await startCluster(onePartition);
+    cluster = await startCluster({ ...onePartition, failover: true });
   });
   beforeEach(writeKey);
   afterAll(() => cluster.close());
@@ -79,7 +79,7 @@ describe('the directories of all nodes', () => {
 
 describe('a stale copy of one directory', () => {
   beforeAll(async () => {
-    cluster = await startCluster(onePartition);
+    cluster = await startCluster({ ...onePartition, failover: true });
   });
   beforeEach(writeKey);
   afterAll(() => cluster.close());
@@ -211,7 +211,7 @@ test('a node that is unquarantined after the cluster began to replace it still r
 type Three = readonly [TestNode, TestNode, TestNode];
 
 async function startWithKey(options: ClusterOptions = onePartition): Promise<Three> {
-  cluster = await startCluster(options);
+  cluster = await startCluster({ ...options, failover: true });
   onTestFinished(() => cluster.close());
   await writeKey();
   return cluster.nodes as Three;

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, vi } from 'vitest';
 import { freePorts } from '../../../src/testing/ports.ts';
-import { startCluster, type ClusterSettings, type TestCluster } from '../../start-cluster.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { flotillaScript } from './page-shell.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
@@ -28,9 +28,9 @@ export class ManualTerminal {
   readonly #ports: Map<string, string>;
   readonly #stops: (() => Promise<unknown>)[] = [];
 
-  static async open(settings: ClusterSettings = {}): Promise<ManualTerminal> {
+  static async open(): Promise<ManualTerminal> {
     const directory = ManualTerminal.#makeDirectory();
-    return new ManualTerminal(directory, await startCluster({ settings, dataRoot: join(directory, 'data') }));
+    return new ManualTerminal(directory, await startCluster({ dataRoot: join(directory, 'data') }));
   }
 
   /** For a page whose examples start their own nodes. */

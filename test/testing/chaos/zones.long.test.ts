@@ -10,6 +10,7 @@ async function elapsedMs(work: () => Promise<{ status: number }>) {
 
 it.for([false, true])('puts a network between zones (secure: %s)', { timeout: 180_000 }, async (secure) => {
   const { zones, cluster } = await startInZones({
+    failover: true,
     zones: ['a', 'b', 'c', 'b'],
     nodes: 3,
     partitions: 1,
