@@ -2,8 +2,8 @@
  * Protects state-changing requests against cross-site request forgery.
  *
  * Browsers send `Sec-Fetch-Site` only to HTTPS hosts and localhost. Elsewhere, `Origin` accompanies every method but
- * GET and HEAD, and `Referer` accompanies a GET unless the page suppresses it. Two cases cannot be told from legitimate
- * use without authentication: `GET /set` with a suppressed referrer, and DNS rebinding.
+ * GET and HEAD, and `Referer` accompanies a GET, or the form of an old browser, unless the page suppresses it. Two cases
+ * cannot be told from legitimate use without authentication: `GET /set` with a suppressed referrer, and DNS rebinding.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { RequestHead } from './carrier.ts';
@@ -12,16 +12,35 @@ import type { RequestHead } from './carrier.ts';
 const subresourceAccept = /^(?:image\/(?:avif|webp|jxl|png)|text\/css|video\/|audio\/)/;
 
 /** Whether a browser sent the request for a page that this node did not serve. */
-export function isCrossSite({ method, headers }: RequestHead): boolean {
+export function isCrossSite(request: RequestHead): boolean {
+  const { method, headers } = request;
   const site = headers['sec-fetch-site'];
   if (site === 'cross-site') return true;
   if (site === 'same-origin' || site === 'none') return false;
-  const page = headers.origin ?? headers.referer;
+  const page = headers.origin ?? referringPage(request);
   if (page === undefined) return method === 'GET' && subresourceAccept.test(headers.accept ?? '');
   // Another origin needs a CORS preflight to send this header, which nodes grant only for the requests that `cors.ts`
   // allows. The built-in page sends it, and so works behind a proxy that rewrites Host.
   if (headers['flotilla-route'] !== undefined) return false;
   return !requestedHosts(headers).some((host) => isPageOf(page, host));
+}
+
+/**
+ * A program that follows a redirect may send its previous URL as `Referer`, as Go does. That URL names no page, and can
+ * have any host. It ends with this request's target, unless a proxy has rewritten the path. Go is then still known by
+ * its `Accept-Encoding`, which no browser sends and no page can set.
+ */
+function referringPage({ url = '', headers }: RequestHead): string | undefined {
+  const { referer } = headers;
+  if (referer === undefined) return undefined;
+  const followsRedirect = referer.endsWith(url) || headers['accept-encoding'] === 'gzip';
+  return followsRedirect && !mayBeBrowser(headers) ? undefined : referer;
+}
+
+/** Safety: a page can end its own URL with the target, but cannot remove all of these headers. */
+function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
+  if (headers['sec-fetch-site'] !== undefined || headers['accept-language'] !== undefined) return true;
+  return /^(?:Mozilla|Opera)\//.test(headers['user-agent'] ?? '');
 }
 
 /** The proxy headers need no trusted proxy: a page would need a preflight to forge them. */

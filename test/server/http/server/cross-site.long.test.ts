@@ -37,6 +37,33 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     expectProblem(await ask({ method: 'GET', path: '/v1/kv/set' }, headers), 'key_not_found');
   });
 
+  const go = { 'User-Agent': 'Go-http-client/1.1', 'Accept-Encoding': 'gzip' };
+
+  it.each<Record<string, string>>([
+    { 'User-Agent': 'Mozilla/5.0 (X11; Linux x86_64; rv:52.0) Gecko/20100101 Firefox/52.0' },
+    { 'User-Agent': 'Opera/9.80 (X11; Linux x86_64) Presto/2.12.388 Version/12.16' },
+    { 'User-Agent': 'Lynx/2.9.0', 'Accept-Language': 'en', 'Accept-Encoding': 'gzip' },
+    { ...go, 'Sec-Fetch-Site': 'same-site' },
+    { ...go, Origin: 'http://db.test:3000' },
+  ])('refuses a page whose URL looks like the start of a redirect, with %j', async (headers) => {
+    for (const call of changes) {
+      expectProblem(await ask(call, { ...headers, Referer: `http://db.test:3000${call.path}` }), 'cross_site_refused');
+    }
+  });
+
+  it('accepts a program that names the URL which redirected it', async () => {
+    const transaction = { method: 'POST', path: '/v1/txn', body: '{"then":[{"op":"put","key":"k","value":"v"}]}' };
+    for (const call of [put, transaction, setByGet]) {
+      for (const headers of [
+        { ...go, Referer: `http://localhost:7002${call.path}` },
+        { 'User-Agent': 'curl/8.0', Referer: `https://proxy.test/flotilla${call.path}` },
+        { ...go, 'User-Agent': 'OpenTofu/1.8', Referer: 'http://proxy.test/rewritten' },
+      ]) {
+        expect((await ask(call, headers)).status, headers.Referer).toBeLessThan(300);
+      }
+    }
+  });
+
   it('refuses an image without a referrer', async () => {
     expectProblem(await ask(setByGet, { Accept: 'image/avif,image/webp,*/*' }), 'cross_site_refused');
   });
