@@ -126,7 +126,8 @@ export const parameters = {
   route: inQuery(
     'route',
     'With `forward`, the node proxies the request to the leader instead of redirecting with 307. It always ' +
-      'forwards a request that has credentials or an origin listed in `cors.origins`.',
+      'forwards a request that has credentials or an origin listed in `cors.origins`, and by default one from ' +
+      'a client that is known not to follow a 307.',
     {
       enum: ['redirect', 'forward'],
     },

@@ -1,10 +1,10 @@
-/** The Python and curl programs of the manual work through a node that is not the leader, and survive lost responses. */
-import { exec, spawn } from 'node:child_process';
+/** Programs in other languages work through a node that is not the leader. Those of the manual survive lost responses. */
+import { exec, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, request as httpRequest, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -20,6 +20,7 @@ const programs = [
   { interpreter: 'python3', file: 'client.py' },
   { interpreter: 'bash', file: 'client.sh' },
 ];
+const isInstalled = (program: string): boolean => spawnSync(program, ['-h'], { stdio: 'ignore' }).error === undefined;
 
 let cluster: TestCluster;
 beforeAll(async () => {
@@ -35,17 +36,61 @@ test('the commands on the page print what it shows', async () => {
   expect(await terminal.runExamples(markdown)).toBe(7);
 });
 
-test('the Python on the page is taken from the program', () => {
-  const source = readFileSync(join(docs, 'examples/client.py'), 'utf8');
-  const excerpts = [...page.matchAll(/^```python\n(.*?)^```/gms)].map((match) => match[1]!);
-  expect(excerpts).toHaveLength(6);
-  for (const excerpt of excerpts) expect(source).toContain(excerpt);
+test.each([
+  { language: 'python', file: 'client.py', count: 6 },
+  { language: 'go', file: 'client.go', count: 1 },
+])('the $language on the page is taken from $file', ({ language, file, count }) => {
+  const source = readFileSync(join(docs, 'examples', file), 'utf8');
+  const excerpts = [...page.matchAll(/^```(\w+)\n(.*?)^```/gms)].filter((match) => match[1] === language);
+  expect(excerpts).toHaveLength(count);
+  for (const [, , excerpt] of excerpts) expect(source).toContain(excerpt);
 });
 
-test('urllib refuses a redirect on PUT', async () => {
-  const script = 'import sys; from urllib.request import *; urlopen(Request(sys.argv[1], b"x", method="PUT"))';
-  const { finished } = start('python3', ['-c', script, `${await followerOf(cluster)}/v1/kv/refused`]);
-  expect((await finished).stderr).toContain('HTTP Error 307');
+test.skipIf(!isInstalled('go'))('client.go puts, gets and deletes any key', async () => {
+  const [key, program] = ['go/../{é} ?#%', join(docs, 'examples/client.go')];
+  const { stdout, stderr } = await start('go', ['run', program, await followerOf(cluster), key, 'ü &']).finished;
+  expect(stderr).toBe('');
+  const [put = '', value, deleted = ''] = stdout.split('\n');
+  expect([JSON.parse(put), value, JSON.parse(deleted)]).toMatchObject([{ key }, 'ü &', { key, deleted: true }]);
+});
+
+describe('with its defaults', () => {
+  const source = (file: string) => fileURLToPath(new URL(`../support/default-clients/${file}`, import.meta.url));
+  // These options save CPU time.
+  const java = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', source('Defaults.java')];
+
+  test.for([
+    { client: 'net/http', program: 'go', words: ['run', source('defaults.go')] },
+    { client: 'urllib.request', program: 'python3', words: [source('defaults.py'), 'urllib.request'] },
+    { client: 'http.client', program: 'python3', words: [source('defaults.py'), 'http.client'] },
+    { client: 'HttpClient', program: 'java', words: [...java, 'HttpClient'] },
+    { client: 'HttpURLConnection', program: 'java', words: [...java, 'HttpURLConnection'] },
+  ])('$client of $program works through any node', async ({ client, program, words }, { skip }) => {
+    skip(!isInstalled(program), `needs ${program}`);
+    const follower = await followerOf(cluster);
+    const proxy = await startProxy(() => 'pass');
+    const servers = [(await cluster.leaderOf(1)).url, follower, follower.replace('127.0.0.1', 'localhost'), proxy.url];
+    const large = 'a=b&c+%'.repeat(20_000);
+    const steps = servers.flatMap((server): [request: string, response: string][] => [
+      [`PUT ${server}/v1/kv/${client} ${large}`, '201 {"key"'],
+      [`GET ${server}/v1/kv/${client} `, `200 ${large}`],
+      [`POST ${server}/v1/txn {"then":[{"op":"put","key":"${client}","value":"new"}]}`, '200 {"succeeded":true'],
+      [`GET ${server}/v1/kv/${client} `, '200 new'],
+      [`DELETE ${server}/v1/kv/${client} `, '200 {"key"'],
+      [`GET ${server}/v1/kv/${client} `, '404 {'],
+      [`PUT ${server}/v1/kv/${client}/../dots v`, `201 {"key":"${client}/../dots"`],
+      [`DELETE ${server}/v1/kv/${client}/../dots `, `200 {"key":"${client}/../dots"`],
+    ]);
+    const { stdin, finished } = start(program, words);
+    stdin.end(steps.map(([request]) => `${request}\n`).join(''));
+    const { stdout, stderr } = await finished;
+    expect(stderr).toBe('');
+    const responses = stdout.split('\n');
+    const failed = steps.flatMap(([request, expected], at) =>
+      responses[at]?.startsWith(expected) ? [] : `${request.slice(0, 70)}: ${responses[at]?.slice(0, 70)}`,
+    );
+    expect(failed).toEqual([]);
+  });
 });
 
 test('the generator makes types from the OpenAPI document', async () => {
@@ -219,7 +264,8 @@ type Started = ReturnType<typeof start>;
 function start(command: string, words: readonly string[], variables: Readonly<Record<string, string>> = {}) {
   // In a process group of its own, so that the test can also end a script's commands.
   const child = spawn(command, words, {
-    env: { PATH: process.env['PATH'], LC_ALL: 'C.UTF-8', ...variables },
+    // Go keeps its build cache in the home directory.
+    env: { PATH: process.env['PATH'], HOME: homedir(), LC_ALL: 'C.UTF-8', ...variables },
     detached: true,
   });
   const printed = { stdout: '', stderr: '' };

@@ -34,6 +34,23 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
     expect(await routeOf(streamed, '?route=redirect')).toBe('redirect');
   });
 
+  it.each<[string, string, Record<string, string>, string]>([
+    ['PUT', '/v1/kv/k', { 'User-Agent': 'Python-urllib/3.11', 'Accept-Encoding': 'identity' }, 'forward'],
+    ['GET', '/v1/kv/k', { 'User-Agent': 'Python-urllib/3.11', 'Accept-Encoding': 'identity' }, 'redirect'],
+    ['GET', '/v1/kv/k', { 'Accept-Encoding': 'identity' }, 'forward'],
+    ['GET', '/v1/kv/k', { 'User-Agent': 'python-httpx/0.28.1' }, 'forward'],
+    ['DELETE', '/v1/kv/k', { 'User-Agent': 'Java-http-client/17.0.15' }, 'forward'],
+    ['PUT', '/v1/kv/k', { 'User-Agent': 'Go-http-client/1.1', 'Accept-Encoding': 'gzip' }, 'redirect'],
+    ['PUT', '/v1/kv/k', { 'User-Agent': 'Wget/1.21', 'Accept-Encoding': 'identity' }, 'redirect'],
+    ['PUT', '/v1/kv/a/../b', {}, 'forward'],
+    ['PUT', '/v1/kv/a/.?ttl=1h', {}, 'forward'],
+    ['PUT', '/v1/kv/a/.b/...', {}, 'redirect'],
+  ])('%s %s with %j gets a %s, unless it asks for a redirect', async (method, path, headers, route) => {
+    await send(front.baseUrl, { method, path, headers });
+    await send(front.baseUrl, { method, path, headers: { ...headers, 'Flotilla-Route': 'redirect' } });
+    expect(front.node.seen.slice(-2).map(({ options }) => options.route)).toEqual([route, 'redirect']);
+  });
+
   it.each(['/v1/kv/é', '/v1/kv?prefix=日本', '/v1/kv/a b'])('says how to encode the URL %s', async (url) => {
     const connection = await RawConnection.open(front.baseUrl);
     onTestFinished(() => connection.destroy());

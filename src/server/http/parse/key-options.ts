@@ -17,6 +17,7 @@ import { linearizable, type Consistency } from '../../service/stale-reads.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { parseConditions } from './conditions.ts';
 import { failure, type Failure } from '../failure.ts';
+import { cannotBeRedirected } from './redirects.ts';
 import { percentDecode, splitTarget } from './target.ts';
 
 /** It doubles as the service's context, which saves an object per request. */
@@ -217,22 +218,20 @@ export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | unde
 /**
  * A request with credentials is always forwarded, because clients drop them on a redirect to another port. So is a
  * request from a listed origin, because a browser would follow the redirect with `Origin: null`.
- *
- * Safety: a body without a length comes from a stream, which the client cannot read twice. Python's requests follows a
- * redirect all the same, with an empty body that the leader would store. Such a request is redirected only if it asks.
  */
 function chooseRoute(
-  { request: { headers }, allowedOrigin }: Exchange,
+  { request, allowedOrigin }: Exchange,
   parameter: string | undefined,
   configured: KeyOptions['route'],
 ): KeyOptions['route'] | Failure {
+  const { headers } = request;
   const wanted = parameter ?? headers['flotilla-route'];
   if (wanted !== undefined && wanted !== 'forward' && wanted !== 'redirect') {
     return failure('invalid_request', 'The route must be forward or redirect.');
   }
   if (headers.authorization !== undefined || headers.cookie !== undefined || allowedOrigin !== undefined)
     return 'forward';
-  return wanted ?? (headers['transfer-encoding'] === undefined ? configured : 'forward');
+  return wanted ?? (cannotBeRedirected(request) ? 'forward' : configured);
 }
 
 /** Parses a boolean query parameter. An absent one is false. */
