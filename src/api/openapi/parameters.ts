@@ -215,10 +215,14 @@ export const parameters = {
     type: 'boolean',
     default: false,
   }),
-  backupConfirm: inQuery('confirm', 'The backup counts in the metrics only after `POST /v1/backup/confirm`.', {
-    type: 'boolean',
-    default: false,
-  }),
+  backupConfirm: inQuery(
+    'confirm',
+    'The backup counts in the metrics only after `POST /v1/backup/confirm`. With `hold`, it also marks the caller as a continuous backup.',
+    {
+      type: 'boolean',
+      default: false,
+    },
+  ),
   maxPause: {
     ...inQuery(
       'max_pause',

@@ -58,6 +58,8 @@ export class BackupDownloader {
     const askedAtMs = clock.wallMs();
     const bytes = store.backup({
       ...{ ...request, credentials, holdMs: everyMs + holdMarginMs, signal },
+      // Without this promise of a report, a node would count a base that is never stored. `stored` implies it.
+      ...(request.stored !== true && { confirm: true }),
       ...(maxPauseMs !== undefined && { maxPauseMs }),
       timeoutMs: this.#hasTimedOut ? Math.max(timeoutMs, timeoutMsAfterFailure) : timeoutMs,
     });

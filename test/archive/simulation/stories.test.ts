@@ -230,7 +230,7 @@ describe('a store', () => {
     const world = new ArchiveWorld();
     world.disk.refuses = () => true;
     expect(await world.runScript('refused')).toBe(false);
-    expect(world.cluster.requests).toMatchObject([{ holdMs: expect.any(Number) as number }]);
+    expect(world.cluster.requests).toMatchObject([{ holdMs: expect.any(Number) as number, confirm: true }]);
     expect(world.confirmations).toBe(0);
   });
 

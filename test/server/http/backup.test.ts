@@ -100,6 +100,20 @@ describe('a backup', () => {
   });
 });
 
+it.each([
+  ['hold=60s', 1, false],
+  ['hold=60s&confirm=true', 0, true],
+  ['confirm=true', 0, false],
+  ['hold=60s&since=BASE', 0, false],
+  ['hold=60s&since=BASE&stored=true', 0, true],
+])('a download with %s counts %i times, and is continuous: %s', async (query, successes, isContinuous) => {
+  const { url, store, cuts, audit } = await start();
+  const { position = '' } = (await readBackup(store.backup({ confirm: true }))).header;
+  await (await fetch(`${url}?${query.replace('BASE', position)}`)).arrayBuffer();
+  await expect.poll(() => audit.filter(({ outcome }) => outcome === 'done')).toHaveLength(2);
+  expect(cuts).toMatchObject({ successes, isContinuous });
+});
+
 describe('an increment', () => {
   it('is marked as one, holds the log, is audited once, and does not count as a backup', async () => {
     const { store, cuts, audit } = await start();
@@ -111,7 +125,7 @@ describe('an increment', () => {
       expect(header.since).toBe(since);
       for await (const batch of batches) expect(batch).toEqual(cuts.records);
     }
-    expect([cuts.successes, cuts.storedAt, cuts.holds]).toEqual([0, Date.parse(createdAt), [60_000, 0, 0, 0]]);
+    expect([cuts.successes, cuts.storedAt, cuts.holds]).toEqual([1, Date.parse(createdAt), [60_000, 0, 0, 0]]);
     expect(audit.slice(2)).toMatchObject(['started', 'done'].map((outcome) => ({ increment: true, outcome })));
   });
 

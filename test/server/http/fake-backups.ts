@@ -16,6 +16,7 @@ export class FakeBackups implements BackupBackend {
   readonly open = new Set<TakenCut>();
   successes = 0;
   storedAt = 0;
+  isContinuous = false;
   /** Like a leader of a release without increments. */
   isOld = false;
   readonly holds: number[] = [];
@@ -46,7 +47,9 @@ export class FakeBackups implements BackupBackend {
     this.storedAt = at;
   }
 
-  noteContinuousRequest(): void {}
+  noteContinuousRequest(): void {
+    this.isContinuous = true;
+  }
 
   announceSuccess(): void {
     this.successes += 1;

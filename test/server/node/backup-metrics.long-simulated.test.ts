@@ -29,8 +29,8 @@ function reported(nodes: Nodes, field: 'succeededAt' | 'storedAt' | 'isContinuou
 
 test('a continuous backup counts only once it has stored a point', async () => {
   const nodes = await Nodes.start();
-  const since = await download(nodes, { holdMs });
-  await download(nodes, { holdMs, since });
+  const since = await download(nodes, { holdMs, willConfirm: true });
+  await download(nodes, { holdMs, since, willConfirm: true });
   expect(reported(nodes, 'succeededAt')).toEqual([0, 0, 0]);
   expect(reported(nodes, 'isContinuousRequested')).toEqual([true, false, false]);
   await download(nodes, { holdMs, since, isStored: true });

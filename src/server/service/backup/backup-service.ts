@@ -63,7 +63,7 @@ export interface BackupRequest extends CutRequest {
   readonly isStored?: boolean;
   /** The caller will ask for an increment within this time. */
   readonly holdMs?: number | undefined;
-  /** The caller will call `confirm` once it has stored the file. */
+  /** The caller will report that it has stored the file, with `confirm` or with `isStored` in its next request. */
   readonly willConfirm?: boolean;
 }
 
@@ -91,7 +91,7 @@ export class BackupService {
     const authorize = (): Refusal | undefined => access.check(principal, 'backup', action);
     const refused = authorize();
     if (refused !== undefined) return refused;
-    if (request.holdMs !== undefined) backend.noteContinuousRequest();
+    if (isContinuous(request)) backend.noteContinuousRequest();
     const isIncrement = request.since !== undefined;
     const kind = { credentials: request.credentials, ...(isIncrement && { increment: true }) };
     const audited = { action, ...kind, ...access.actorOf(principal) };
@@ -180,9 +180,14 @@ export class BackupService {
 }
 
 /**
- * A file that was sent may never be stored, so it counts as a success only if no report will follow. A continuous
- * backup, which holds the log, reports its points with `isStored`. An increment is of no use without its base.
+ * A file that was sent may never be stored, so it counts as a success only if no report will follow. An increment is of
+ * no use without its base.
  */
-function countsOnceSent({ since, holdMs, willConfirm }: BackupRequest): boolean {
-  return since === undefined && holdMs === undefined && willConfirm !== true;
+function countsOnceSent({ since, willConfirm }: BackupRequest): boolean {
+  return since === undefined && willConfirm !== true;
+}
+
+/** A continuous backup raises an alert unless it reports points, so a caller that promises no reports is not one. */
+function isContinuous({ holdMs, willConfirm, isStored }: BackupRequest): boolean {
+  return holdMs !== undefined && (willConfirm === true || isStored === true);
 }
