@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { extname } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { failure } from './failure.ts';
+import { isAccepted } from './parse/accept.ts';
 import type { Exchange } from './server/exchange.ts';
 
 /** This module runs from `dist/bundle/` or `dist/server/http/`, and in tests from `src/server/http/`. */
@@ -55,12 +56,12 @@ export function jsonAsset(make: () => object): (exchange: Exchange) => void {
 
 function respond(exchange: Exchange, asset: Asset | undefined, contentType: string, headers: string[]): void {
   if (asset === undefined) return exchange.problem(failure('not_found', 'This build has no such file.'));
-  const { 'accept-encoding': encodings = '', 'if-none-match': cached = '' } = exchange.request.headers;
+  const { 'accept-encoding': encodings, 'if-none-match': cached = '' } = exchange.request.headers;
   // Names stay the same across builds, so browsers revalidate. That costs a 304, and never shows an outdated page.
   headers.push('ETag', `W/${asset.etag}`, 'Cache-Control', 'no-cache', 'Vary', 'Accept-Encoding');
   if (cached.includes(asset.etag)) return exchange.notModified(headers);
   headers.push('Content-Type', contentType, 'X-Content-Type-Options', 'nosniff');
-  if (acceptsGzip(encodings)) exchange.respond(200, [...headers, 'Content-Encoding', 'gzip'], asset.compressed);
+  if (isAccepted(encodings, 'gzip')) exchange.respond(200, [...headers, 'Content-Encoding', 'gzip'], asset.compressed);
   else exchange.respond(200, headers, (asset.plain ??= gunzipSync(asset.compressed)));
 }
 
@@ -75,11 +76,4 @@ function load(name: string): Asset | undefined {
 
 function assetOf(compressed: Buffer): Asset {
   return { compressed, etag: `"${createHash('sha256').update(compressed).digest('base64url').slice(0, 22)}"` };
-}
-
-function acceptsGzip(encodings: string): boolean {
-  return encodings.split(',').some((item) => {
-    const [coding, weight = 'q=1'] = item.toLowerCase().replaceAll(/\s/g, '').split(';');
-    return coding === 'gzip' && Number(weight.slice(2)) > 0;
-  });
 }

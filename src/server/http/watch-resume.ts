@@ -5,9 +5,11 @@ import type { RequestHead } from './server/carrier.ts';
 import type { Exchange } from './server/exchange.ts';
 import type { Failure } from './failure.ts';
 import type { HttpContext } from './http-context.ts';
+import { chooseType, isAccepted } from './parse/accept.ts';
 
 /** Events are always UTF-8, but Python's requests decodes a text type without a charset as Latin-1. */
 export const eventStream = 'text/event-stream; charset=utf-8';
+export const eventType = 'text/event-stream';
 export const ndjson = 'application/x-ndjson';
 
 /** The same delay as the `Retry-After` that other clients get. */
@@ -50,10 +52,9 @@ export function retryEvent(cursor: string, reason: Problem): string {
 
 /** Undefined unless the request is an EventSource that resumes a watch. */
 export function eventSourceCursor({ method, url = '', headers }: RequestHead): string | undefined {
-  const { accept = '', 'last-event-id': lastEventId = '' } = headers;
-  if (method !== 'GET' || !accept.includes('text/event-stream') || accept.includes(ndjson) || !watchUrl.test(url)) {
-    return undefined;
-  }
+  const { accept, 'last-event-id': lastEventId = '' } = headers;
+  if (method !== 'GET' || !watchUrl.test(url)) return undefined;
+  if (!isAccepted(accept, eventType) || chooseType(accept, eventType, ndjson) === ndjson) return undefined;
   const cursor = String(lastEventId) || cursorInUrl(url);
   return /^[\w-]+$/.test(cursor) ? cursor : undefined;
 }

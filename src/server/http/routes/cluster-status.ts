@@ -10,6 +10,7 @@ import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { memberUrl } from '../member-urls.ts';
 import { unavailable } from '../outcome-failure.ts';
+import { chooseType } from '../parse/accept.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
 import { parameter } from '../parse/query.ts';
 import { setPartitions } from './cluster-changes.ts';
@@ -44,7 +45,7 @@ const locate = endpoint({}, ({ admin, config, principal, variable }) => {
 const getDashboard = endpoint({}, async (request) => {
   const { admin, exchange, principal } = request;
   const vary = ['Vary', 'Accept'];
-  if (exchange.request.headers.accept?.includes('text/html') === true) {
+  if (chooseType(exchange.request.headers.accept, 'application/json', 'text/html') === 'text/html') {
     // Relative, so that it works under a proxy's path prefix.
     const location = exchange.request.url?.includes('/dashboard/') ? '../' : './';
     return { type: 'reply', status: 303, headers: ['Location', location, 'Cache-Control', 'no-store', ...vary] };

@@ -9,6 +9,7 @@ import type { ScanItem } from '../../service/scan/merge.ts';
 import { failure, isFailure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
+import { chooseType } from '../parse/accept.ts';
 import { failsOnStall } from '../parse/key-options.ts';
 import { parseScan, scanParameters, type ScanCall } from '../parse/scan-query.ts';
 import { asText } from '../parse/utf8.ts';
@@ -39,13 +40,15 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const call = parseScan(query);
   if (isFailure(call)) return call;
   const context = { ...caller, timeoutMs: request.timeoutMs, failOnStall: failsOnStall(headers) };
-  if (method === 'GET' && headers.accept?.includes(ndjson) === true) {
+  const alternatives = method === 'GET' ? [ndjson, binaryPageType] : [binaryPageType];
+  const type = chooseType(headers.accept, 'application/json', ...alternatives);
+  if (type === ndjson) {
     if (call.marked || call.snapshot) return onlyForPages;
     const scan = kv.scanStream(call, context, memory);
     if (scan.type === 'refused') return scan;
     return streamLines(request, exchange, call, scan.events);
   }
-  const isBinary = headers.accept?.includes(binaryPageType) === true;
+  const isBinary = type === binaryPageType;
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');

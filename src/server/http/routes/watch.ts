@@ -7,9 +7,10 @@ import { checked } from '../checked-body.ts';
 import { failure, isFailure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
+import { chooseType } from '../parse/accept.ts';
 import { parseWatch, watchParameters } from '../parse/watch-query.ts';
 import { withPages } from '../watch-pages.ts';
-import { eventStream, ndjson, refuse } from '../watch-resume.ts';
+import { eventStream, eventType, ndjson, refuse } from '../watch-resume.ts';
 import { asEvents, asLines, SharedBodies, sinkOf } from '../watch-sink.ts';
 import { endpoint, route, type Reply, type Request } from './endpoint.ts';
 
@@ -46,7 +47,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   const { headers } = exchange.request;
   const call = parseWatch(query, headers, config.limits.keyBytesMax);
   if (isFailure(call)) return call;
-  const format = headers.accept?.includes(ndjson) === true ? asLines : asEvents;
+  const format = chooseType(headers.accept, eventType, ndjson) === ndjson ? asLines : asEvents;
   const { target, from, initial } = call;
   const { connection } = exchange;
   const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';

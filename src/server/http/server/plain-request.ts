@@ -85,8 +85,8 @@ export class PlainRequests {
     if (!targetText.test(url)) return false;
     if (headerText !== this.#headerText && !this.#maybeReadHeaders(headerText)) return false;
     if (bodyBytes !== this.#bodyBytes || !suitsFastPath(method, url, bodyBytes)) return false;
-    // A scan that is requested as lines is streamed.
-    return url.startsWith(keyPrefix) || this.#headers.accept?.includes('ndjson') !== true;
+    // A scan that may be requested as lines is streamed.
+    return url.startsWith(keyPrefix) || !/ndjson/i.test(this.#headers.accept ?? '');
   }
 
   /** In `text`, each header is preceded by CR LF. */
