@@ -41,6 +41,8 @@ export interface LeaderCallArgs<Payload> {
   readonly payload: Payload;
   /** On the monotonic clock. */
   readonly deadlineAt: number;
+  /** An attempt got no response, so a later one may find its effect. */
+  readonly onResponseLost?: () => void;
 }
 
 /** No leader responded in time. If `asked` is true, the call may still have taken effect. */
@@ -139,7 +141,7 @@ export class LeaderCalls {
 
   async #askPeer<Payload extends Fields, Result extends Fields>(
     call: LeaderCall<Payload, Result>,
-    { partition, payload, deadlineAt }: LeaderCallArgs<Payload>,
+    { partition, payload, deadlineAt, onResponseLost }: LeaderCallArgs<Payload>,
     { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
   ): Promise<Result | Next> {
     const { clock, transport, hints } = this.#ports;
@@ -148,6 +150,7 @@ export class LeaderCalls {
     search.mayHaveRun = true;
     const response = await tryCall(transport, hint.nodeId, rpcOf(call), { partition, payload, remainingMs }, leftMs);
     if (response === undefined) {
+      onResponseLost?.();
       hints.drop(partition, hint);
       return afterFailure(hint);
     }
