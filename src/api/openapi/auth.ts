@@ -78,12 +78,13 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
       put: {
         ...forRole,
         operationId: 'putRole',
+        parameters: [...forRole.parameters, 'roleIfMatch', 'roleIfNoneMatch'],
         summary: 'Create or replace a role',
         description:
           'Grants read and write on key prefixes. Write does not include read. `""` covers all keys. `rate` limits each token of the role to that many operations per second on each node.',
         body: jsonBody('putRole', { read: ['config/', 'orders/'], write: ['orders/'] }),
         responses: [json(200, 'role', 'The role was replaced.'), json(201, 'role', 'The role was created.')],
-        problems: [...withBody, 'invalid_key'],
+        problems: [...withBody, 'invalid_key', 'precondition_failed'],
       },
       delete: {
         ...forRole,

@@ -67,6 +67,7 @@ export function openApiDocument(): Json {
       description:
         'Any node accepts any request. Errors are problem details (RFC 9457): `code` is stable, `outcome` says ' +
         'whether a write may have been applied, and `retryable` says whether the same request can be retried. ' +
+        'An operation that does not list `If-Match` or `If-None-Match` refuses a condition that could fail. ' +
         'A web page of another origin can call the routes for keys, watches, leases and locks if the setting ' +
         '`cors.origins` lists it.',
       version: '1',

@@ -78,6 +78,8 @@ export const parameters = {
   lockLimit: inQuery('limit', 'The most locks in a page.', { ...count, minimum: 1, maximum: 1000, default: 100 }),
   lockCursor: inQuery('cursor', 'The cursor of the previous page.'),
   roleName: { ...inPath('name', 'The role name.'), example: 'orders' },
+  roleIfMatch: inHeader('If-Match', 'Only replaces the role: it must exist.', { enum: ['*'] }),
+  roleIfNoneMatch: inHeader('If-None-Match', 'Only creates the role: it must be absent.', { enum: ['*'] }),
   tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
   force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),
   clusterId: inHeader(

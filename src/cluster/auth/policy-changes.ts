@@ -25,7 +25,8 @@ import {
 } from './policy.ts';
 
 export type PolicyChange =
-  | { readonly type: 'put_role'; readonly role: RoleRecord }
+  /** With `exists`, it only replaces or only creates the role. */
+  | { readonly type: 'put_role'; readonly role: RoleRecord; readonly exists?: boolean }
   | { readonly type: 'delete_role'; readonly name: string }
   | { readonly type: 'create_token'; readonly token: TokenRecord }
   | { readonly type: 'revoke_token'; readonly id: string; readonly force: boolean }
@@ -35,7 +36,13 @@ export type PolicyChange =
   | { readonly type: 'restore'; readonly saved: Policy }
   | { readonly type: 'enable' };
 
-export const changeRefusalCodes = ['invalid_request', 'forbidden', 'not_found', 'change_refused'] as const;
+export const changeRefusalCodes = [
+  'invalid_request',
+  'forbidden',
+  'not_found',
+  'change_refused',
+  'precondition_failed',
+] as const;
 
 export interface ChangeRefusal {
   readonly type: 'refused';
@@ -78,7 +85,7 @@ function apply(policy: Policy, change: PolicyChange, context: ChangeContext): Ch
   const { wallMs } = context;
   switch (change.type) {
     case 'put_role':
-      return putRole(policy, change.role);
+      return checkRoleChange(policy, change.role.name, change.exists) ?? putRole(policy, change.role);
     case 'delete_role':
       return deleteRole(policy, change.name);
     case 'create_token':
@@ -96,8 +103,14 @@ function apply(policy: Policy, change: PolicyChange, context: ChangeContext): Ch
   }
 }
 
+/** Refuses to put a built-in role, or one whose existence is not as `exists` requires. */
+export function checkRoleChange(policy: Policy, name: string, exists: boolean | undefined): ChangeRefusal | undefined {
+  if (!canDefineRole(policy, name)) return builtIn(name);
+  if (exists === undefined || exists === policy.roles.some((role) => role.name === name)) return undefined;
+  return refused('precondition_failed', `Precondition failed: the role ${exists ? 'does not exist' : 'exists'}.`);
+}
+
 function putRole(policy: Policy, role: RoleRecord): Changed {
-  if (!canDefineRole(policy, role.name)) return builtIn(role.name);
   const others = policy.roles.filter(({ name }) => name !== role.name);
   if (others.length >= authLimits.rolesMax) {
     return refused('change_refused', `A cluster may have ${authLimits.rolesMax} roles. Delete one first.`);
@@ -194,9 +207,9 @@ function beginEnabling(policy: Policy): Policy {
 
 export function decodeChange(value: unknown): PolicyChange | undefined {
   const fields = fieldsOf(value);
-  const { type, name, id, force, replaces } = fields;
+  const { type, name, id, force, replaces, exists } = fields;
   const [role, token] = [decodeRole(fields['role']), decodeToken(fields['token'])];
-  if (type === 'put_role' && role !== undefined) return { type, role };
+  if (type === 'put_role' && role !== undefined) return { type, role, ...(typeof exists === 'boolean' && { exists }) };
   if (type === 'delete_role' && typeof name === 'string') return { type, name };
   if (type === 'create_token' && token !== undefined) return { type, token };
   if (type === 'revoke_token' && typeof id === 'string') return { type, id, force: force === true };

@@ -1,4 +1,4 @@
-/** Runs a route for Express or the fast path: authorization, the memory budget, and errors as problem details. */
+/** Runs a route for Express or the fast path: authorization, preconditions, the memory budget, and errors. */
 import { AssertionError } from '../../base/assert.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { RequestMemory } from '../service/memory-budget.ts';
@@ -8,6 +8,7 @@ import { splitTarget } from './parse/target.ts';
 import { releaseWhenSent } from './response-memory.ts';
 import { setSlashHint } from './route-hints.ts';
 import { methodNotAllowed } from './routes/handlers.ts';
+import { checkPreconditions } from './routes/preconditions.ts';
 import { variableOf, type Route } from './routes/route.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
@@ -25,6 +26,8 @@ export async function serveRoute(context: HttpContext, exchange: Exchange, route
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
     return exchange.problem({ ...refusal, detail: refusal.detail + hint });
   }
+  const ignored = checkPreconditions(exchange, route.endpoints?.get(method)?.input);
+  if (ignored !== undefined) return exchange.problem(ignored);
   const budget = context.kv.memory;
   if (budget.availableBytes < 0 && countedAfterwards.includes(exchange.operation)) {
     return exchange.problem(refusalFailure(budget.refusal));

@@ -104,10 +104,14 @@ export class AuthHost implements AuthBackend {
   }
 
   async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
-    const args = { partition: metadataPartition, payload, deadlineAt };
+    let lostResponses = 0;
+    const onResponseLost = (): void => void (lostResponses += 1);
+    const args = { partition: metadataPartition, payload, deadlineAt, onResponseLost };
     const response = await this.#options.questions.ask(this.#leader.changeCall, args);
-    if (!isUnanswered(response)) return response;
-    return response.asked ? { type: 'unknown' } : undefined;
+    if (isUnanswered(response)) return response.asked ? { type: 'unknown' } : undefined;
+    // The condition may have failed on the effect of this change's own first attempt.
+    const hasFailedCondition = response.type === 'refused' && response.code === 'precondition_failed';
+    return hasFailedCondition && lostResponses > 0 ? { type: 'unknown' } : response;
   }
 
   syncMembers(): Promise<MemberReports> {

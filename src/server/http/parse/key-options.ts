@@ -118,14 +118,7 @@ export function failsOnStall(headers: IncomingHttpHeaders): boolean {
 
 /** For a request that names its keys in its body. */
 export function parseRequestOptions(exchange: Exchange, settings: Settings): KeyOptions | Failure {
-  const { headers, url = '' } = exchange.request;
-  if (headers['if-match'] !== undefined || headers['if-none-match'] !== undefined) {
-    const detail =
-      'This route does not support conditional headers. Use ifMatch or ifNoneMatch on each batch operation, or ' +
-      'compare in a transaction.';
-    return failure('invalid_request', detail);
-  }
-  return parseKeyOptions(exchange, 'POST', splitTarget(url).query, settings);
+  return parseKeyOptions(exchange, 'POST', splitTarget(exchange.request.url ?? '').query, settings);
 }
 
 /** Undefined if the client set no timeout. */

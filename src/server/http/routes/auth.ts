@@ -14,6 +14,7 @@ import { percentDecode } from '../parse/target.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 
 const timed = { timed: true } as const;
+const onExisting = { ...timed, needsTarget: true } as const;
 
 const getStatus = endpoint(timed, async (request) => json('authStatus', await request.auth.status(request)));
 
@@ -39,16 +40,18 @@ const getRole = endpoint(timed, async (request) => {
   return isRefusal(role) ? role : json('role', roleInJson(role));
 });
 
-const putRole = endpoint({ ...timed, body: 'putRole' }, async (request) => {
+const putRole = endpoint({ ...timed, body: 'putRole', conditional: true }, async (request) => {
   const { auth, body } = request;
   const [read, write] = [parsePrefixes(body, 'read'), parsePrefixes(body, 'write')];
   if (isFailure(read)) return read;
   if (isFailure(write)) return write;
-  const role = await auth.putRole(nameOf(request), { read, write, rate: body.rate }, request);
+  const exists = parseExistence(request);
+  if (isFailure(exists)) return exists;
+  const role = await auth.putRole(nameOf(request), { read, write, rate: body.rate }, request, { exists });
   return isRefusal(role) ? role : json('role', roleInJson(role), { status: role.created ? 201 : 200 });
 });
 
-const deleteRole = endpoint(timed, async (request) => {
+const deleteRole = endpoint(onExisting, async (request) => {
   const name = nameOf(request);
   const deleted = await request.auth.deleteRole(name, request);
   return isRefusal(deleted) ? deleted : json('deletedRole', { name, deleted: true });
@@ -71,7 +74,7 @@ const createToken = endpoint({ ...timed, body: 'createToken' }, async (request) 
   return withSecret(await request.auth.createToken({ name, roles, ttlMs }, request), 201);
 });
 
-const rotateToken = endpoint({ ...timed, body: 'rotateToken', mayBeEmpty: true }, async (request) => {
+const rotateToken = endpoint({ ...onExisting, body: 'rotateToken', mayBeEmpty: true }, async (request) => {
   const { ttl, overlap = `${authLimits.overlapMsDefault}ms` } = request.body;
   const ttlMs = ttl === undefined ? undefined : parseDuration('ttl', ttl);
   if (isFailure(ttlMs)) return ttlMs;
@@ -81,7 +84,7 @@ const rotateToken = endpoint({ ...timed, body: 'rotateToken', mayBeEmpty: true }
   return withSecret(await request.auth.rotateToken(nameOf(request), { ttlMs, overlapMs }, request), 200);
 });
 
-const revokeToken = endpoint({ ...timed, query: { force: flag } }, async (request) => {
+const revokeToken = endpoint({ ...onExisting, query: { force: flag } }, async (request) => {
   const id = nameOf(request);
   const revoked = await request.auth.revokeToken({ id, force: request.query.force }, request);
   return isRefusal(revoked) ? revoked : json('deletedToken', { id, deleted: true });
@@ -101,6 +104,15 @@ export const authRoutes = [
 /** The role name or token id in the path. */
 function nameOf({ variable }: Request): string {
   return percentDecode(variable)?.toString() ?? '';
+}
+
+/** Whether the role must exist already, must be absent, or may be either. */
+function parseExistence({ exchange }: Request): boolean | undefined | Failure {
+  const { 'if-match': match, 'if-none-match': noneMatch } = exchange.request.headers;
+  if (match === undefined && noneMatch === undefined) return undefined;
+  if (match === '*' && noneMatch === undefined) return true;
+  if (match === undefined && noneMatch === '*') return false;
+  return failure('invalid_request', 'A role has no ETag. Send either If-Match: * or If-None-Match: *.');
 }
 
 function parseDuration(field: string, value: string | number, help = ttlHelp): number | Failure {

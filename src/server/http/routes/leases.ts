@@ -12,6 +12,7 @@ import { endpoint, json, noContent, route } from './endpoint.ts';
 
 /** Lease and lock requests accept `route` and ignore it. Renewals and releases are not metered: that would cost locks. */
 export const forwarded = { query: { route: text }, timed: true } as const;
+const onLease = { ...forwarded, needsTarget: true } as const;
 
 export function metered<Table extends QueryTable>(query: Table) {
   return { query: { ...query, ...forwarded.query }, timed: true, metered: true } as const;
@@ -31,7 +32,7 @@ const grant = endpoint({ ...metered({}), body: 'grantLease' }, async ({ kv, conf
   return isRefusal(lease) ? lease : json('leaseGrant', grantInJson(lease), { status: 201 });
 });
 
-const keepAlive = endpoint(forwarded, async ({ kv, variable, caller }) => {
+const keepAlive = endpoint(onLease, async ({ kv, variable, caller }) => {
   const results = await kv.leases.keepAlive([parseLeaseId(variable)], caller);
   const lease = isRefusal(results) ? results : (results[0] as Lease | Refusal);
   return isRefusal(lease) ? lease : json('leaseGrant', grantInJson(lease));
@@ -60,7 +61,7 @@ const get = endpoint(metered({ keys: flag }), async ({ kv, variable, query, call
   return json('lease', { ...leaseInJson(lease), keys, moreKeys: lease.moreKeys || undefined });
 });
 
-const revoke = endpoint(forwarded, async ({ kv, variable, caller }) => {
+const revoke = endpoint(onLease, async ({ kv, variable, caller }) => {
   const revoked = await kv.leases.revoke(parseLeaseId(variable), caller);
   return isRefusal(revoked) ? revoked : noContent;
 });

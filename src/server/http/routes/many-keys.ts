@@ -56,13 +56,10 @@ export const countRoute = route('/v1/count', 'token', 'count', { GET: count });
 
 export const manyKeysRoutes = [countRoute, sessionRoute];
 
-/** These headers are refused, because the client would rely on them. */
+/** An idempotency key is refused, because the client would rely on it. */
 function checkHeaders(headers: Exchange['request']['headers']): Failure | undefined {
-  for (const name of ['idempotency-key', 'if-match', 'if-none-match']) {
-    if (headers[name] === undefined) continue;
-    return failure('invalid_request', `A prefix delete does not support the ${name} header.`);
-  }
-  return undefined;
+  if (headers['idempotency-key'] === undefined) return undefined;
+  return failure('invalid_request', 'A prefix delete does not support the idempotency-key header.');
 }
 
 function parsePrefix(query: Query<typeof parameters>, keyBytesMax: number): Buffer | Failure {

@@ -43,6 +43,10 @@ export interface Input {
   readonly timed?: true;
   /** Counts the request against the caller's rate, for a service call that does not. */
   readonly metered?: true;
+  /** The handler evaluates or refuses `If-Match` and `If-None-Match`. By default `preconditions.ts` refuses them. */
+  readonly conditional?: true;
+  /** It fails if the resource in its path does not exist. */
+  readonly needsTarget?: true;
   /** By default, the endpoint of a GET also serves HEAD. */
   readonly withoutHead?: true;
 }

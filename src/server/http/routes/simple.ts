@@ -28,8 +28,9 @@ import { percentDecode } from '../parse/target.ts';
 import { refuseWrite, write, writtenHeaders } from './write-key.ts';
 
 const textType = 'text/plain; charset=utf-8';
+const onKey = { timed: true, conditional: true } as const;
 
-const setByBody = endpoint({ timed: true, body: 'simpleSet', storesValue: true }, (request) => {
+const setByBody = endpoint({ ...onKey, body: 'simpleSet', storesValue: true }, (request) => {
   const { config, body, bodyBytes } = request;
   const key = parseJsonKey(body, config.limits.keyBytesMax);
   if (isFailure(key)) return key;
@@ -44,7 +45,7 @@ const setByBody = endpoint({ timed: true, body: 'simpleSet', storesValue: true }
 });
 
 const setByQuery = endpoint(
-  { timed: true, query: { key: text, value: text, ttl: text }, withoutHead: true },
+  { ...onKey, query: { key: text, value: text, ttl: text }, withoutHead: true },
   (request) => {
     const { key, value, ttl } = request.query;
     if (key === undefined || value === undefined) {
@@ -58,7 +59,7 @@ const setByQuery = endpoint(
 );
 
 /** The key ends at the first slash. Further slashes belong to the value. */
-const setByPath = endpoint({ timed: true }, (request) => {
+const setByPath = endpoint(onKey, (request) => {
   const { config, variable: rest } = request;
   const slash = rest.indexOf('/');
   const value = slash === -1 ? undefined : percentDecode(rest.slice(slash + 1));
@@ -69,19 +70,19 @@ const setByPath = endpoint({ timed: true }, (request) => {
   return isFailure(key) ? key : set(request, { key: key.bytes, value, contentType: textType, ttl: undefined });
 });
 
-const getByQuery = endpoint({ timed: true, query: { key: text } }, (request) => {
+const getByQuery = endpoint({ ...onKey, query: { key: text } }, (request) => {
   const { key } = request.query;
   return key === undefined ? missingKey('/get?key=name') : get(request, Buffer.from(key));
 });
 
-const getByPath = endpoint({ timed: true }, (request) => {
+const getByPath = endpoint(onKey, (request) => {
   const { config, variable: rest } = request;
   if (!rest.startsWith('key=')) return missingKey('/get/key=name or /get?key=name');
   const key = parsePathKey(rest.slice('key='.length), config.limits.keyBytesMax);
   return isFailure(key) ? key : get(request, key.bytes);
 });
 
-const deleteByQuery = endpoint({ timed: true, query: { key: text } }, async (request) => {
+const deleteByQuery = endpoint({ ...onKey, query: { key: text } }, async (request) => {
   if (request.query.key === undefined) return missingKey('/delete?key=name');
   const key = Buffer.from(request.query.key);
   const call = callFor(request, key);

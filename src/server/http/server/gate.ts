@@ -68,6 +68,10 @@ export function checkRequest(limits: Config['limits'], exchange: Exchange): Fail
   if (!exchange.safe && headers['content-range'] !== undefined) {
     return failure('invalid_request', 'Partial writes are not supported. Send the whole value without Content-Range.');
   }
+  // Nothing has a modification date. If-Match takes the place of this header (RFC 9110, section 13.1.4).
+  if (!exchange.safe && headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined) {
+    return failure('invalid_request', 'If-Unmodified-Since is not supported. For a key, send its ETag in If-Match.');
+  }
   if (!exchange.safe && exchange.allowedOrigin === undefined && isCrossSite(request)) {
     const detail =
       'A page from another origin may change data only if cors.origins lists it, and may never administer the ' +

@@ -4,7 +4,7 @@ import { asBuffer } from '../../../base/bytes.ts';
 import type { Feature, FeatureRefusal } from '../../../base/feature-levels.ts';
 import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../../base/tokens.ts';
 import type { MemberReports } from '../../../cluster/auth/members.ts';
-import { noSuchRole, noSuchToken, type PolicyChange } from '../../../cluster/auth/policy-changes.ts';
+import { checkRoleChange, noSuchRole, noSuchToken, type PolicyChange } from '../../../cluster/auth/policy-changes.ts';
 import type { PolicyChangeResponse, ChangeRequest } from '../../../cluster/auth/policy-leader.ts';
 import {
   allRoles,
@@ -159,14 +159,20 @@ export class AuthService {
     return isRefusal(roles) ? roles : (roles.find((role) => role.name === name) ?? noSuchRole);
   }
 
-  /** Creates or replaces the role. */
-  async putRole(name: string, grants: RoleTerms, call: AuthCall): Promise<(Role & { created: boolean }) | Refusal> {
+  /** Creates or replaces the role. With `exists`, it does only one of these, atomically. */
+  async putRole(
+    name: string,
+    grants: RoleTerms,
+    call: AuthCall,
+    { exists }: { readonly exists?: boolean | undefined } = {},
+  ): Promise<(Role & { created: boolean }) | Refusal> {
     const { rate } = grants;
     const refused =
       this.#check(call, 'role.put') ??
       checkRoleName(name) ??
       this.#checkGrants(grants) ??
-      (rate === undefined ? undefined : this.#checkFeature('roleRate'));
+      (rate === undefined ? undefined : this.#checkFeature('roleRate')) ??
+      (exists === undefined ? undefined : await this.#checkExistence(name, exists, call));
     if (refused !== undefined) return refused;
     const role = {
       name,
@@ -175,7 +181,8 @@ export class AuthService {
       ...(rate && { rate }),
     };
     const [read, write] = [grants.read, grants.write].map((list) => list.map(shownPrefix));
-    const changed = await this.#change({ type: 'put_role', role }, call, {
+    const change = { type: 'put_role', role, ...(exists !== undefined && { exists }) } as const;
+    const changed = await this.#change(change, call, {
       action: 'role.put',
       target: name,
       read,
@@ -318,6 +325,12 @@ export class AuthService {
   #checkFeature(feature: Feature = 'auth'): Refusal | undefined {
     const refused = this.#ports.backend.featureRefusal(feature);
     return refused && refusal(refused.code, refused.detail);
+  }
+
+  /** The leader checks again as it makes the change, unless it is of a release that ignores the condition. */
+  async #checkExistence(name: string, exists: boolean, { deadlineAt }: AuthCall): Promise<Refusal | undefined> {
+    const policy = await this.#readPolicy(deadlineAt);
+    return isRefusal(policy) ? policy : checkRoleChange(policy, name, exists);
   }
 
   async #checkBackupRole(roles: readonly string[], { deadlineAt }: AuthCall): Promise<Refusal | undefined> {
