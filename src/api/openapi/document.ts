@@ -58,6 +58,10 @@ const commonErrors: readonly ErrorCode[] = [
 
 const authErrors: readonly ErrorCode[] = ['unauthenticated', 'forbidden', 'auth_unavailable'];
 
+/** Generators take the first media type of a body, and treat it as JSON unless its schema has this format. */
+const binary = { schema: { type: 'string', format: 'binary' } };
+const anyBytes = { 'application/octet-stream': binary, '*/*': { schema: {} } };
+
 export function openApiDocument(): Json {
   return {
     openapi: '3.1.0',
@@ -126,7 +130,7 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
 }
 
 function requestBody(body: BodyDescription): Json {
-  if (body.type === 'bytes') return { required: false, content: { '*/*': { schema: {} } } };
+  if (body.type === 'bytes') return { required: false, content: anyBytes };
   return {
     required: body.optional !== true,
     content: {
@@ -158,9 +162,9 @@ function hasMapHints(tag: TagName): boolean {
 function contentOf(content: ContentDescription): Json {
   switch (content.type) {
     case 'bytes':
-      return { '*/*': { schema: {} } };
+      return anyBytes;
     case 'gzip':
-      return { 'application/gzip': { schema: {} } };
+      return { 'application/gzip': binary };
     case 'html':
       return { 'text/html; charset=utf-8': { schema: { type: 'string' } } };
     case 'metrics':
@@ -178,7 +182,7 @@ function contentOf(content: ContentDescription): Json {
         ...(content.lines === undefined
           ? {}
           : { 'application/x-ndjson': { schema: reference('schemas', content.lines) } }),
-        ...(content.binary === undefined ? {} : { [content.binary]: { schema: {} } }),
+        ...(content.binary === undefined ? {} : { [content.binary]: binary }),
       };
   }
 }

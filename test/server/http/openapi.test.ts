@@ -108,6 +108,19 @@ describe('the document', () => {
     expect([...references].toSorted()).toEqual(there.toSorted());
   });
 
+  // Generators take the first media type, and send JSON unless its schema is binary.
+  it('gives every body that is neither JSON nor text as binary first', () => {
+    const binary = { schema: { type: 'string', format: 'binary' } };
+    const bodies = operations.flatMap(({ operation: { operationId, requestBody, responses } }) =>
+      [requestBody, ...Object.values(responses)].map((body) => ({ operationId, content: body?.content ?? {} })),
+    );
+    for (const { operationId, content } of bodies) {
+      const types = Object.keys(content).filter((type) => !/json$|^text\//.test(type));
+      if (types.includes('*/*')) expect(Object.keys(content), operationId).toEqual(['application/octet-stream', '*/*']);
+      for (const type of types.filter((one) => one !== '*/*')) expect(content[type], operationId).toEqual(binary);
+    }
+  });
+
   it('names each operation once, and every code of the error table', () => {
     const names = operations.map(({ operation }) => operation.operationId);
     expect(new Set(names).size).toBe(names.length);
@@ -129,7 +142,7 @@ describe('the input of an operation', () => {
     const { requestBody } = one.operation;
     const declaredBody =
       body === 'stream'
-        ? { required: false, schemas: [{}] }
+        ? { required: false, schemas: [{ type: 'string', format: 'binary' }, {}] }
         : { required: !mayBeEmpty, schemas: [{ $ref: `#/components/schemas/${body}Request` }] };
     expect({
       query: [...namesIn('query', one.operation), ...(undocumented[one.path] ?? [])].toSorted(),
