@@ -25,7 +25,9 @@ export const backupRouteDescription: RouteDescription = {
         'timeoutMs',
         'requestId',
       ],
-      responses: [{ status: 200, description: 'The backup file.', content: { type: 'gzip' } }],
+      responses: [
+        { status: 200, description: 'The backup file.', headers: ['Content-Disposition'], content: { type: 'gzip' } },
+      ],
       problems: [
         'backup_failed',
         'cursor_expired',

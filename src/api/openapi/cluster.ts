@@ -3,7 +3,7 @@ import type { ErrorCode } from '../errors.ts';
 import type { SchemaName } from '../schemas.ts';
 import { setPartitions } from './changes.ts';
 import type { ParameterName } from './parameters.ts';
-import type { OperationDescription, RouteDescription, TagName } from './types.ts';
+import type { OperationDescription, ResponseDescription, RouteDescription, TagName } from './types.ts';
 
 const nodeSchemas: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
 const monitorSchemas: readonly SchemaName[] = [
@@ -91,6 +91,8 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
   },
 ];
 
+const getDocument = jsonGet('openApi', 'openApi', 'Get the OpenAPI document');
+
 export const nodeRouteDescriptions: readonly RouteDescription[] = [
   { path: '/livez', operations: { get: jsonGet('livez', 'livez', 'Check liveness') } },
   {
@@ -129,7 +131,10 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
       },
     },
   },
-  { path: '/openapi.json', operations: { get: jsonGet('openApi', 'openApi', 'Get the OpenAPI document') } },
+  {
+    path: '/openapi.json',
+    operations: { get: { ...getDocument, responses: getDocument.responses.flatMap(cacheable) } },
+  },
   { path: '/docs', operations: { get: htmlPage('docs', 'View the API reference') } },
   {
     path: '/assets/{file}',
@@ -141,10 +146,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
         summary: 'Get a script or style sheet of the web pages',
         description: 'File names may change between releases.',
         parameters: ['assetFile', 'requestId'],
-        responses: [
-          { status: 200, description: 'The file.', content: { type: 'bytes' } },
-          { status: 304, description: 'The cached copy is current.' },
-        ],
+        responses: cacheable({ status: 200, description: 'The file.', content: { type: 'bytes' } }),
         problems: ['not_found'],
       },
     },
@@ -152,9 +154,17 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
   { path: '/', operations: { get: htmlPage('page', 'View the console') } },
 ];
 
+/** The responses for a static file. */
+function cacheable(file: ResponseDescription): ResponseDescription[] {
+  return [
+    { ...file, headers: ['ETag', 'Content-Encoding'] },
+    { status: 304, description: 'The cached copy is current.', headers: ['ETag'] },
+  ];
+}
+
 function htmlPage(operationId: string, summary: string): OperationDescription {
   const description = 'An HTML page that loads nothing from other hosts.';
-  const responses = [{ status: 200, description, content: { type: 'html' } }] as const;
+  const responses = cacheable({ status: 200, description, content: { type: 'html' } });
   return { operationId, tag: 'node', access: 'public', summary, parameters: ['requestId'], responses };
 }
 

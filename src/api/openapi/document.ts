@@ -9,6 +9,7 @@ import { lockRouteDescriptions } from './locks.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { backupRouteDescription, confirmBackupRouteDescription, restoreRouteDescription } from './backup.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
+import { headersOf } from './error-headers.ts';
 import { keyRoutes } from './keys.ts';
 import { manyKeysRoutes } from './many-keys.ts';
 import { headers, parameters, type HeaderName } from './parameters.ts';
@@ -207,33 +208,6 @@ function problemResponse(codes: readonly ErrorCode[], isHead: boolean): Json {
     ]),
     ...(isHead ? {} : { content }),
   };
-}
-
-function headersOf(code: ErrorCode): HeaderName[] {
-  switch (code) {
-    case 'not_leader':
-      return ['Location', 'Flotilla-Leader', 'Flotilla-Partition', 'Flotilla-Term'];
-    case 'precondition_failed':
-      return ['ETag', 'Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader', 'Idempotency-Replayed'];
-    case 'key_not_found':
-      return ['Flotilla-Partition', 'Flotilla-Term', 'Flotilla-Leader', 'Idempotency-Replayed'];
-    case 'unauthenticated':
-      return ['WWW-Authenticate'];
-    case 'auth_unavailable':
-    case 'overloaded':
-    case 'disk_full':
-    case 'no_leader':
-    case 'too_stale':
-    case 'leader_not_moved':
-    case 'partition_stopped':
-    case 'restoring':
-    case 'txn_conflict':
-    case 'shutting_down':
-    case 'request_in_progress':
-      return ['Retry-After'];
-    default:
-      return [];
-  }
 }
 
 function headerReferences(names: readonly HeaderName[]): Json {

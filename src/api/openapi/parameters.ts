@@ -306,7 +306,7 @@ export interface Header {
 export const headers = {
   'Flotilla-Node': { description: 'The node that responded.', schema: nonEmptyText },
   'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: nonEmptyText },
-  'Flotilla-Partition': { description: 'The partition of the key.', schema: count },
+  'Flotilla-Partition': { description: 'The partition of the key, or the one that caused the error.', schema: count },
   'Flotilla-Partition-Count': { description: 'The number of partitions, which a split raises.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
   'Flotilla-Leader-Of': {
@@ -343,7 +343,12 @@ export const headers = {
     description: 'The response is replayed from an earlier request with the same idempotency key.',
     schema: { const: 'true' },
   },
-  ETag: { description: 'The version of the value, in quotes.', schema: nonEmptyText },
+  ETag: { description: 'The version of the value or file, in quotes.', schema: nonEmptyText },
+  'Content-Disposition': { description: 'A name for the file.', schema: nonEmptyText },
+  'Content-Encoding': {
+    description: 'The body is compressed, if the request accepts that.',
+    schema: { const: 'gzip' },
+  },
   Location: { description: 'The redirect target. For a 307, the same path and query on the leader.', schema: text },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
   'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: nonEmptyText },
