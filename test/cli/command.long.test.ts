@@ -1,15 +1,13 @@
 /** The command that npm installs gives a node its runtime settings, and keeps its signals and exit status. */
-import { spawn, spawnSync } from 'node:child_process';
-import { once } from 'node:events';
+import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { nodeEnvironment, nodeFlags } from '../../src/testing/node-process.ts';
-import { freePorts } from '../../src/testing/ports.ts';
-import { buildOnce, cachedBuild } from '../release/support/builds.js';
+import { expectRestartOfHungNode, nodeWords, start, withoutExecve } from './supervisor.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const realCommand = join(root, manifest.bin.flotilla);
@@ -32,7 +30,6 @@ writeFileSync(
 );
 afterAll(() => rmSync(project, { recursive: true }));
 
-const withoutExecve = { NODE_OPTIONS: '--import=data:text/javascript,process.execve=undefined' };
 const failingExecve = { NODE_OPTIONS: '--import=data:text/javascript,process.execve=()=>{throw(Error())}' };
 
 const parse = (text: string) => JSON.parse(text) as { pid: number; execArgv: string[]; env: NodeJS.ProcessEnv };
@@ -41,22 +38,6 @@ function run(words: string[], environment = {}) {
   const env = { PATH: process.env['PATH'], ...environment };
   const { pid, status, stdout, stderr } = spawnSync(command, words, { env, encoding: 'utf8' });
   return { pid, status, stderr, seen: parse(stdout) };
-}
-
-function start(file: string, words: string[], environment: object) {
-  const child = spawn(file, words, { env: { PATH: process.env['PATH'], ...environment } });
-  onTestFinished(() => void child.kill('SIGKILL'));
-  let printed = '';
-  child.stdout.on('data', (chunk: Buffer) => (printed += chunk.toString()));
-  let logged = '';
-  child.stderr.on('data', (chunk: Buffer) => (logged += chunk.toString()));
-  // The event waits for every process that holds the output.
-  return { child, closed: once(child, 'close'), printed: () => printed, logged: () => logged };
-}
-
-async function nodeWords(): Promise<string[]> {
-  const [port, peerPort] = await freePorts(2);
-  return ['start', '--data', mkdtempSync(join(project, 'data-')), '--port', `${port}`, '--peer-port', `${peerPort}`];
 }
 
 test('its first line names a program that Windows has, in a way that BusyBox understands', () => {
@@ -100,7 +81,7 @@ describe.each([
   });
 
   test('a real node starts, logs once if it lacks its settings, and stops cleanly', async () => {
-    const { child, closed, printed, logged } = start(realCommand, await nodeWords(), environment);
+    const { child, closed, printed, logged } = start(realCommand, await nodeWords(project), environment);
     await expect.poll(printed).toContain('ready nodeId=');
     child.kill('SIGTERM');
     expect(await closed).toEqual([0, null]);
@@ -110,37 +91,5 @@ describe.each([
   });
 });
 
-describe('a supervisor on a Node.js that cannot replace its process', () => {
-  beforeAll(() => buildOnce('11f499e6'), 600_000);
-
-  test.each([
-    ['11f499e6', join(cachedBuild('11f499e6'), 'src/flotilla.js')],
-    ['this version', realCommand],
-  ])('kills and restarts a hung node of %s', async (_, file) => {
-    const words = await nodeWords();
-    // Only the process that listens hangs.
-    const hang = join(project, 'hang.cjs');
-    writeFileSync(
-      hang,
-      `process.on('SIGUSR2', () => setImmediate(() => {
-        if (!process.getActiveResourcesInfo().includes('TCPServerWrap')) return;
-        require('node:fs').writeSync(1, 'hangs');
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 120000);
-      }));`,
-    );
-    const environment = { NODE_OPTIONS: `${withoutExecve.NODE_OPTIONS} --require ${JSON.stringify(hang)}` };
-    const first = start(file, words, environment);
-    await expect.poll(first.printed).toContain('ready nodeId=');
-    first.child.kill('SIGUSR2');
-    await expect.poll(first.printed).toContain('hangs');
-    first.child.kill('SIGKILL');
-    await once(first.child, 'exit');
-
-    const second = start(file, words, environment);
-    const output = (): string => second.printed() + second.logged();
-    await expect.poll(output).toMatch(/ready nodeId=|flotilla: /);
-    expect(output()).toContain('ready nodeId=');
-    second.child.kill('SIGKILL');
-    await second.closed;
-  });
-});
+test('a supervisor kills and restarts a hung node on a Node.js that cannot replace its process', () =>
+  expectRestartOfHungNode(realCommand, project));

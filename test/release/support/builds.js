@@ -27,6 +27,9 @@ export const newestRelease = releases[releases.length - 1];
 /** A release and all later ones. */
 export const releasesFrom = (/** @type {string} */ commit) => releases.slice(releases.indexOf(commit));
 
+/** A release and all later ones, except the newest. Only soak tests may build these. */
+export const releasesBetweenFrom = (/** @type {string} */ commit) => releasesFrom(commit).slice(0, -1);
+
 /** @type {(commit: string, name: string) => string} */
 export const recordedFile = (commit, name) => join(workingTree, 'test/release', commit, name);
 
@@ -69,6 +72,7 @@ export const cachedBuild = (commit) => join(tmpdir(), `flotilla-releases-${userI
 
 /** Builds a commit in `cachedBuild(commit)`, unless an earlier test did. Tests share that build, so none may change it. */
 export async function buildOnce(commit) {
+  await checkSuite(commit);
   const target = cachedBuild(commit);
   if (existsSync(target)) return;
   mkdirSync(dirname(target), { recursive: true, mode: 0o700 });
@@ -84,6 +88,14 @@ export async function buildOnce(commit) {
   } finally {
     rmSync(scratch, { recursive: true });
   }
+}
+
+/** Every build makes CI slower, so only soak tests may use the releases between the oldest and the newest. */
+async function checkSuite(/** @type {string} */ commit) {
+  if (commit === releases[0] || commit === newestRelease || process.env['VITEST'] === undefined) return;
+  const { testPath } = (await import('vitest')).expect.getState();
+  if (testPath?.endsWith('.soak.test.ts')) return;
+  throw new Error(`CI does not build the release ${commit}. Move the tests that need it to a NAME.soak.test.ts file.`);
 }
 
 /** Copies a build into `directory` without its bundle, so that its nodes run the modules, which can be patched. */

@@ -1,5 +1,5 @@
 /**
- * An application for `queue.long.test.ts`: `node queue-app.js BUILD SERVERS old|new SEED NAME`. It adds jobs and works on
+ * An application for `mixed-queue.ts`: `node queue-app.js BUILD SERVERS old|new SEED NAME`. It adds jobs and works on
  * them with the queue of that build; an old one has no keys, schedules or `cancel`. Each job commits a count of its
  * runs, and one with a key also commits its number. Every process needs its own NAME, because its ids depend on it.
  */

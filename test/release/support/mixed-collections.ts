@@ -1,0 +1,165 @@
+/** An application of a release and one of today share a collection, as they do during a deployment. */
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { z } from 'zod';
+import { collection } from '../../../src/client/collections/collection.ts';
+import { connect, type Store } from '../../../src/client/connect.ts';
+import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { all } from '../../client/support/intercepted.ts';
+import { buildOnce, cachedBuild, load } from './builds.js';
+import { albumRecords, albumsDefinition } from './record-libraries.js';
+
+export const schema = z.looseObject({
+  email: z.string(),
+  team: z.string(),
+  profile: z.object({ nick: z.string() }).optional(),
+});
+export const indexes = { email: { fields: ['email'], unique: true }, team: { fields: ['team'] } } as const;
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+
+interface Applications {
+  /** The stores of both builds, in a namespace of the test. */
+  stores: { old: Store; current: Store };
+  oldCollection: typeof collection;
+}
+
+/** Starts a node for the calling file, and returns a function that gives its URL. */
+export function useNode(): () => string {
+  let cluster: TestCluster;
+  beforeAll(async () => {
+    cluster = await startCluster({ nodes: 1, partitions: 4 });
+  });
+  afterAll(() => cluster.close());
+  return () => cluster.nodes[0]!.url;
+}
+
+/** Makes a release the old application of the calling suite. Returns a function for its tests to call. */
+export function useOld(commit: string, url: () => string): () => Applications {
+  let roots: Applications['stores'];
+  let stores: Applications['stores'];
+  let oldCollection: typeof collection;
+  beforeAll(async () => {
+    await buildOnce(commit);
+    const build = cachedBuild(commit);
+    const client = (await load(build, 'client/connect.js')) as { connect: typeof connect };
+    const library = (await load(build, 'client/collections/collection.js')) as { collection: typeof collection };
+    oldCollection = library.collection;
+    roots = { old: client.connect(url(), { timeoutMs: 30_000 }), current: connect(url(), { timeoutMs: 30_000 }) };
+  }, 600_000);
+  afterAll(() => Promise.all([roots.old.close(), roots.current.close()]));
+  beforeEach(({ task }) => {
+    const prefix = `${task.id}/`;
+    stores = { old: roots.old.namespace(prefix), current: roots.current.namespace(prefix) };
+  });
+  return () => ({ stores, oldCollection });
+}
+
+export async function expectAgreement(store: Store): Promise<void> {
+  const records = await all(collection(store, 'users', { schema }).list());
+  const expected = records.flatMap(({ id, value }) => [
+    `users/index/team/s:${value.team}!${id}`,
+    `users/unique/email/s:${value.email}!`,
+  ]);
+  const entries = [...(await all(store.scan('users/index/'))), ...(await all(store.scan('users/unique/')))];
+  expect(entries.map(({ keyText }) => keyText)).toEqual(expected.toSorted());
+}
+
+export const sizeOptions = {
+  // The types refuse these paths, but JavaScript can use them.
+  schema: z.any() as z.ZodType<Record<string, string | number>>,
+  indexes: {
+    popular: { fields: ['tags', 'likes.length'], multiEntry: true },
+    size: { fields: ['tracks.length'] },
+    replies: { fields: ['comments.replies.length'], multiEntry: true },
+  } as const,
+};
+const album = { tags: ['js'], likes: ['a', 'b'], tracks: [{ length: 200 }], comments: [{ replies: ['c'] }] };
+
+export async function fillSizes({ stores, oldCollection }: Applications) {
+  const old = oldCollection(stores.old, 'albums', sizeOptions);
+  await old.buildIndexes();
+  await old.insert('a', { tags: [], likes: [], tracks: [], comments: [] });
+  await old.insert('b', album);
+  return { old, current: collection(stores.current, 'albums', sizeOptions) };
+}
+
+export const sizeCounts = (albums: Awaited<ReturnType<typeof fillSizes>>['old']) => [
+  albums.by('popular').count({ equals: ['js', 2] }),
+  albums.by('size').count({ equals: 1 }),
+  albums.by('replies').count({ equals: 1 }),
+];
+
+/** For every release that has collections. */
+export function testIndexes(applications: () => Applications): void {
+  test('both build, write and look up at once, and a unique value has one owner', async () => {
+    const { stores, oldCollection } = applications();
+    const plain = collection(stores.current, 'users', { schema });
+    await Promise.all(range(250).map((n) => plain.insert(`u${n}`, { email: `e${n}`, team: 'red' })));
+    const both = [
+      oldCollection(stores.old, 'users', { schema, indexes }),
+      collection(stores.current, 'users', { schema, indexes }),
+    ];
+    const write = (n: number) => {
+      const users = both[n % 2]!;
+      return n % 3 === 0 ? users.delete(`u${n}`) : users.update(`u${n}`, { email: `new${n}`, team: 'blue' });
+    };
+    await Promise.all([...both.map((users) => users.buildIndexes()), ...range(30).map(write)]);
+
+    const claims = await Promise.allSettled(
+      range(10).map((n) => both[n % 2]!.insert(`c${n}`, { email: 'one', team: 'x' })),
+    );
+    expect(claims.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+    for (const users of both) expect(await users.by('team').count({ equals: 'blue' })).toBe(20);
+    await expectAgreement(stores.current);
+  });
+
+  test('an index on a field whose name has a dot keeps working without a build', async () => {
+    const { stores, oldCollection } = applications();
+    const options = { schema: z.object({ 'a.b': z.string() }), indexes: { ab: { fields: ['a.b'] } } } as const;
+    const old = oldCollection(stores.old, 'dots', options);
+    await old.buildIndexes();
+    await old.insert('old', { 'a.b': 'x' });
+    const current = collection(stores.current, 'dots', options);
+    await current.insert('new', { 'a.b': 'x' });
+    for (const dots of [old, current]) expect(await dots.by('ab').count({ equals: 'x' })).toBe(2);
+  });
+}
+
+/** For releases from 0.4 on, which have paths in indexes. */
+export function testNestedIndexes(applications: () => Applications): void {
+  test('both maintain nested and array indexes, and a repair corrects the lengths', async () => {
+    const { stores, oldCollection } = applications();
+    const old = oldCollection(stores.old, 'albums', albumsDefinition);
+    const current = collection(stores.current, 'albums', albumsDefinition);
+    for (const albums of [old, current, old]) await albums.buildIndexes();
+    await old.insert('single', albumRecords.single);
+    await current.insert('double', albumRecords.double);
+    await old.update('double', { tags: ['live'] });
+    await current.update('single', { tags: ['live'] });
+    for (const albums of [old, current]) {
+      expect([
+        await albums.by('tag').count({ equals: 'jazz' }),
+        await albums.by('tag').count({ equals: 'live' }),
+      ]).toEqual([0, 2]);
+      expect(await albums.by('tagCount').count({ equals: 1 })).toBe(2);
+      expect([await albums.by('code').get('S-1'), await albums.by('title').get('Two')]).toMatchObject([
+        { id: 'single' },
+        { id: 'double' },
+      ]);
+    }
+
+    await current.repairIndexes();
+    const counts = [1, 2, 200, 300].map((equals) => current.by('trackLength').count({ equals }));
+    expect(await Promise.all(counts)).toEqual([0, 0, 2, 1]);
+  });
+}
+
+/** For releases from 0.4 on, except 0.5. */
+export function testSizeIndexes(applications: () => Applications): void {
+  test('indexes on the size of an array give the same results in both, before and after a build', async () => {
+    const { old, current } = await fillSizes(applications());
+    for (const albums of [old, current]) expect(await Promise.all(sizeCounts(albums))).toEqual([1, 1, 1]);
+    await current.buildIndexes();
+    await current.insert('c', album);
+    for (const albums of [old, current]) expect(await Promise.all(sizeCounts(albums))).toEqual([2, 2, 2]);
+  });
+}
