@@ -79,7 +79,15 @@ const modules = {
   client: { values: ['api', ...shared], packages: ['node:'] },
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
   'client/adapters': {
-    values: ['client/connect', 'client/flotilla-error', 'api/limits', 'api/ttl', 'base/bytes', 'base/real-timers'],
+    values: [
+      'client/connect',
+      'client/flotilla-error',
+      'api/limits',
+      'api/ttl',
+      'base/bytes',
+      'base/real-timers',
+      'base/turns',
+    ],
     packages: ['node:', 'abstract-level', 'express-session'],
   },
   /** What collections and queues share. */

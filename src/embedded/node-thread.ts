@@ -74,7 +74,7 @@ export class NodeThread {
   connect(): PortSocket {
     const { port1, port2 } = new MessageChannel();
     this.#worker.postMessage({ type: 'connection', port: port2 } satisfies ToNode, [port2]);
-    const socket = new PortSocket(port1, { allowHalfOpen: false });
+    const socket = new PortSocket(port1, { allowHalfOpen: false, limitsTurns: true });
     return this.#takesWhole ? sendWhole(socket) : socket;
   }
 

@@ -4,6 +4,8 @@
  */
 import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
+import { setImmediate } from '../base/real-timers.ts';
+import { isTurnOver } from '../base/turns.ts';
 
 /**
  * Data, as Latin-1 if it is short, the number of bytes that the reader has taken, null for the end of the data,
@@ -14,6 +16,12 @@ type Message = ArrayBuffer | string | number | null | readonly unknown[];
 interface Chunk {
   readonly chunk: Buffer | string;
   readonly encoding: BufferEncoding;
+}
+
+interface PortSocketOptions {
+  readonly allowHalfOpen: boolean;
+  /** For the application's end, whose thread must also renew leases. */
+  readonly limitsTurns?: boolean;
 }
 
 /** A port queues without limit, so a writer waits while the reader has not taken this much. */
@@ -31,12 +39,15 @@ export class PortSocket extends Duplex {
   #resumeWriting: (() => void) | undefined;
   #unreportedBytes = 0;
   #wantsData = false;
+  readonly #limitsTurns: boolean;
+  #deferredEvents = 0;
 
-  constructor(port: MessagePort, options: { readonly allowHalfOpen: boolean }) {
-    super({ ...options, decodeStrings: false });
+  constructor(port: MessagePort, { allowHalfOpen, limitsTurns = false }: PortSocketOptions) {
+    super({ allowHalfOpen, decodeStrings: false });
     this.#port = port;
-    port.on('message', (message: Message) => this.#receive(message));
-    port.once('close', () => this.#peerClosed());
+    this.#limitsTurns = limitsTurns;
+    port.on('message', (message: Message) => this.#handleInOrder(() => this.#receive(message)));
+    port.once('close', () => this.#handleInOrder(() => this.#peerClosed()));
   }
 
   get bytesWritten(): number {
@@ -111,6 +122,16 @@ export class PortSocket extends Duplex {
 
   setNoDelay(): this {
     return this;
+  }
+
+  /** A port delivers up to 1,000 messages in one turn of the event loop, if each arrives before the last is handled. */
+  #handleInOrder(handle: () => void): void {
+    if (this.#deferredEvents === 0 && !(this.#limitsTurns && isTurnOver())) return handle();
+    this.#deferredEvents += 1;
+    setImmediate(() => {
+      this.#deferredEvents -= 1;
+      handle();
+    });
   }
 
   #receive(message: Message): void {

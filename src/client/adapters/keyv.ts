@@ -10,6 +10,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { ttlMsMax } from '../../api/ttl.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import type { ConnectOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { Connection, type Source } from './connection.ts';
@@ -130,7 +131,10 @@ export class KeyvFlotilla extends EventEmitter {
     const entries = await this.#connection.run((store) =>
       this.#pending.after('all', async () => this.#layout.list(store, namespace)),
     );
-    for await (const entry of entries) if (!hasExpired(entry[1])) yield entry;
+    for await (const entry of entries) {
+      if (isTurnOver()) await waitForTurn();
+      if (!hasExpired(entry[1])) yield entry;
+    }
   }
 
   /** Waits for calls in flight and closes its own connections, after which calls on them fail with `closed`. */

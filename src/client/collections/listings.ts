@@ -1,4 +1,5 @@
 /** Lists and counts records, by id or by an index. */
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import type { CallOptions, ScanEntry } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { Deadline } from '../library/deadline.ts';
@@ -94,6 +95,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
         const found = await recordsOf(selection, entries);
         if (lookup !== undefined && !scope.isTransaction) sizeMax = grownSize(found);
         for (const record of found) {
+          if (isTurnOver()) await waitForTurn();
           const item = await maybeItemOf(definition, record, options, new Deadline(selection.call));
           if (item === undefined) continue;
           yield item;
@@ -117,6 +119,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       if (entries.length === 0) await selection.checkBound(rest);
       const items: Item<Value>[] = [];
       for (const record of await recordsOf({ ...selection, reader: scope.reader(rest) }, entries)) {
+        if (isTurnOver()) await waitForTurn();
         const item = await maybeItemOf(definition, record, options, deadline);
         if (item !== undefined) items.push(item);
       }

@@ -2,6 +2,7 @@
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { finished } from 'node:stream';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { clientLimits } from '../limits.ts';
 import { reasonOf } from './attempt.ts';
 
@@ -38,6 +39,7 @@ export class BodyReader {
         if (chunk === undefined) return;
         let from = 0;
         for (let end = chunk.indexOf(lineEnd); end !== -1; end = chunk.indexOf(lineEnd, from)) {
+          if (isTurnOver()) await waitForTurn();
           yield partialBytes === 0
             ? chunk.toString('utf8', from, end)
             : Buffer.concat([...partial.splice(0), chunk.subarray(from, end)]).toString();
@@ -56,7 +58,10 @@ export class BodyReader {
   async *chunks(silenceMs: number): AsyncGenerator<Buffer, void, undefined> {
     this.#start(silenceMs);
     try {
-      for (let chunk; (chunk = await this.#next()) !== undefined;) yield chunk;
+      for (let chunk; (chunk = await this.#next()) !== undefined;) {
+        if (isTurnOver()) await waitForTurn();
+        yield chunk;
+      }
     } finally {
       this.#stop();
     }

@@ -1,4 +1,5 @@
 /** The entry point of `flotilla/queue`: a work queue on any store. */
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import type { CallOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, checkOwner, durationMs, plainCall } from '../library/arguments.ts';
@@ -82,7 +83,10 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   return {
     get: async (id, given) => admin(given).get(checkedId(id)),
     async *list(given) {
-      yield* bulkAdminOf(declaration, check.list(given)).list(given.state);
+      for await (const job of bulkAdminOf(declaration, check.list(given)).list(given.state)) {
+        if (isTurnOver()) await waitForTurn();
+        yield job;
+      }
     },
     async page(given) {
       const own = adminOf(declaration, check.page(given));
@@ -92,7 +96,10 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
     },
     async *deadLetters(given = {}) {
       const letters = bulkAdminOf(declaration, plainCall(given)).deadLetters('oldest');
-      for await (const job of letters) yield deadLetterOf(job);
+      for await (const job of letters) {
+        if (isTurnOver()) await waitForTurn();
+        yield deadLetterOf(job);
+      }
     },
     result: async (id: string, given: CallOptions = {}) =>
       waitForResult(store, keys, checkedId(id), check.result(given)),

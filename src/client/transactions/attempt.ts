@@ -1,5 +1,6 @@
 /** One run of a transaction's function: what it has read, and the writes that it has buffered. */
 import { operationsMax } from '../../api/limits.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { optionCheckers, withAmount, withPrefix } from '../arguments/arguments.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
 import { keyHomeOf, type TransactionConnection } from './connection.ts';
@@ -54,20 +55,10 @@ export class Attempt implements Tx {
   }
 
   async get(key: Key): Promise<Entry | undefined> {
-    const name = this.#nameOf(key);
-    if (!this.#buffer.writes.has(name)) return this.#read(name);
-    const effect = this.#buffer.effectOn(name);
-    const state = effect(this.#buffer.needsStored(name) ? await this.#read(name) : undefined);
-    if (state === undefined) return undefined;
-    const { value, contentType, expiresAt } = state;
-    return withJson({
-      ...contentOf(Buffer.from(value)),
-      revision: 0,
-      etag: '',
-      contentType,
-      expiresAt,
-      stalenessMs: undefined,
-    });
+    const entry = await this.#lookUp(this.#nameOf(key));
+    // A key that was read or written before needs no request.
+    if (isTurnOver()) await waitForTurn();
+    return entry;
   }
 
   async getJson<Type = unknown>(key: Key): Promise<Type | undefined> {
@@ -137,6 +128,22 @@ export class Attempt implements Tx {
     );
     const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
     return { versions: new Map(versions), scans, writes: this.#buffer.operations() };
+  }
+
+  async #lookUp(name: string): Promise<Entry | undefined> {
+    if (!this.#buffer.writes.has(name)) return this.#read(name);
+    const effect = this.#buffer.effectOn(name);
+    const state = effect(this.#buffer.needsStored(name) ? await this.#read(name) : undefined);
+    if (state === undefined) return undefined;
+    const { value, contentType, expiresAt } = state;
+    return withJson({
+      ...contentOf(Buffer.from(value)),
+      revision: 0,
+      etag: '',
+      contentType,
+      expiresAt,
+      stalenessMs: undefined,
+    });
   }
 
   #read(name: string): Promise<Entry | undefined> {

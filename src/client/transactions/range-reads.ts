@@ -8,6 +8,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { rangesMax } from '../../api/limits.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -72,6 +73,7 @@ export class RangeReads {
       const last = [...stored.keys()].at(-1);
       const covered = cursor === undefined ? own : own.filter((name) => last !== undefined && order(name, last) <= 0);
       for (const name of [...new Set([...stored.keys(), ...own.splice(0, covered.length)])].sort(order)) {
+        if (isTurnOver()) await waitForTurn();
         this.#source.checkOpen();
         scan.through = name;
         const isFolder = folderOf(range, bytesNamed(name)) !== undefined;

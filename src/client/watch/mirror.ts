@@ -3,6 +3,7 @@ import { EventEmitter } from 'node:events';
 import { performance } from 'node:perf_hooks';
 import { inspect } from 'node:util';
 import { clearTimeout, setImmediate, setTimeout, sleep } from '../../base/real-timers.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -172,7 +173,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
         if (event.type === 'synced') {
           clearTimeout(stall);
           this.#confirmedAtMs = Date.now();
-          if (listed !== undefined) this.#replace(listed);
+          if (listed !== undefined) await this.#replace(listed);
           listed = undefined;
         } else if (event.type === 'bookmark') {
           if (listed === undefined) this.#confirmedAtMs = Date.now();
@@ -197,7 +198,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
   }
 
   /** Switches to a complete listing, then reports how it differs from the previous entries. */
-  #replace(entries: Entries): void {
+  async #replace(entries: Entries): Promise<void> {
     const old = this.#entries;
     this.#entries = entries;
     if (this.#opening !== undefined) {
@@ -206,9 +207,11 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
       return;
     }
     for (const [name, previous] of old) {
+      if (isTurnOver()) await waitForTurn();
       if (!entries.has(name)) this.#emitChange({ type: 'delete', key: previous.key, entry: undefined, previous });
     }
     for (const [name, entry] of entries) {
+      if (isTurnOver()) await waitForTurn();
       const previous = old.get(name);
       if (previous?.etag !== entry.etag) this.#emitChange({ type: 'put', key: entry.key, entry, previous });
     }

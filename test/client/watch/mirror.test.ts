@@ -134,6 +134,21 @@ describe('a mirror', () => {
     expect(errors).toEqual([]);
   });
 
+  it('lets the event loop turn while a busy listener gets the differences', async () => {
+    const { mirror, responses } = await open();
+    send(responses[0], ended('cursor_expired'));
+    await until(() => responses.length).toBe(2);
+    const realNow = performance.now.bind(performance);
+    const steps: string[] = [];
+    vi.spyOn(performance, 'now').mockImplementation(() => realNow() + 100 * steps.length);
+    mirror.on('change', () => {
+      steps.push('change');
+      setImmediate(() => steps.push('turn'));
+    });
+    send(responses[1], synced);
+    await until(() => steps).toEqual(['change', 'turn', 'change', 'turn', 'change', 'turn']);
+  });
+
   it('outlasts an outage that follows cursor_expired', async () => {
     const streams = [watched([started, synced, ended('cursor_expired')]), 'torn', 'torn'] as const;
     const node = await watchStub((_, count) => streams[count - 1] ?? watched([started, entry('a', 1), synced]));

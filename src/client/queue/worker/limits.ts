@@ -15,9 +15,6 @@ export const workerLimits = {
   startMsMax: 10_000,
   /** If a read of the whole queue takes longer, each shard reads its own keys. */
   surveyMsMax: 5000,
-  /** Once handlers have started for this long in one turn of the event loop, the next ones wait for `restMs`. */
-  turnMsMax: 50,
-  restMs: 5,
   /** How long the handler of a cancelled job keeps its slot if it has no timeout. */
   cancelledMsMax: 60_000,
   /** The handlers that run on after a timeout or cancellation, beyond which each of them occupies a slot. */

@@ -1,5 +1,6 @@
 /** One job's way through a worker: the claim, the read of its data, the attempt, and the transition that ends it. */
 import { randomUUID } from 'node:crypto';
+import { waitForTurn } from '../../../base/turns.ts';
 import type { Entry, Lease } from '../../connect.ts';
 import { Attempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
@@ -10,7 +11,6 @@ import { refundClaim } from './recovery.ts';
 import type { ClaimHolder, Shard } from './shard.ts';
 import type { Slot, Slots } from './slots.ts';
 import type { Stalls } from './stalls.ts';
-import { waitForTurn } from './turns.ts';
 import type { Work } from './work.ts';
 
 /** What a worker gives to its tasks. */
@@ -79,6 +79,7 @@ export class Task implements ClaimHolder {
     const text = await this.#timed(persist(() => this.#readData(claim, reading)));
     do {
       while (slots.isWaitingForEnding()) await slots.changed();
+      // Claims succeed in batches, and handlers that compute must not all start in one turn.
       await waitForTurn();
     } while (slots.isWaitingForEnding());
     if (text === undefined || !this.#maybeStart()) return this.#release(claim);
