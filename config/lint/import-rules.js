@@ -82,6 +82,7 @@ const modules = {
     values: [
       'client/connect',
       'client/flotilla-error',
+      'client/library-hooks',
       'api/limits',
       'api/ttl',
       'base/bytes',
@@ -103,7 +104,10 @@ const modules = {
     types: ['client'],
     packages: ['node:', 'croner', '@noble/hashes'],
   },
-  'client/import-export': { values: ['api/backup', 'client/connect', 'api/ttl', ...shared], packages: ['node:'] },
+  'client/import-export': {
+    values: ['api/backup', 'client/connect', 'client/library-hooks', 'api/ttl', ...shared],
+    packages: ['node:'],
+  },
   /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */
   console: {
     values: [
@@ -115,6 +119,7 @@ const modules = {
       'base/survival',
       'base/zone-advice',
       'api/limits',
+      'api/scan-limit',
       'client/queue/jobs',
       'client/flotilla-error',
       'client/library/errors',

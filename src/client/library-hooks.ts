@@ -1,10 +1,18 @@
 /**
  * What collections and queues may ask of a store and a transaction besides their public calls. The hooks only detect
- * mistakes of the application, and take back the writes of a refused call. They are found by a registered symbol,
- * because the store may come from another copy of the client, and a store of an older release has none.
+ * mistakes of the application, take back the writes of a refused call, and size pages. They are found by registered
+ * symbols, because the store may come from another copy of the client, and a store of an older release has none.
  */
 
 export const libraryHooks = Symbol.for('flotilla.libraryHooks');
+
+export const flexibleSizeMark = Symbol.for('flotilla.flexibleSize');
+
+/**
+ * Spread into the options of `scan` or `page` by a library that has chosen the `pageSize` or the page's `limit` itself.
+ * If a node allows less, the store then makes smaller requests instead of failing.
+ */
+export const flexibleSize = { [flexibleSizeMark]: true } as const;
 
 /** Where a store or transaction keeps its keys. */
 export interface KeyHome {

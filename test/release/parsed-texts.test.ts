@@ -1,6 +1,6 @@
 /**
  * Released clients and nodes parse a few messages, so their wording is part of the interface. Each pattern here is
- * copied from a release and must never change. Today's code reads fields instead.
+ * copied from a release and must never change. Today's code reads fields instead, where there are any.
  */
 import { expect, onTestFinished, test } from 'vitest';
 import { Quotas } from '../../src/base/quotas.ts';
@@ -25,6 +25,12 @@ test.each(['start', 'end'])('a client finds which bound is too long, and the lim
     expect(/^(start|end) has \d+ bytes; at most (\d+)/.exec(body.detail)?.slice(1)).toEqual([name, '1024']);
     expect(body.keyBytesMax).toBe(1024);
   }
+});
+
+test('a client finds the largest page that a node allows', async () => {
+  const { baseUrl } = await front();
+  const body = expectProblem(await send(baseUrl, { path: '/v1/kv?limit=10001' }), 'invalid_request');
+  expect(/^limit must be a whole number from 1 to ([1-9]\d*)/.exec(body.detail)?.[1]).toBe('10000');
 });
 
 test.each([

@@ -9,6 +9,7 @@ import { invalidArgument } from '../../client/flotilla-error.ts';
 import type { IncrementOptions, SetOptions } from '../../client/options.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { flexibleSize } from '../../client/library-hooks.ts';
 
 export type PutFlags = ClientFlags & SetOptions;
 export type IncrementFlags = ClientFlags & IncrementOptions;
@@ -107,7 +108,8 @@ async function printMarked(
   let left = options.limit ?? Infinity;
   let cursor: string | undefined;
   do {
-    const page = await store.page({ ...options, limit: Math.min(left, markedPageSize), cursor, marks: true });
+    const size = { limit: Math.min(left, markedPageSize), ...flexibleSize };
+    const page = await store.page({ ...options, ...size, cursor, marks: true });
     ranges.push(...(page.marks ?? []));
     if (ranges.length > rangesMax) {
       throw invalidArgument(`The listing needs more than the ${rangesMax} marks that a transaction takes. Narrow it.`);

@@ -1,6 +1,7 @@
 /** Level's ranges, whose bounds may each be inclusive or exclusive, on top of the client's scan. */
 import { prefixEnd } from '../../base/bytes.ts';
 import { FlotillaError, type ScanEntry, type ScanKey, type Store } from '../connect.ts';
+import { flexibleSize } from '../library-hooks.ts';
 
 /** As `abstract-level` passes them: encoded, and with a `limit` of -1 for none. */
 export interface RangeOptions {
@@ -87,7 +88,7 @@ async function* readUntil(
     end,
     reverse,
     keysOnly,
-    ...(pageSize !== undefined && { pageSize }),
+    ...(pageSize !== undefined && { pageSize, ...flexibleSize }),
     limit: lower.inclusive ? limit : limit + 1,
   };
   let left = limit;

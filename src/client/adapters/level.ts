@@ -154,10 +154,10 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
         keys.push(key);
         bytes += key.length;
         if (keys.length < operationsMax && bytes < clearBytesMax) continue;
-        await store.txn({ then: keys.map(deletion) });
+        await deleteKeys(store, keys);
         [keys, bytes] = [[], 0];
       }
-      if (keys.length > 0) await store.txn({ then: keys.map(deletion) });
+      if (keys.length > 0) await deleteKeys(store, keys);
     });
   }
 
@@ -211,6 +211,18 @@ class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buff
 
 function without(options: object, names: readonly string[]): object {
   return Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
+}
+
+/** Takes several transactions if a node accepts only smaller ones. */
+async function deleteKeys(store: Store, keys: readonly Buffer[]): Promise<void> {
+  try {
+    await store.txn({ then: keys.map(deletion) });
+  } catch (error) {
+    if (keys.length === 1 || !(error instanceof FlotillaError && error.code === 'value_too_large')) throw error;
+    const half = Math.ceil(keys.length / 2);
+    await deleteKeys(store, keys.slice(0, half));
+    await deleteKeys(store, keys.slice(half));
+  }
 }
 
 function deletion(key: Buffer): { readonly op: 'delete'; readonly key: Buffer } {

@@ -6,6 +6,7 @@
 import { isUint8Array } from 'node:util/types';
 import { editDistance } from '../../base/edit-distance.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { flexibleSize, flexibleSizeMark } from '../library-hooks.ts';
 
 /** Options of other stores that resemble one of ours, but have another unit or meaning. */
 export interface Lookalike {
@@ -74,7 +75,7 @@ export class OptionChecker {
       const value = (options as Record<string, unknown>)[name];
       if (value !== undefined) copy[name] = isUint8Array(value) ? Buffer.from(value) : value;
     }
-    return copy as Options;
+    return (flexibleSizeMark in options ? { ...copy, ...flexibleSize } : copy) as Options;
   }
 
   #checkUndefined(name: string, advice: string | undefined): void {

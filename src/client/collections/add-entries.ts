@@ -6,7 +6,7 @@
  */
 import { operationsMax } from '../../api/limits.ts';
 import type { CallOptions, Entry, ScanEntry, TxnOperation } from '../connect.ts';
-import type { FlotillaError } from '../flotilla-error.ts';
+import { hasCode, type FlotillaError } from '../flotilla-error.ts';
 import { refusal } from '../library/errors.ts';
 import { asJson, maybeJson } from '../library/json.ts';
 import { duplicateValue } from './change.ts';
@@ -44,11 +44,19 @@ export async function addEntries(step: BuildStep, records: readonly ScanEntry[])
   const { store } = step.definition;
   let wanted = records.flatMap((record) => wantedEntriesOf(step, record));
   let added = 0;
+  // One comparison is that of the build's key.
+  let sizeMax = operationsMax - 1;
   while (wanted.length > 0) {
-    const { group, rest } = nextGroup(wanted);
+    const { group, rest } = nextGroup(wanted, sizeMax);
     const missing = await missingOf(step, group);
     const { puts, duplicates } = await planEntries(step, missing);
-    if (await maybeCommit(step, missing, puts)) {
+    const isCommitted = await maybeCommit(step, missing, puts).catch((error: unknown) => {
+      // A node may accept only smaller requests.
+      if (missing.length === 1 || !hasCode(error, 'value_too_large')) throw error;
+      sizeMax = Math.ceil(missing.length / 2);
+      return false;
+    });
+    if (isCommitted) {
       added += puts.length;
       // The comparisons show that both records had the value at one moment.
       for (const duplicate of duplicates) step.report(duplicate);
@@ -85,12 +93,12 @@ function wantedEntriesOf({ definition, index }: BuildStep, record: ScanEntry): W
   return index.entriesOf(id, maybeJson(record.text())).map((key) => ({ key, id, record }));
 }
 
-/** As many entries as one transaction can compare. A second claimant of a unique entry waits for a later group. */
-function nextGroup(wanted: readonly WantedEntry[]): { group: WantedEntry[]; rest: WantedEntry[] } {
+/** A second claimant of a unique entry waits for a later group. */
+function nextGroup(wanted: readonly WantedEntry[], sizeMax: number): { group: WantedEntry[]; rest: WantedEntry[] } {
   const group = new Map<string, WantedEntry>();
   const rest: WantedEntry[] = [];
   for (const entry of wanted) {
-    if (group.size < operationsMax - 1 && !group.has(entry.key)) group.set(entry.key, entry);
+    if (group.size < sizeMax && !group.has(entry.key)) group.set(entry.key, entry);
     else rest.push(entry);
   }
   return { group: [...group.values()], rest };

@@ -10,6 +10,7 @@
 import { sleep } from '../../base/real-timers.ts';
 import type { CallOptions, Store } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import { addEntries, type BuildStep } from './add-entries.ts';
 import {
   buildStateOf,
@@ -128,7 +129,7 @@ class IndexBuild {
     const { store, records } = this.#definition;
     const range = { prefix: records.prefix, ...(after !== undefined && { start: after + afterTerminator }) };
     const limit = this.#recordPace.count;
-    const { entries, cursor } = await store.page({ ...range, ...this.#call, limit, metadata: true });
+    const { entries, cursor } = await store.page({ ...range, ...this.#call, limit, ...flexibleSize, metadata: true });
     this.#recordPace.hasRead(entries);
     // Only another program can have written a key that no id leads to.
     const own = entries.filter(({ keyText }) => records.isKey(keyText));

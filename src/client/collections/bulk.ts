@@ -5,6 +5,7 @@ import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../fl
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
 import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import { allOf } from './change.ts';
 import { encodeRecord, type Definition } from './definition.ts';
 import { Pace, writeInGroups, type GroupedWrite } from './groups.ts';
@@ -76,7 +77,8 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
   let cursor: string | undefined;
   try {
     do {
-      const page = await store.page({ ...call, prefix: records.prefix, cursor, keysOnly: true, limit: idsPerPage });
+      const size = { limit: idsPerPage, ...flexibleSize };
+      const page = await store.page({ ...call, ...size, prefix: records.prefix, cursor, keysOnly: true });
       const ids = page.entries
         .filter(({ keyText }) => records.isKey(keyText))
         .map(({ keyText }) => records.idOf(keyText));

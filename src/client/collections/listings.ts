@@ -4,6 +4,7 @@ import type { CallOptions, ScanEntry } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
 import { isAmbiguous } from './fields.ts';
@@ -112,9 +113,10 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       const deadline = new Deadline(listCall(options));
       const selection = await select(options);
       const { range, reverse } = selection;
-      const { limit = recordsPerRead } = options;
+      const { limit } = options;
+      const size = limit === undefined ? { limit: recordsPerRead, ...flexibleSize } : { limit };
       const call = deadline.rest();
-      const { entries, cursor } = await store.page({ ...range, ...call, limit, reverse, cursor: options.cursor });
+      const { entries, cursor } = await store.page({ ...range, ...call, ...size, reverse, cursor: options.cursor });
       const rest = lookup === undefined ? call : deadline.rest();
       if (entries.length === 0) await selection.checkBound(rest);
       const items: Item<Value>[] = [];
@@ -130,7 +132,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       const selection = await select(options);
       const { call, range, reader, mayRepeat } = selection;
       if (lookup === undefined && !scope.isTransaction) return store.count({ ...range, ...call });
-      const scanned = reader.scan({ ...range, pageSize: keysPerCount, metadata: scope.isTransaction });
+      const scanned = reader.scan({ ...range, pageSize: keysPerCount, ...flexibleSize, metadata: scope.isTransaction });
       // Version 0.4 may have written entries for the length of an array, which today's writes do not delete.
       const mayBeMisread = lookup?.index.multiEntry === true && lookup.index.fields.some(isAmbiguous);
       let count = 0;

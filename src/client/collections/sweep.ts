@@ -6,8 +6,10 @@
  */
 import { operationsMax } from '../../api/limits.ts';
 import type { CallOptions, Entry, ScanEntry } from '../connect.ts';
+import { hasCode } from '../flotilla-error.ts';
 import { isId } from '../library/arguments.ts';
 import { maybeJson } from '../library/json.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import type { Definition, StoredRecord } from './definition.ts';
 import type { Pace } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
@@ -34,7 +36,7 @@ export async function sweepEntries(sweep: Sweep, pace: Pace, after: string | und
   const { definition, index, call } = sweep;
   const limit = pace.count;
   const range = { prefix: index.prefix, ...(after !== undefined && { after }) };
-  const entries = await collect(definition.store.scan({ ...range, ...call, limit, pageSize: limit }));
+  const entries = await collect(definition.store.scan({ ...range, ...call, limit, pageSize: limit, ...flexibleSize }));
   const records = await recordsOfEntries(definition, entries, call);
   pace.hasRead(records);
 
@@ -66,7 +68,19 @@ export async function recordsOfEntries(
   return named.map((id) => found.get(id));
 }
 
-async function deleteUnchanged({ definition, call }: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
+async function deleteUnchanged(sweep: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
+  try {
+    return await deleteInOneBatch(sweep, entries);
+  } catch (error) {
+    // A node may accept only smaller requests.
+    if (entries.length === 1 || !hasCode(error, 'value_too_large')) throw error;
+    const half = Math.ceil(entries.length / 2);
+    const first = await deleteUnchanged(sweep, entries.slice(0, half));
+    return [...first, ...(await deleteUnchanged(sweep, entries.slice(half)))];
+  }
+}
+
+async function deleteInOneBatch({ definition, call }: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
   if (entries.length === 0) return [];
   const deletes = entries.map(({ key, etag }) => ({ op: 'delete', key, ifMatch: etag }) as const);
   const results = await definition.store.batch(deletes, call);

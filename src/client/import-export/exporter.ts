@@ -1,5 +1,6 @@
 /** Reads the keys for an export, in key order and with bounded memory. */
 import { FlotillaError, type Key, type Store } from '../connect.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import type { ExportRecord } from './export-format.ts';
 
 /** The node also ends a page at a size limit. */
@@ -26,7 +27,7 @@ function disjointInOrder(prefixes: readonly string[]): string[] {
 async function* recordsUnder(store: Store, prefix: string, onLeased: () => void): AsyncGenerator<ExportRecord> {
   let last: Key | undefined;
   try {
-    for await (const { key, value, metadata } of store.scan({ prefix, pageSize, metadata: true })) {
+    for await (const { key, value, metadata } of store.scan({ prefix, pageSize, ...flexibleSize, metadata: true })) {
       if (metadata?.leased === true) onLeased();
       else yield { key, value, contentType: metadata?.contentType, ttlMs: metadata?.ttlMs };
       last = key;

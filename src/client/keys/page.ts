@@ -13,7 +13,7 @@ import { clientLimits } from '../limits.ts';
 import type { Page, PageOptions } from '../options.ts';
 import { partAfter, withoutAfter, type KeyRange } from './key-range.ts';
 import type { KeySpace } from './key-space.ts';
-import { fetchPage, snapshotTooLarge, type ScanItem } from './scan.ts';
+import { fetchPage, isSetByApplication, snapshotTooLarge, type ScanItem } from './scan.ts';
 
 const cursorVersion = 1;
 const headerBytes = 1 + 6;
@@ -31,12 +31,13 @@ export async function readPage(
   const given = options.cursor ?? '';
   const whole = withoutAfter(options);
   const range = keys.range(given === '' ? whole : partAfter(whole, parseCursor(options, given)));
+  const isSizeFixed = isSetByApplication(options, 'limit');
   const entries: ScanItem[] = [];
   const marks: string[] = [];
   let cursor: string | undefined;
   // A node ends a page early at its size limit, or among expired keys.
   do {
-    const page = await fetchPage(caller, range, { limit: limit - entries.length, cursor, mark }, limits);
+    const page = await fetchPage(caller, range, { limit: limit - entries.length, isSizeFixed, cursor, mark }, limits);
     entries.push(...page.items.map((item) => keys.stripItem(item)));
     if (page.mark !== undefined) marks.push(page.mark);
     cursor = page.cursor;

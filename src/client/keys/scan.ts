@@ -7,11 +7,13 @@ import { abortedRefusal, onAbort } from '../abort.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
 import type { Caller, CallLimits, CallResult } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { flexibleSizeMark } from '../library-hooks.ts';
 import { clientLimits } from '../limits.ts';
 import type { KeyRange } from './key-range.ts';
 import type { ScanOptions } from '../options.ts';
 import { bytesOf, jsonBytes } from '../calls/request-parts.ts';
 import { decodePage, unexpectedPage, type ReceivedPage, type ScanItem } from './page-items.ts';
+import { knownPageSizeMax, maybeLearnPageSizeMax } from './page-limit.ts';
 
 export type { ScanItem };
 
@@ -20,6 +22,8 @@ export type Listing = ScanOptions & KeyRange & { readonly keysOnly?: boolean };
 
 export interface PageRequest {
   readonly limit: number;
+  /** The application has set the size, so it is not reduced for a node that refuses it. */
+  readonly isSizeFixed?: boolean;
   readonly cursor?: string | undefined;
   readonly mark?: boolean;
 }
@@ -48,33 +52,21 @@ export async function* scanPages(
   limits: CallLimits,
 ): AsyncGenerator<ScanItem, void, undefined> {
   const baseSize = checkedPageSize(options);
-  let mayGrow = options.pageSize === undefined;
+  const mayGrow = options.pageSize === undefined;
+  const isSizeFixed = isSetByApplication(options, 'pageSize');
   let left = options.limit ?? Infinity;
   // A limit says how many items the consumer wants.
   let pageSize = mayGrow && left <= grownPageSize ? Math.max(baseSize, left) : baseSize;
-  let acceptedSize = baseSize;
   let cursor: string | undefined;
   let isConsumerFast = false;
   let ahead: PageAhead | undefined;
   const request = (within = limits): Promise<ReceivedPage> =>
-    requestPage(caller, options, { limit: Math.min(left, pageSize), cursor }, within);
+    requestPage(caller, options, { limit: Math.min(left, pageSize), isSizeFixed, cursor }, within);
   try {
     while (left > 0) {
-      let page: ReceivedPage;
-      try {
-        // A consumer that has become slow may have blocked the event loop until the request timed out.
-        page = await ((isConsumerFast ? ahead?.page : ahead?.page.catch(() => request())) ?? request());
-      } catch (error) {
-        // The node's `limits.scanKeysMax` may be below the grown size.
-        if (pageSize <= acceptedSize || !(error instanceof FlotillaError) || error.code !== 'invalid_request')
-          throw error;
-        pageSize = acceptedSize;
-        mayGrow = false;
-        continue;
-      } finally {
-        ahead = undefined;
-      }
-      acceptedSize = pageSize;
+      // A consumer that has become slow may have blocked the event loop until the request timed out.
+      const page = await ((isConsumerFast ? ahead?.page : ahead?.page.catch(() => request())) ?? request());
+      ahead = undefined;
       cursor = page.cursor;
       // Safety: a second page would show another moment.
       if (options.consistency === 'snapshot' && cursor !== undefined && page.length < left) {
@@ -138,7 +130,11 @@ async function requestPage(
   limits: CallLimits,
 ): Promise<ReceivedPage> {
   const query = rangeQuery(options);
-  query.set('limit', String(request.limit));
+  const { isSizeFixed = false } = request;
+  // A snapshot has only one page, so it is not held to the limit of what may be another node.
+  const sizeMax = isSizeFixed || options.consistency === 'snapshot' ? Infinity : knownPageSizeMax(caller);
+  const limit = Math.min(request.limit, sizeMax);
+  query.set('limit', String(limit));
   if (request.cursor !== undefined) query.set('cursor', request.cursor);
   if (request.mark === true) query.set('mark', 'true');
   let response: CallResult;
@@ -146,6 +142,8 @@ async function requestPage(
     const path = `/v1/kv?${query.toString()}`;
     response = await caller.call({ method: 'GET', path, headers: pageHeaders, prefix: prefixOf(options), ...limits });
   } catch (error) {
+    const allowed = isSizeFixed ? undefined : maybeLearnPageSizeMax(caller, error, limit);
+    if (allowed !== undefined) return requestPage(caller, options, { ...request, limit: allowed }, limits);
     const shorter = withShorterBound(options, error);
     return shorter === undefined ? explainOldNode(error) : requestPage(caller, shorter, request, limits);
   }
@@ -154,6 +152,10 @@ async function requestPage(
     throw unexpectedPage('The scan returned no mark. Check that no proxy drops the query parameter "mark".');
   }
   return page;
+}
+
+export function isSetByApplication(options: Listing, size: 'pageSize' | 'limit'): boolean {
+  return options[size] !== undefined && !(flexibleSizeMark in options);
 }
 
 export function snapshotTooLarge(items: number): FlotillaError {

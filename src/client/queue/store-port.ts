@@ -2,6 +2,7 @@
 import type { CallOptions, Store } from '../connect.ts';
 import { Deadline } from '../library/deadline.ts';
 import { hooksOf } from '../library/transactions.ts';
+import { flexibleSize } from '../library-hooks.ts';
 import type { QueueStore } from './jobs/port.ts';
 
 /**
@@ -14,11 +15,11 @@ export function portOf(store: Store, limits: Deadline | CallOptions = {}): Queue
   return {
     get: async (key) => unchecked(() => store.get(key, call())),
     async entries(request) {
-      const { entries } = await unchecked(() => store.page({ ...request, ...call() }));
+      const { entries } = await unchecked(() => store.page({ ...request, ...flexibleSize, ...call() }));
       return entries;
     },
     async keys(request) {
-      const { entries } = await unchecked(() => store.page({ ...request, keysOnly: true, ...call() }));
+      const { entries } = await unchecked(() => store.page({ ...request, ...flexibleSize, keysOnly: true, ...call() }));
       return entries.map(({ keyText }) => keyText);
     },
     count: async (range) => store.count({ ...range, ...call() }),

@@ -12,7 +12,14 @@ import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { checkedPageSize, type FetchedPage, type Listing, type PageRequest, type ScanItem } from '../keys/scan.ts';
+import {
+  checkedPageSize,
+  isSetByApplication,
+  type FetchedPage,
+  type Listing,
+  type PageRequest,
+  type ScanItem,
+} from '../keys/scan.ts';
 import { contentOf, keyOf, withJson } from '../keys/values.ts';
 import { clientLimits } from '../limits.ts';
 import type { ScanEntry, ScanKey } from '../options.ts';
@@ -107,7 +114,13 @@ export class RangeReads {
     }
     if (pages.length === 0) this.#scans.push(scan);
     const deletes = this.#writesIn(range).filter(({ op }) => op === 'delete').length;
-    const request = { limit: Math.min(left + deletes, pageSize), cursor: pages.at(-1)?.cursor, mark: true };
+    const isSizeFixed = isSetByApplication(range, 'pageSize');
+    const request = {
+      limit: Math.min(left + deletes, pageSize),
+      isSizeFixed,
+      cursor: pages.at(-1)?.cursor,
+      mark: true,
+    };
     const fetched = this.#source.fetch(range, range, request).then((page) => {
       // Only the versions are kept, so a long scan holds the values of one page at a time.
       pages.push({ ...page, items: page.items.map(withoutValue) });

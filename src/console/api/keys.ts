@@ -2,6 +2,7 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
 import { ApiError, errorCode, nodeNow, request, requestJson } from './http.ts';
+import { scanPage } from './scan.ts';
 
 type ScanPage = ResponseBody<'scan'>;
 export type Version = Pick<ScanPage['items'][number], 'revision' | 'etag' | 'expiresAt'>;
@@ -138,10 +139,10 @@ export async function isLeased(key: Key, signal?: AbortSignal): Promise<boolean 
 const pageRows = 50;
 
 export async function listKeys({ prefix, delimiter, flat, cursor }: ListQuery, signal: AbortSignal): Promise<Listing> {
-  const query = [keyParameter('prefix', prefix), 'keys_only=true', `limit=${pageRows}`];
+  const query = [keyParameter('prefix', prefix), 'keys_only=true'];
   if (!flat) query.push(keyParameter('delimiter', delimiter));
   if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`);
-  const page = await requestJson<ScanPage>(`/v1/kv?${query.join('&')}`, { signal });
+  const page = await scanPage(query.join('&'), pageRows, signal);
   const folders = (page.prefixes ?? []).map(({ prefix: text, prefixBase64 = '' }) =>
     text === undefined ? keyFromBase64(prefixBase64) : keyFromText(text),
   );

@@ -5,6 +5,7 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../client/queue/jobs/port.ts';
 import { requestJson } from '../api/http.ts';
+import { scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';
 import { inTurn } from '../ui/use-poll.ts';
 import { BatchedReads } from './batched-reads.ts';
@@ -31,8 +32,7 @@ export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
     query.set('keys_only', String(keysOnly));
     const entries: StoredEntry[] = [];
     for (;;) {
-      query.set('limit', String(request.limit - entries.length));
-      const page = await read<ResponseBody<'scan'>>(`/v1/kv?${query.toString()}`);
+      const page = await inTurn(() => scanPage(query.toString(), request.limit - entries.length, signal));
       entries.push(...entriesOf(page).map((entry) => ({ ...entry, keyText: entry.keyText.slice(namespace.length) })));
       if (page.cursor === undefined || entries.length >= request.limit) return entries;
       query.set('cursor', page.cursor);

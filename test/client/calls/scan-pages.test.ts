@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { binaryPageType } from '../../../src/api/binary-page.ts';
+import { problem } from '../../../src/api/errors.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
 import { send } from '../../server/http/http-client.ts';
@@ -82,6 +83,14 @@ it('a malformed binary page is an error', async () => {
 });
 
 describe('the pages of a long scan', () => {
+  function tooMany(scanKeysMax: number) {
+    const detail = `limit must be a whole number from 1 to ${scanKeysMax}.`;
+    return {
+      ...refusal('invalid_request'),
+      body: JSON.stringify(problem({ code: 'invalid_request', detail, requestId: 'r1' })),
+    };
+  }
+
   /** The limits of the first requests to a node with endless keys. */
   async function limitsOf(options: ScanOptions, { valueBytes = 1, scanKeysMax = 10_000 } = {}): Promise<number[]> {
     const item = { key: 'k', value: 'v'.repeat(valueBytes), revision: 1, etag: '"1-1"' };
@@ -89,7 +98,7 @@ describe('the pages of a long scan', () => {
     const { store } = await stubbed(({ url }) => {
       const limit = Number(url.searchParams.get('limit'));
       limits.push(limit);
-      if (limit > scanKeysMax) return refusal('invalid_request');
+      if (limit > scanKeysMax) return tooMany(scanKeysMax);
       return ok({ items: Array(limit).fill(item), cursor: limits.length < 6 ? 'more' : undefined });
     });
     await all(store, options);
@@ -108,10 +117,21 @@ describe('the pages of a long scan', () => {
     expect(await limitsOf({ limit: 1350 })).toEqual([100, 1000, 250]);
   });
 
-  it('return to the previous size if the node refuses a larger one', async () => {
-    expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 1000, 100, 100, 100, 100]);
+  it("shrink to the node's limit if it refuses a size", async () => {
+    expect(await limitsOf({}, { scanKeysMax: 300 })).toEqual([100, 1000, 300, 300, 300, 300]);
+    expect(await limitsOf({}, { scanKeysMax: 1 })).toEqual([100, 1, 1, 1, 1, 1]);
     expect(await limitsOf({}, { scanKeysMax: 1000 })).toEqual([100, 1000, 2000, 1000, 1000, 1000]);
-    expect(await limitsOf({ limit: 350 }, { scanKeysMax: 300 })).toEqual([350, 100, 100, 100, 50]);
+    expect(await limitsOf({ limit: 350 }, { scanKeysMax: 300 })).toEqual([350, 300, 50]);
+  });
+
+  it('shrink again for a node with a lower limit, and stay small in the next scan', async () => {
+    const { node, store } = await stubbed(({ url }, count) => {
+      const scanKeysMax = count === 1 ? 50 : 20;
+      return Number(url.searchParams.get('limit')) > scanKeysMax ? tooMany(scanKeysMax) : ok({ items: [] });
+    });
+    await all(store);
+    await all(store);
+    expect(node.requests.flatMap(({ url }) => url.searchParams.get('limit') ?? [])).toEqual(['100', '50', '20', '20']);
   });
 });
 

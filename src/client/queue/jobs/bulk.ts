@@ -5,7 +5,7 @@
  * and by the time after that read. Its commit compares those keys.
  */
 import { rangesMax, operationsMax } from '../../../api/limits.ts';
-import { FlotillaError } from '../../flotilla-error.ts';
+import { FlotillaError, hasCode } from '../../flotilla-error.ts';
 import { positionOf, sortedDeadLetters } from './dead-letters.ts';
 import { groupLength, type Cost } from './groups.ts';
 import { stateAt } from './job-info.ts';
@@ -112,15 +112,19 @@ export async function retryDeadLetters(store: QueueStore, keys: QueueKeys, { onl
 async function changeAll(store: QueueStore, keys: QueueKeys, change: BulkChange): Promise<number> {
   let changed = 0;
 
-  /** After a conflict the group is halved, so that a few busy jobs cannot hold up the others. */
+  /** The group is halved if the node finds it too large, and after a conflict, so that busy jobs hold up no others. */
   async function changeGroup(group: readonly ListedJob[]): Promise<void> {
     let runs = 0;
-    const count = await store.transaction(async (tx) => {
+    const committing = store.transaction(async (tx) => {
       runs += 1;
       if (runs > 1 && group.length > 1) return undefined;
       const jobs = (await readJobs(tx, keys, group)).filter(change.selects);
       await applyByLine(tx, jobs, change);
       return jobs.length;
+    });
+    const count = await committing.catch((error: unknown) => {
+      if (group.length === 1 || !hasCode(error, 'value_too_large')) throw error;
+      return undefined;
     });
     if (count === undefined) {
       const half = Math.ceil(group.length / 2);
