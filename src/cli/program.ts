@@ -17,6 +17,7 @@ import { addRecover } from './recover/commands.ts';
 import { loadConfiguration, type ConfigurationResult, type Flag } from '../config/configuration.ts';
 import { checkEncoding } from './terminal/argument-encoding.ts';
 import { reportProblems, usageExitCode } from './terminal/report.ts';
+import { oneWord } from './terminal/table.ts';
 import { exitForWriteFailure, isWriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
@@ -117,7 +118,9 @@ function addConfig(program: Command): void {
       const loaded = configurationOf(options);
       if (loaded.type === 'bad') return;
       for (const notice of loaded.notices) process.stderr.write(`flotilla: ${notice}\n`);
-      const rows = loaded.settings.map(({ path, value, source }) => [path, JSON.stringify(value), source] as const);
+      const rows = loaded.settings.map(
+        ({ path, value, source }) => [oneWord(path), oneWord(JSON.stringify(value)), source] as const,
+      );
       const widths = [0, 1].map((column) => Math.min(60, Math.max(...rows.map((row) => (row[column] ?? '').length))));
       for (const [path, value, source] of rows) {
         process.stdout.write(`${path.padEnd(widths[0] ?? 0)}  ${value.padEnd(widths[1] ?? 0)}  ${source}\n`);

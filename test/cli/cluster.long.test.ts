@@ -156,9 +156,9 @@ describe('the lists', () => {
     expect(ran).toMatchObject(done);
     const members = 'n1, n2 (4 behind), n3 (in doubt), n4 (learner)';
     expect(ran.stdout).toBe(
-      'partition  leader  term  keys  bytes   replicas\n' +
-        `1          n1      7     12    3.4 kB  ${members}\n` +
-        `2          none    7     ?     ?       ${members}\n`,
+      'partition  leader  term  keys  bytes  unit  replicas\n' +
+        `1          n1      7     12    3.4    kB    ${members}\n` +
+        `2          none    7     ?     ?      -     ${members}\n`,
     );
     expect(JSON.parse((await flotilla(['partition', 'ls', '--json'], cluster)).stdout)).toEqual(partitions);
   });
@@ -173,7 +173,7 @@ describe('the lists', () => {
     expect(listed.stdout).toContain('n2 (lag unknown), n3 (unreachable)\n');
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0, lag: 9 };
     const moving = await flotilla(['ops'], () => ok({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }));
-    expect(moving.stdout).toMatch(/catch up +0% +unknown /);
+    expect(moving.stdout).toMatch(/catch_up +0% +unknown /);
   });
 
   it('show replica moves and what blocks them', async () => {
@@ -185,8 +185,8 @@ describe('the lists', () => {
     expect(ran).toMatchObject({ ...done, asked: ['GET /v1/cluster/operations'] });
     expect(ran.stdout).toBe(
       'partition  reason  from  to  step      done  lag  since                     blocked by\n' +
-        '3          join    n1    n4  catch up  99%   12   2026-01-02T03:04:05.006Z\n' +
-        '12         join          n4  waiting   0%    12   2026-01-02T03:04:05.006Z  n4 is down\n',
+        '3          join    n1    n4  catch_up  99%   12   2026-01-02T03:04:05.006Z\n' +
+        '12         join    -     n4  waiting   0%    12   2026-01-02T03:04:05.006Z  n4 is down\n',
     );
     expect(JSON.parse((await flotilla(['ops', '--json'], moving)).stdout)).toEqual([{ ...move, since }, held]);
     expect((await flotilla(['ops'], () => ok({ operations: [] }))).stdout).toBe('nothing moves\n');
@@ -214,11 +214,14 @@ describe('a node that holds only a replica of the metadata group', () => {
       url.pathname in bodies ? ok(bodies[url.pathname]) : refusal('forbidden');
 
   it.each([
-    ['status', /n4 +down .* 0 \+ metadata\nmetadata group: led by n1; .*n4 \(unreachable\)\n/],
-    ['node ls', /n4 +down .* 0 \+ metadata\n/],
-  ])('is shown by "%s"', async (line, expected) => {
+    ['status', 'stdout'],
+    ['node ls', 'stderr'],
+    ['partition ls', 'stderr'],
+  ] as const)('is shown by "%s" on %s', async (line, stream) => {
     const script = serving({ '/v1/cluster': { nodes: [dead], metadata }, '/v1/cluster/partitions': [] });
-    expect((await flotilla(line.split(' '), script)).stdout).toMatch(expected);
+    const ran = await flotilla(line.split(' '), script);
+    expect(ran[stream]).toMatch(/metadata group: led by n1; .*n4 \(unreachable\)\n/);
+    expect(ran.stdout.includes('metadata')).toBe(stream === 'stdout');
   });
 
   it('is counted by doctor, also if the responding node runs an earlier release', async () => {

@@ -96,7 +96,7 @@ it("cancels a running job, and the next job of its key runs; shows the queue's w
   await started.opened;
   const { stdout } = await flotilla(['queue', 'show', 'shop:orders']);
   expect(stdout).toMatch(new RegExp(`^shop:orders +1 +1 +1 +0 +- +1 +no$[^]* ${process.pid} +3$`, 'm'));
-  expect(stdout).toMatch(/^nightly +30 2 1 1 \* \(Europe\/Berlin\) +\d{4}-01-01T01:30/m);
+  expect(stdout).toMatch(/^nightly +30_2_1_1_\*_\(Europe\/Berlin\) +\d{4}-01-01T01:30/m);
   expect(await json(['queue', 'cancel', 'shop:orders', 'first'])).toEqual([{ queue: 'shop:orders', cancelled: 1 }]);
   await expect.poll(() => ran).toEqual(['first', 'second']);
 });

@@ -136,9 +136,9 @@ export function runWhoami(flags: ClientFlags): Promise<void> {
     const rows = [
       ['name', self.name],
       ['id', self.id ?? '-'],
-      ['roles', listed(self.roles)],
-      ['read', prefixes(self.read)],
-      ['write', prefixes(self.write)],
+      ['roles', self.roles.join(', ') || '-'],
+      ['read', prefixes(self.read, 'all keys').join(', ') || '-'],
+      ['write', prefixes(self.write, 'all keys').join(', ') || '-'],
       ['expires', self.expiresAt?.toISOString() ?? 'never'],
     ];
     const note = self.required ? [] : ['This node does not require tokens.'];
@@ -155,18 +155,18 @@ function notFound(kind: 'role' | 'token', name: string): void {
 function roleLines(roles: readonly Role[]): string[] {
   const rows = roles.map(({ name, read, write, rate, builtIn }) => [
     name,
-    prefixes(read),
-    prefixes(write),
+    prefixes(read, 'all').join(','),
+    prefixes(write, 'all').join(','),
     builtIn ? 'built in' : rate === undefined ? '' : `${rate} operations/s`,
   ]);
-  return table([['ROLE', 'READ', 'WRITE', ''], ...rows]);
+  return table([['ROLE', 'READ', 'WRITE', 'NOTE'], ...rows]);
 }
 
 function tokenLines(tokens: readonly TokenInfo[]): string[] {
   const rows = tokens.map(({ id, name, roles, createdAt, expiresAt }) => [
     id,
     name,
-    listed(roles),
+    roles.join(','),
     createdAt.toISOString(),
     expiresAt?.toISOString() ?? 'never',
   ]);
@@ -186,14 +186,10 @@ function statusLines({ state, nodes, blockers, warnings }: AuthStatus): string[]
   ];
 }
 
-/** Quoted, so that spaces show and no prefix can be mistaken for "all keys". */
-function prefixes(keys: readonly Key[]): string {
+/** Quoted, so that spaces show and no prefix can be mistaken for `all`, which stands for the empty one. */
+function prefixes(keys: readonly Key[], all: string): string[] {
   const shown = (key: Key): string => (typeof key === 'string' ? JSON.stringify(key) : `"${escapeField(key)}"`);
-  return listed(keys.map((key) => (key.length === 0 ? 'all keys' : shown(key))));
-}
-
-function listed(words: readonly string[]): string {
-  return words.length === 0 ? '-' : words.join(', ');
+  return keys.map((key) => (key.length === 0 ? all : shown(key)));
 }
 
 function withJsonGrants(holder: Grants): object {

@@ -59,7 +59,7 @@ function rowText(row: ListedRow): string {
   if (row.type === 'corrupt') return '';
   if (row.type === 'gap') return columns(row.time, `gap until ${row.until}`);
   const note = row.restorable ? '' : 'cannot be restored';
-  if (row.type === 'current') return columns(row.time, 'current', '', '', note);
+  if (row.type === 'current') return columns(row.time, 'current', '-', '-', note);
   return columns(row.time, row.type, formatCount(row.puts), row.type === 'base' ? '-' : formatCount(row.deletes), note);
 }
 

@@ -16,7 +16,7 @@ export function historyLines({ samples, partitions, missing }: ClusterHistory): 
     .slice(0, shownPartitionsMax)
     .map(({ id, readsPerSecond, writesPerSecond }) => [String(id), shown(readsPerSecond), shown(writesPerSecond)]);
   return [
-    ...table([['time', 'operations/s', 'errors/s', 'p99 ms', 'fsync p99 ms', 'unreachable'], ...rows]),
+    ...table([['time', 'operations/s', 'errors/s', 'p99-ms', 'fsync-p99-ms', 'unreachable'], ...rows]),
     '',
     ...(busiest.length === 0 ? ['no partition is busy'] : table([['partition', 'reads/s', 'writes/s'], ...busiest])),
     ...(missing.length === 0 ? [] : [`not included, unreachable or not upgraded: ${escapeField(missing.join(', '))}`]),

@@ -2,22 +2,18 @@
 import { nameGroup } from '../../base/replication.ts';
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
-import { table } from '../terminal/table.ts';
+import { oneWord, table } from '../terminal/table.ts';
 import { lacksVoter } from './groups.ts';
 
 /** About one screen. Further moves are only counted. */
 const shownMovesMax = 40;
 
 export function nodeLines(nodes: readonly NodeStatus[]): string[] {
-  const rows = nodes.map(({ nodeId, state, http, peer, leads, replicas, holdsMetadata, labels }) => {
-    const pairs = Object.entries(labels).map(([name, value]) => `${name}=${value}`);
-    return [nodeId, state, http, peer, String(leads), replicaCount(replicas, holdsMetadata), pairs.join(' ')];
+  const rows = nodes.map(({ nodeId, state, http, peer, leads, replicas, labels }) => {
+    const pairs = Object.entries(labels).map(([name, value]) => oneWord(`${name}=${value}`));
+    return [nodeId, state, http, peer, String(leads), String(replicas), pairs.join(' ')];
   });
   return table([['node', 'state', 'API', 'peer', 'leads', 'replicas', 'labels'], ...rows]);
-}
-
-export function replicaCount(replicas: number, holdsMetadata = false): string {
-  return holdsMetadata ? `${replicas} + metadata` : String(replicas);
 }
 
 /** Returns no line while the group has a leader and all its voters. */
@@ -33,10 +29,10 @@ export function partitionLines(partitions: readonly PartitionStatus[]): string[]
     leader ?? 'none',
     String(term),
     keys === undefined ? '?' : String(keys),
-    bytes === undefined ? '?' : shownBytes(bytes),
+    ...(bytes === undefined ? ['?', ''] : byteCells(bytes)),
     replicas.map(describeReplica).join(', '),
   ]);
-  return table([['partition', 'leader', 'term', 'keys', 'bytes', 'replicas'], ...rows]);
+  return table([['partition', 'leader', 'term', 'keys', 'bytes', 'unit', 'replicas'], ...rows]);
 }
 
 /** Until a replica answers the current leader, its `matchIndex` is 0 and its `lag` is only a lower bound. */
@@ -82,9 +78,9 @@ export function operationLines(operations: readonly Operation[]): string[] {
   const rows = operations.map(({ partition, reason, from, to, step, progress, lag, since, blockedBy = '' }) => [
     String(partition),
     reason,
-    from.join(', '),
-    to.join(', '),
-    step.replace('_', ' '),
+    from.join(','),
+    to.join(','),
+    step,
     `${Math.floor(progress * 100)}%`,
     step === 'catch_up' && progress === 0 ? 'unknown' : String(lag),
     since.toISOString(),
@@ -102,11 +98,15 @@ function percent(share: number): string {
   return `${(share * 100).toFixed(1)}%`;
 }
 
-/** Decimal units, with one decimal place from 1 kB. */
 export function shownBytes(bytes: number): string {
+  return byteCells(bytes).join(' ');
+}
+
+/** Decimal units, with one decimal place from 1 kB. */
+export function byteCells(bytes: number): [amount: string, unit: string] {
   const units = ['B', 'kB', 'MB', 'GB', 'TB'];
   // 999,950 is 1.0 MB, not 1000.0 kB.
   const unit = units.findIndex((_, power) => bytes / 1000 ** power < (power === 0 ? 1000 : 999.95));
   const power = unit === -1 ? units.length - 1 : unit;
-  return `${power === 0 ? bytes : (bytes / 1000 ** power).toFixed(1)} ${units[power] ?? ''}`;
+  return [(bytes / 1000 ** power).toFixed(power === 0 ? 0 : 1), units[power] ?? ''];
 }

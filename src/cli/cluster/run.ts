@@ -1,6 +1,6 @@
 /** Runs the commands that manage a cluster. */
 import { ClusterCalls } from '../../client/admin/cluster.ts';
-import type { Plan, UpgradeStatus } from '../../client/connect.ts';
+import type { PartitionStatus, Plan, UpgradeStatus } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { historyLines } from './history-lines.ts';
@@ -31,8 +31,9 @@ export const oldNodeAdvice = 'That node has not been upgraded yet. Pass an upgra
 
 export async function runNodeList(flags: ClientFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { nodes } = await store.status();
-    return printLines(flags, nodes, nodeLines(nodes));
+    const { nodes, metadata } = await store.status();
+    await printLines(flags, nodes, nodeLines(nodes));
+    reportMetadataGroup(metadata, flags);
   });
 }
 
@@ -71,8 +72,14 @@ export async function runRebalance(flags: ChangeFlags): Promise<void> {
 export async function runPartitionList(flags: ClientFlags): Promise<void> {
   await withStore(flags, async (store) => {
     const { partitions, metadata } = await store.status();
-    return printLines(flags, partitions, [...partitionLines(partitions), ...metadataLines(metadata)]);
+    await printLines(flags, partitions, partitionLines(partitions));
+    reportMetadataGroup(metadata, flags);
   });
+}
+
+/** On stderr, because a script would take the line for a row of the table. */
+function reportMetadataGroup(metadata: PartitionStatus | undefined, { json }: ClientFlags): void {
+  if (json !== true) metadataLines(metadata).forEach(printNotice);
 }
 
 export async function runPartitionTransfer(

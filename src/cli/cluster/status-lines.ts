@@ -2,15 +2,15 @@
 import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import type { NodeStatus, ReplicationStatus, StoreStatus } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
-import { table } from '../terminal/table.ts';
-import { metadataLines, replicaCount } from './lines.ts';
+import { oneWord, table } from '../terminal/table.ts';
+import { metadataLines } from './lines.ts';
 
 export interface MeasuredStatus extends StoreStatus {
   readonly nodes: readonly (NodeStatus & { readonly roundTripsMs?: Readonly<Record<string, number>> | undefined })[];
 }
 
 export function statusLines(status: MeasuredStatus): string[] {
-  const { name, nodes, partitions, metadata, replication, survival, leaderZones } = status;
+  const { name, nodes, partitions, replication, survival, leaderZones } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
@@ -22,7 +22,7 @@ export function statusLines(status: MeasuredStatus): string[] {
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...missingNodes(partitions),
     ...(leaderZones === undefined ? [] : [`leader zones: ${escapeField(leaderZones.join(', '))}`]),
-    ...metadataLines(metadata),
+    ...metadataSummary(status),
     ...(survival === undefined ? [] : [`fault tolerance: ${escapeField(survival.summary)}`]),
     ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
     ...singleCopyWarning(status),
@@ -33,17 +33,26 @@ export function statusLines(status: MeasuredStatus): string[] {
 function nodeTable({ nodes }: MeasuredStatus): string[] {
   const hasZones = nodes.some(({ labels }) => labels['zone'] !== undefined);
   const hasRoundTrips = nodes.some(({ roundTripsMs }) => roundTripsMs !== undefined);
-  const rows = nodes.map(({ nodeId, state, http, embedded, leads, replicas, holdsMetadata, labels, roundTripsMs }) => [
+  const rows = nodes.map(({ nodeId, state, http, embedded, leads, replicas, labels, roundTripsMs }) => [
     nodeId,
     state,
     embedded === true ? 'embedded' : http,
     String(leads),
-    replicaCount(replicas, holdsMetadata),
-    ...(hasZones ? [labels['zone'] ?? '-'] : []),
+    String(replicas),
+    ...(hasZones ? [oneWord(labels['zone'] ?? '')] : []),
     summarizeRoundTrips(roundTripsMs ?? {}, nodes).join(', '),
   ]);
   const optional = [...(hasZones ? ['zone'] : []), ...(hasRoundTrips ? ['round trips'] : [])];
   return table([['node', 'state', 'API', 'leads', 'replicas', ...optional], ...rows]);
+}
+
+/** The table counts only partitions, so a node with 0 replicas may still be needed. No line if every node has one. */
+function metadataSummary({ nodes, metadata }: StoreStatus): string[] {
+  const problems = metadataLines(metadata);
+  const members = nodes.filter(({ state }) => state !== 'removed');
+  const holders = members.filter(({ holdsMetadata }) => holdsMetadata === true).map(({ nodeId }) => nodeId);
+  if (problems.length > 0 || holders.length === 0 || holders.length === members.length) return problems;
+  return [`replicas of the metadata group: ${holders.join(', ')}`];
 }
 
 /** Names the nodes that the partitions without a leader wait for. Returns no line if there are none. */

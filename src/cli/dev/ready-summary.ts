@@ -1,7 +1,7 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
 import { killCommand } from '../../base/platform.ts';
 import { shortPath } from '../terminal/report.ts';
-import { alignColumns } from '../terminal/table.ts';
+import { table } from '../terminal/table.ts';
 import { version } from '../../base/version.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import type { DevNode } from './dev.ts';
@@ -27,7 +27,7 @@ export async function readySummary(options: ReadySummaryOptions): Promise<string
   const leads = new Map<string | null, number>();
   for (const leader of leaders.values()) leads.set(leader, (leads.get(leader) ?? 0) + 1);
   const others = (await otherNodes({ client, nodes, asked: first })) ?? [];
-  const headings = ['node', 'process', 'page and API', 'data', 'log', 'leads'];
+  const headings = ['node', 'process', 'page/API', 'data', 'log', 'leads'];
   const rows = nodes.map(({ config, logFile, process: { pid } }) => [
     config.nodeId,
     String(pid),
@@ -47,7 +47,7 @@ export async function readySummary(options: ReadySummaryOptions): Promise<string
     '',
     `Flotilla ${version()}: ${state}`,
     '',
-    ...alignColumns([headings, ...rows], '   ').map((row) => `  ${row}`),
+    ...table([headings, ...rows], '   ').map((row) => `  ${row}`),
     ...others
       .filter(({ state }) => state !== 'removed')
       .map(

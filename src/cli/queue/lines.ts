@@ -37,7 +37,7 @@ export function workerLines(workers: readonly WorkerInfo[]): string[] {
 export function scheduleLines(schedules: readonly ScheduleInfo[]): string[] {
   const rows = schedules.map(({ name, cron, timeZone, everyMs, nextAt }) => [
     name,
-    everyMs === undefined ? `${asText(cron)} (${asText(timeZone)})` : `every ${formatInterval(everyMs)}`,
+    joinWords(everyMs === undefined ? `${asText(cron)} (${asText(timeZone)})` : `every ${formatInterval(everyMs)}`),
     timeText(nextAt) ?? '-',
   ]);
   return rows.length === 0 ? [] : ['', ...table([['SCHEDULE', 'REPEATS', 'NEXT'], ...rows])];
@@ -52,8 +52,7 @@ export function jobListLines(jobs: readonly JobInfo[]): string[] {
     asText(job.attempts),
     timeText(job.dueAt ?? job.failedAt ?? job.completedAt) ?? '-',
     shortened(JSON.stringify(job.state === 'completed' ? job.result : job.data)),
-    shortened(job.error),
-    ...(hasKeys ? [shortened(job.key)] : []),
+    ...(hasKeys ? [joinWords(shortened(job.error)), shortened(job.key)] : [shortened(job.error)]),
   ]);
   return table([['ID', 'STATE', 'ATTEMPTS', 'TIME', 'DATA', 'ERROR', ...(hasKeys ? ['KEY'] : [])], ...rows]);
 }
@@ -97,6 +96,11 @@ function formatInterval(ms: number): string {
 
 function timeText(at: Date | undefined): string | undefined {
   return at === undefined || Number.isNaN(at.getTime()) ? undefined : at.toISOString();
+}
+
+/** For a phrase before the last column. It reads better than the escapes that keep names and data exact. */
+function joinWords(phrase: string): string {
+  return phrase.replaceAll(' ', '_');
 }
 
 function shortened(value: unknown): string {

@@ -2,16 +2,16 @@
 import type { Decision } from '../../server/recovery/decide.ts';
 import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
 import { votersOf, type SurvivingReplica, type Verdict } from '../../server/recovery/verdicts.ts';
-import { shownBytes } from '../cluster/lines.ts';
+import { byteCells } from '../cluster/lines.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
 
-const headings = ['partition', 'voters', 'left', 'log ends at', 'committed to', 'keys', 'bytes'];
+const headings = ['partition', 'voters', 'left', 'last-index', 'last-term', 'committed', 'keys', 'bytes', 'unit'];
 
 export function surveyLines({ replicas }: Survey): string[] {
   const rows = replicas.map((replica) => [
     String(replica.partition),
-    votersOf(replica).join(' '),
+    votersOf(replica).join(','),
     ...replicaCells(replica),
   ]);
   return table([headings.filter((heading) => heading !== 'left'), ...rows]);
@@ -20,10 +20,12 @@ export function surveyLines({ replicas }: Survey): string[] {
 export function decisionLines({ verdicts, lost, emptied }: Decision): string[] {
   const rows = verdicts.map((verdict) => {
     const best = bestOf(verdict);
-    const left = verdict.held.map(({ nodeId }) => nodeId).join(' ');
-    const cells = best === undefined ? ['', left, '', '', '', ''] : [votersOf(best.replica).join(' '), left];
-    const more = best === undefined ? [] : replicaCells(best.replica);
-    return [String(verdict.partition), ...cells, ...more, outcome(verdict, emptied.includes(verdict.partition))];
+    const left = verdict.held.map(({ nodeId }) => nodeId).join(',');
+    const cells =
+      best === undefined
+        ? ['', left, '', '', '', '', '', '']
+        : [votersOf(best.replica).join(','), left, ...replicaCells(best.replica)];
+    return [String(verdict.partition), ...cells, outcome(verdict, emptied.includes(verdict.partition))];
   });
   return [
     ...table([[...headings, 'action'], ...rows]),
@@ -41,7 +43,7 @@ function bestOf(verdict: Verdict): SurvivingReplica | undefined {
 }
 
 function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: SurveyedReplica): string[] {
-  return [`${lastIndex} (term ${lastTerm})`, String(appliedIndex), String(keys), shownBytes(bytes)];
+  return [...[lastIndex, lastTerm, appliedIndex, keys].map(String), ...byteCells(bytes)];
 }
 
 function outcome(verdict: Verdict, isEmptied: boolean): string {

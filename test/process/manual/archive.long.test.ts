@@ -75,7 +75,7 @@ test('a mistake is found and undone, and a point is restored with the newest tok
   expect(await shell.run(page.block('List and verify'))).toMatch(/\nverified \d points of cluster/);
   const listing = await shell.run(guide.block('Find the point'));
   expect(guide.markdown).toContain(listing.split('\n')[0]);
-  expect(listing).toMatch(/Z {2}base +3 +-\n(.*Z {2}increment .*\n)+.*Z {2}current\n$/);
+  expect(listing).toMatch(/Z {2}base +3 +-\n(.*Z {2}increment .*\n)+.*Z {2}current +- +-\n$/);
   const [point] = /^\S+Z/m.exec(listing)!;
   shell.replace(/2030-\S+Z|'10m ago'/g, point);
   expect(await shell.run(guide.block('Compare'))).toContain('before/user/2');

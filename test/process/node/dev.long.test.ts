@@ -61,7 +61,7 @@ describe('flotilla dev', () => {
     );
     const rows = block.split('\n').filter((line) => /^ {2}(node|n\d) /.test(line));
     expect(rows).toHaveLength(4);
-    for (const column of ['process', 'page and API', 'data', 'log', 'leads']) {
+    for (const column of ['process', 'page/API', 'data', 'log', 'leads']) {
       const starts = rows[0]?.indexOf(column) ?? -1;
       for (const row of rows.slice(1)) expect(row.slice(starts - 1, starts + 1)).toMatch(/^ \S$/);
     }

@@ -25,8 +25,19 @@ export async function runShellScripts(build: string): Promise<void> {
       script: join(build, 'dist/flotilla.js'),
       environment: { ...options?.environment, FLOTILLA_SERVER: urls.join() },
     });
+  await readColumns(flotilla);
   await deleteWhileRewritten(flotilla, store);
   await passEmptyVariables(flotilla, store, join(cluster.dataRoot, 'certificates'));
+}
+
+async function readColumns(flotilla: Flotilla): Promise<void> {
+  /** As `awk` splits them. */
+  const fieldsOf = async (words: readonly string[], line: number): Promise<string[] | undefined> => {
+    const { stdout } = await flotilla([...words, '--timeout', '60s']).finished;
+    return stdout.split('\n')[line]?.trim().split(/ +/);
+  };
+  expect.soft((await fieldsOf(['node', 'ls'], 1))?.slice(5).sort()).toEqual(['1', 'rack=7', 'zone=a']);
+  expect.soft((await fieldsOf(['partition', 'ls'], 1))?.slice(5)).toEqual(['B', 'n1']);
 }
 
 async function deleteWhileRewritten(flotilla: Flotilla, store: Store): Promise<void> {
