@@ -6,6 +6,8 @@
  * A node needs the settings explained in `testing/node-process.ts`, which must be in place before Node.js starts.
  * `flotilla start` therefore starts it again. BusyBox has no `env -S` with which the first line could do that.
  */
+import { fileURLToPath } from 'node:url';
+
 const nodeFlags = ['--heap-growing-percent=100', '--max-semi-space-size=32'];
 const nodeEnvironment = {
   ...process.env,
@@ -37,8 +39,9 @@ function restart() {
   } catch (error) {
     reason = error.message;
   }
+  const launcher = fileURLToPath(new URL('flotilla.js', import.meta.url));
   // `main.ts` logs it, so that it has the format of the node's other lines.
   globalThis.flotillaLaunchNotice =
     `the node runs without its memory settings, because the command cannot replace its process (${reason}). ` +
-    "To apply them, start the node with the package's src/flotilla.js";
+    `To apply them, run ${launcher} in place of the flotilla command`;
 }

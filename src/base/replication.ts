@@ -12,3 +12,8 @@ export const partitionsMax = 4096;
 export function nameGroup(partition: number): string {
   return partition === 0 ? 'the metadata group' : `partition ${partition}`;
 }
+
+/** For a node's message, which may use the number. */
+export function withGroupName(message: string): string {
+  return message.replaceAll(/\bpartition 0\b/g, nameGroup(0));
+}

@@ -93,7 +93,8 @@ export function describeSurvival({ nodes, zones }: Survival, partitions: number)
   const count = nodes === 0 ? 'no node may fail' : `${nodes} ${nodes === 1 ? 'node' : 'nodes'} may fail`;
   const safe = zones.filter(({ mayFail, down }) => mayFail && !down);
   const safeNames = `${safe.length > 1 ? 'any one of ' : ''}${nameZones(safe, 'and')}`;
-  const withZones = nodes === 0 ? `not every node may fail, but ${safeNames} may` : `${count}, or ${safeNames}`;
+  const exception = `but some nodes outside ${safe.length > 1 ? 'them' : 'it'} must not`;
+  const withZones = nodes === 0 ? `${safeNames} may fail, ${exception}` : `${count}, or ${safeNames}`;
   return [safe.length === 0 ? count : withZones, ...describeZoneLosses(zones, partitions)].join('; ');
 }
 
@@ -110,10 +111,15 @@ export function describeZoneLosses(zones: readonly ZoneSurvival[], partitions: n
 /** For example "2 of 6 partitions and the metadata group". Undefined if no group is affected. */
 export function describeOutage({ partitions, metadata }: Outage, total: number): string | undefined {
   const parts: string[] = [];
-  if (partitions > 0)
-    parts.push(`${partitions} of ${total.toLocaleString('en-US')} partition${total === 1 ? '' : 's'}`);
+  if (partitions > 0) parts.push(describePartitions(partitions, total));
   if (metadata) parts.push('the metadata group');
   return parts.length === 0 ? undefined : parts.join(' and ');
+}
+
+/** For example "2 of 6 partitions". `count` is above 0. */
+export function describePartitions(count: number, total: number): string {
+  if (total === 1) return 'the only partition';
+  return `${count.toLocaleString('en-US')} of ${total.toLocaleString('en-US')} partitions`;
 }
 
 /** For example "zone a", "zones a, b and c" or "zone a or b". A name that is not a plain word is quoted. */

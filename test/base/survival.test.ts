@@ -34,10 +34,10 @@ describe('what a cluster survives', () => {
     ['no node may fail: a quorum is already lost', ['a1 b1 c1', 'a2 b2 c1'], ['a1', 'b1']],
     ['1 node may fail, or any one of zones a, b and c', ['a1 b1 c1', 'a2 b2 c1']],
     ['1 node may fail, or zone b; losing zone a would stop the metadata group', ['a1 a2 b1', 'a1 b1 n1']],
-    ['1 node may fail; losing zone a or b would stop 1 of 1 partition', ['a1 b1 n1', 'a1 a2 b1 b2']],
+    ['1 node may fail; losing zone a or b would stop the only partition', ['a1 b1 n1', 'a1 a2 b1 b2']],
     ['no node may fail; losing zone a or b would stop the metadata group', ['a1 b1 c1', 'a1 b1 n1'], ['c1']],
     [
-      'not every node may fail, but zone a may; losing zone b or c would stop 1 of 1 partition',
+      'zone a may fail, but some nodes outside it must not; losing zone b or c would stop the only partition',
       ['a1 b1 c1', 'a2 b1 c1'],
       ['a2'],
     ],

@@ -87,7 +87,8 @@ describe.each([
     expect(await closed).toEqual([0, null]);
     const lines = logged().trimEnd().split('\n');
     const messages = lines.map((line) => (JSON.parse(line) as { msg: string }).msg);
-    expect(messages.filter((message) => message.includes('memory settings'))).toHaveLength(hasSettings ? 0 : 1);
+    const notices = messages.filter((message) => message.includes('memory settings'));
+    expect(notices).toEqual(hasSettings ? [] : [expect.stringContaining(join(root, 'src/flotilla.js'))]);
   });
 });
 

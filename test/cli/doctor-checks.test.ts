@@ -68,8 +68,10 @@ function observation(changes: Changes): Observation {
   };
 }
 
+/** Without the check of hosts, which repeats a lack of redundancy and has its own tests. */
 function problems(changes: Changes): string[] {
-  return diagnose(observation(changes)).flatMap((finding) =>
+  const findings = diagnose(observation(changes)).filter(({ check }) => check !== 'hosts');
+  return findings.flatMap((finding) =>
     finding.level === 'ok' ? [] : `${finding.level} ${finding.check}: ${finding.message} | ${finding.advice}`,
   );
 }
@@ -105,7 +107,10 @@ it.each<[Changes, RegExp]>([
   [{ node: { state: 'joining' }, ...dead }, /^warn reachability: n2 is joining and down .*node drain n2/],
   [{ probe: { ...ready, nodeId: 'n3' } }, /^fail reachability: .*but n3 responds there/],
   [{ probe: { ...ready, reasons: ['a', 'b'] } }, /^warn reachability: n2 is not ready: a \(and 1 more\)/],
-  [{ partition: { leader: null } }, /^fail redundancy: no leader in 1 of 1 partition.*recovery\.md#a-partition-has-no/],
+  [
+    { partition: { leader: null } },
+    /^fail redundancy: no leader in the only partition.*recovery\.md#a-partition-has-no/,
+  ],
   [{ partition: { leader: null }, replica: { state: 'unreachable' } }, /^fail redundancy: .*; n2 is unreachable/],
   [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
   [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
@@ -241,7 +246,8 @@ it.each<[string, Changes]>([
   expect(problems(changes)).toEqual([expect.stringContaining(expected)]);
 });
 
-it('lets no node fail while the metadata group has two voters', () => {
-  const finding = diagnose(observation(withMetadata(['ok', 'ok']))).find(({ check }) => check === 'redundancy');
-  expect(finding?.message).toContain('0 nodes may fail');
+it('warns that no node may fail while the metadata group has two voters', () => {
+  expect(problems(withMetadata(['ok', 'ok']))).toContainEqual(
+    expect.stringContaining('warn redundancy: there are only two copies of the metadata group, so neither may fail'),
+  );
 });

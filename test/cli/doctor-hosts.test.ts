@@ -35,12 +35,18 @@ const three = { nodes: 'a1 a2 a3', partitions: ['a1 a2 a3'] };
 
 it.each<[Setup, RegExp]>([
   [{ nodes: six, partitions: ['a1 b1 c1', 'a2 b2 c2'] }, /^ok \| 1 of 3 hosts may fail$/],
-  [{ nodes: six, partitions: ['a1 b1 c1', 'a2 b2 c2'], down: 'c2' }, /^ok \| 0 of 3 hosts/],
+  [
+    { nodes: six, partitions: ['a1 b1 c1', 'a2 b2 c2'], down: 'c2' },
+    /^warn \| no host may fail: losing one can stop 1 of 2 partitions \|/,
+  ],
   [{ nodes: six, partitions: ['a1 a2 b1 b2 c1'] }, /^ok \| 1 of 3 hosts/],
   [{ nodes: 'a1 b1 c1 d1 e1', partitions: ['a1 b1 c1 d1 e1'] }, /^ok \| 2 of 5 hosts/],
   [{ nodes: six, partitions: ['a1 a2 c1', 'a2 b2 c2'] }, /^warn \| no host may fail.* 1 of 2 partitions.*flotilla ops/],
   [{ nodes: 'a1 a2 b1', partitions: ['a1 a2 b1'] }, /^warn .*span only 2 hosts/],
-  [{ nodes: six, partitions: ['a1 b1 c1'], metadata: 'a2 b2 c2', down: 'c2' }, /^ok \| 0 of 3 hosts/],
+  [
+    { nodes: six, partitions: ['a1 b1 c1'], metadata: 'a2 b2 c2', down: 'c2' },
+    /^warn \| no host may fail: losing one can stop the metadata group \|/,
+  ],
   [{ nodes: six, partitions: ['a1 b1 c1'], metadata: 'a1 a2 c2' }, /^warn .*a majority in the metadata group/],
   [three, /^warn .*span only 1 host\./],
   [{ ...three, labelled: true }, /^ok \| 1 of 3 hosts/],

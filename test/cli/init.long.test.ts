@@ -29,11 +29,17 @@ const reserves = (nodes: number) => ({
   diskFreeBytesStop: nodes * defaults.storage.diskFreeBytesStop,
 });
 
+test('nodes on this machine are started where they are', async () => {
+  const { stdout } = await flotilla('init --nodes a=localhost,b=127.0.0.2 --out c');
+  expect(withSlashes(stdout)).toMatch(/ start --config c\/b\/config.json$/m);
+  expect(stdout).not.toContain('Copy');
+});
+
 test('the flags shape the cluster and its certificates', async () => {
   const flags = '--cluster-name shop --partitions 5 --alt-names LB.example.com,::1 --days 10';
   const { code, stdout } = await flotilla(`init --nodes a=h1,b=h2, --nodes c=h3,d=h4 --out c ${flags}`);
   expect(code).toBe(0);
-  expect(withSlashes(stdout)).toMatch(/ start --config c\/d\/config.json$/m);
+  expect(withSlashes(stdout)).toMatch(/^Copy each [^]*^ {2}flotilla start --config d\/config.json {2}# on h4$/m);
   expect(stdout).not.toMatch(/flt_|PRIVATE/);
   expect(JSON.parse(read('c/d/config.json'))).toMatchObject({
     clusterName: 'shop',

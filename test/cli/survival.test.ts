@@ -19,7 +19,7 @@ it.each<[string, Parameters<typeof statusOf>, RegExp]>([
   [
     'a drained zone',
     [crowded, { c1: 'removed' }],
-    /^warn \| losing zone a would stop the metadata group; losing zone b would stop 1 of 1 partition \| .*three zones/,
+    /^warn \| losing zone a would stop the metadata group; losing zone b would stop the only partition \| .*three zones/,
   ],
   ['a draining zone', [crowded, { c1: 'draining' }], /^warn .*Add a node in another zone/],
   [

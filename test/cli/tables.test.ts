@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
 import { historyLines } from '../../src/cli/cluster/history-lines.ts';
-import { nodeLines, operationLines, partitionLines } from '../../src/cli/cluster/lines.ts';
+import { eventLines, nodeLines, operationLines, partitionLines } from '../../src/cli/cluster/lines.ts';
 import { statusLines } from '../../src/cli/cluster/status-lines.ts';
 import { jobListLines, queueLines, scheduleLines, workerLines } from '../../src/cli/queue/lines.ts';
 import { surveyLines } from '../../src/cli/recover/lines.ts';
@@ -137,4 +137,16 @@ it('status names the nodes that hold the metadata group, if not all do', () => {
   expect(statusLines({ ...status, nodes: [node] }).join('\n')).not.toContain('metadata');
   const other = { ...node, nodeId: 'n2', holdsMetadata: false };
   expect(statusLines({ ...status, nodes: [node, other] })).toContain('replicas of the metadata group: n1');
+});
+
+it('ops and events call partition 0 the metadata group', () => {
+  const move = { reason: 'join', step: 'waiting', progress: 0, lag: 0, since: at, from: [], to: ['n2'] } as const;
+  expect(operationLines([{ ...move, partition: 0 }])[1]).toMatch(/^metadata +join/);
+  const events = [0, 10].map((partition) => {
+    return { id: 'e', at, type: 'election', partition, detail: `n1 leads partition ${partition} in term 2` } as const;
+  });
+  expect(wordsOf(eventLines(events)).slice(1)).toEqual([
+    `${time} election n1 leads the metadata group in term 2`,
+    `${time} election n1 leads partition 10 in term 2`,
+  ]);
 });

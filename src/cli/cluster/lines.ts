@@ -1,5 +1,5 @@
 /** Formats nodes, partitions, plans and replica moves for the terminal. */
-import { nameGroup } from '../../base/replication.ts';
+import { nameGroup, withGroupName } from '../../base/replication.ts';
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';
@@ -76,7 +76,7 @@ function moveLine({ partition, from, to, bytes }: PlannedMove): string {
 export function operationLines(operations: readonly Operation[]): string[] {
   if (operations.length === 0) return ['nothing moves'];
   const rows = operations.map(({ partition, reason, from, to, step, progress, lag, since, blockedBy = '' }) => [
-    String(partition),
+    groupCell(partition),
     reason,
     from.join(','),
     to.join(','),
@@ -84,14 +84,20 @@ export function operationLines(operations: readonly Operation[]): string[] {
     `${Math.floor(progress * 100)}%`,
     step === 'catch_up' && progress === 0 ? 'unknown' : String(lag),
     since.toISOString(),
-    blockedBy,
+    withGroupName(blockedBy),
   ]);
   return table([['partition', 'reason', 'from', 'to', 'step', 'done', 'lag', 'since', 'blocked by'], ...rows]);
 }
 
 export function eventLines(events: readonly ClusterEvent[]): string[] {
   if (events.length === 0) return ['no recent events'];
-  return table([['time', 'type', 'detail'], ...events.map(({ at, type, detail }) => [at.toISOString(), type, detail])]);
+  const rows = events.map(({ at, type, detail }) => [at.toISOString(), type, withGroupName(detail)]);
+  return table([['time', 'type', 'detail'], ...rows]);
+}
+
+/** For the column "partition". */
+export function groupCell(partition: number): string {
+  return partition === 0 ? 'metadata' : String(partition);
 }
 
 function percent(share: number): string {

@@ -18,7 +18,7 @@ export const reachability: Check = ({ status: { nodes }, probes, stats }) => {
       const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
       return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
     }),
-    `${nodes.length} of ${countOf(nodes.length, 'node')} ready and reachable from here`,
+    `${nodes.length === 1 ? 'the only node is' : `${nodes.length} of ${nodes.length} nodes`} ready and reachable from here`,
   );
 };
 
@@ -77,6 +77,7 @@ export const redundancy: Check = ({ status }) => {
     replicas.some(({ state, lag }) => state === 'ok' && lag > lagEntriesMax),
   );
   const restoring = describeGroups(status, (group) => 'restoring' in group);
+  const withTwoCopies = describeGroups(status, (group) => votersOf(group).voters.length === 2);
   const listReplicas = 'List the replicas with: flotilla partition ls';
   const listMoves = 'See what is moving or blocked with: flotilla ops';
   const grow = `${nodes.length < 3 ? 'Grow to three nodes, then run' : 'Run'}: flotilla replicas 3`;
@@ -102,6 +103,8 @@ export const redundancy: Check = ({ status }) => {
         warn(`a follower lags far behind in ${lagging}`, `Check the disk and network of its node. ${listReplicas}`),
       copies === 1 && warn('data has one copy, so losing a disk loses data', grow),
       copies > 1 && hasOneMetadataCopy && warn('the metadata group has one copy', listMoves),
+      withTwoCopies !== undefined &&
+        warn(`there are only two copies of ${withTwoCopies}, so neither may fail`, listMoves),
       replication !== undefined &&
         replication.pending > 0 &&
         warn(

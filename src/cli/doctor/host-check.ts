@@ -2,6 +2,7 @@
 import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
 import { votersOf } from '../../base/status-layout.ts';
 import { spareVoters } from '../../base/survival.ts';
+import type { PartitionStatus } from '../../client/connect.ts';
 import { isLoopback } from '../../client/http/addresses.ts';
 import { describeGroups, groupsOf } from '../cluster/groups.ts';
 import { countOf } from '../terminal/report.ts';
@@ -32,10 +33,16 @@ export const hosts: Check = ({ status }) => {
       ),
     ];
   }
-  const tolerated = groupsOf(status).map((group) => {
+  const hostsTolerated = (group: PartitionStatus): number => {
     const voters = votersOf(group);
     let spare = spareVoters(voters);
     return perHost(voters.healthy).filter((count) => (spare -= count) >= 0).length;
-  });
-  return [ok(`${Math.min(hostCount - 1, ...tolerated)} of ${countOf(hostCount, 'host')} may fail`)];
+  };
+  const atRisk = describeGroups(status, (group) => hostsTolerated(group) === 0);
+  if (atRisk !== undefined) {
+    const advice = 'Too few replicas are available. Stop no host until the redundancy check passes.';
+    return [warn(`no host may fail: losing one can stop ${atRisk}`, advice)];
+  }
+  const tolerated = Math.min(hostCount - 1, ...groupsOf(status).map(hostsTolerated));
+  return [ok(`${tolerated} of ${countOf(hostCount, 'host')} may fail`)];
 };

@@ -1,5 +1,6 @@
 /** Runs `flotilla init` and `flotilla cert`, and prints what to do next. No secret is printed. */
 import { join, resolve } from 'node:path';
+import { isLoopback } from '../../base/loopback.ts';
 import { shellQuote } from '../../base/platform.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { nodeDays } from '../../network/pki/certificates.ts';
@@ -161,10 +162,20 @@ function outdatedReserves({ nodes, inventory }: Issued): string[] {
 }
 
 function startLines({ nodes }: Issued, directory: string): string[] {
+  if (nodes.every(({ host }) => isLoopback(host))) {
+    return [
+      'Start each node on this machine. It keeps its data in its directory.',
+      '',
+      ...nodes.map(
+        ({ nodeId }) => `  ${commandName()} start --config ${pathWord(directory, nodeId, nodeFiles.config)}`,
+      ),
+    ];
+  }
   return [
-    "Copy each node's directory to its machine, and start the node there. It keeps its data in that directory.",
+    `Copy each node's directory from ${directory} to its machine, where Flotilla must be installed.`,
+    'Start the node there, from the directory that holds the copy. It keeps its data in the copy.',
     '',
-    ...nodes.map(({ nodeId }) => `  ${commandName()} start --config ${pathWord(directory, nodeId, nodeFiles.config)}`),
+    ...nodes.map(({ nodeId, host }) => `  flotilla start --config ${pathWord(nodeId, nodeFiles.config)}  # on ${host}`),
   ];
 }
 

@@ -2,7 +2,7 @@
 import type { Decision } from '../../server/recovery/decide.ts';
 import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
 import { votersOf, type SurvivingReplica, type Verdict } from '../../server/recovery/verdicts.ts';
-import { byteCells } from '../cluster/lines.ts';
+import { byteCells, groupCell } from '../cluster/lines.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
 
@@ -10,7 +10,7 @@ const headings = ['partition', 'voters', 'left', 'last-index', 'last-term', 'com
 
 export function surveyLines({ replicas }: Survey): string[] {
   const rows = replicas.map((replica) => [
-    String(replica.partition),
+    groupCell(replica.partition),
     votersOf(replica).join(','),
     ...replicaCells(replica),
   ]);
@@ -25,7 +25,7 @@ export function decisionLines({ verdicts, lost, emptied }: Decision): string[] {
       best === undefined
         ? ['', left, '', '', '', '', '', '']
         : [votersOf(best.replica).join(','), left, ...replicaCells(best.replica)];
-    return [String(verdict.partition), ...cells, outcome(verdict, emptied.includes(verdict.partition))];
+    return [groupCell(verdict.partition), ...cells, outcome(verdict, emptied.includes(verdict.partition))];
   });
   return [
     ...table([[...headings, 'action'], ...rows]),

@@ -2,6 +2,7 @@
 import type { Agent } from 'node:http';
 import { asSentence } from '../../api/errors.ts';
 import { finalizeAdvice } from '../../base/feature-levels.ts';
+import { withGroupName } from '../../base/replication.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../../client/connect.ts';
 import { credentialsOf, followTokenFile, type CredentialFlags } from './credentials.ts';
@@ -92,7 +93,8 @@ const rewordings = [
 const embeddedRewording = [finalizeAdvice.cluster, finalizeAdvice.embedded] as const;
 
 function refuse(error: FlotillaError, { data }: ClientFlags): void {
-  const { code, detail, idempotencyKey } = error;
+  const { code, idempotencyKey } = error;
+  const detail = code === 'no_leader' ? withGroupName(error.detail) : error.detail;
   const message =
     idempotencyKey === undefined
       ? detail

@@ -150,7 +150,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     const nodes = status.nodes.map((node) => ({ ...node, labels: { zone: `<b>${node.nodeId}` } }));
     front.node.clusterStatus = () => Promise.resolve({ ...status, nodes });
     await open('');
-    await sees('losing zone "<b>n1" or "<b>n2" would stop 1 of 1 partition');
+    await sees('losing zone "<b>n1" or "<b>n2" would stop the only partition');
     await sees('Add a node in another zone.');
     await tab.expectAccessible();
   });

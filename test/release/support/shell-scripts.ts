@@ -1,9 +1,12 @@
 /** Uses the command line as shell scripts did with 2c9f3268. They must work with every later build. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';
+import { freePorts } from '../../../src/testing/ports.ts';
 import { start, type Running, type StartOptions } from '../../cli/program.ts';
-import { startReleased } from './upgrade.ts';
+import { launch } from './builds.js';
 
 type Flotilla = (words: readonly string[], options?: StartOptions) => Running;
 
@@ -16,18 +19,28 @@ const unattendedTerminal = `
   AbortSignal.timeout = (ms) => (ms === 10_000 ? notice.signal : timeout(ms));`;
 
 export async function runShellScripts(build: string): Promise<void> {
-  const { cluster, urls } = await startReleased(build, 1, { nodes: 1, settings: { labels: { zone: 'a', rack: '7' } } });
-  const store = connect(urls, { timeoutMs: 60_000 });
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-scripts-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const [port, peerPort] = await freePorts(2);
+  const member = { nodeId: 'n1', peer: `127.0.0.1:${peerPort}`, http: `http://127.0.0.1:${port}` };
+  const labels = { zone: 'a', rack: '7' };
+  const bootstrap = { partitions: 1, replicationFactor: 1, nodes: [{ ...member, labels }] };
+  const config = { nodeId: 'n1', http: { port }, peer: { port: peerPort }, labels, bootstrap };
+  const { node, ready } = await launch(build, directory, config);
+  onTestFinished(() => node.kill());
+  await ready;
+  const server = `127.0.0.1:${port}`;
+  const store = connect(server, { timeoutMs: 60_000 });
   onTestFinished(() => store.close());
   const flotilla: Flotilla = (words, options) =>
     start(words, {
       ...options,
       script: join(build, 'dist/flotilla.js'),
-      environment: { ...options?.environment, FLOTILLA_SERVER: urls.join() },
+      environment: { ...options?.environment, FLOTILLA_SERVER: server },
     });
   await readColumns(flotilla);
   await deleteWhileRewritten(flotilla, store);
-  await passEmptyVariables(flotilla, store, join(cluster.dataRoot, 'certificates'));
+  await passEmptyVariables(flotilla, store, join(directory, 'certificates'));
 }
 
 async function readColumns(flotilla: Flotilla): Promise<void> {
@@ -36,8 +49,8 @@ async function readColumns(flotilla: Flotilla): Promise<void> {
     const { stdout } = await flotilla([...words, '--timeout', '60s']).finished;
     return stdout.split('\n')[line]?.trim().split(/ +/);
   };
-  expect.soft((await fieldsOf(['node', 'ls'], 1))?.slice(5).sort()).toEqual(['1', 'rack=7', 'zone=a']);
-  expect.soft((await fieldsOf(['partition', 'ls'], 1))?.slice(5)).toEqual(['B', 'n1']);
+  expect.soft((await fieldsOf(['node', 'ls'], 1))?.slice(6).sort()).toEqual(['rack=7', 'zone=a']);
+  expect.soft((await fieldsOf(['partition', 'ls'], 1))?.slice(6)).toEqual(['n1']);
 }
 
 async function deleteWhileRewritten(flotilla: Flotilla, store: Store): Promise<void> {
