@@ -37,7 +37,7 @@ describe('health', () => {
   it('names the node that is down, and is unavailable without a quorum even if a leader still reports itself', () => {
     expect(line(['up', 'up', 'down'])).toBe('Degraded: n3 is down; 2 of 3 nodes up');
     expect(line(['up', 'down', 'down'])).toBe(
-      'Unavailable: 1 of 1 partition without a leader or a quorum; n2 and n3 are down; 1 of 3 nodes up',
+      'Unavailable: the only partition is without a leader or a quorum; n2 and n3 are down; 1 of 3 nodes up',
     );
   });
 
@@ -84,7 +84,7 @@ describe('advice', () => {
     [5, '45', ['12345', '12345'], 'One more node failure stops the cluster.'],
     [7, '7', ['1234567', '1234567'], 'Every partition survives 2 more node failures.'],
     [5, '5', ['123', '125', '345', '135', '123'], 'One more node failure can stop 2 of 4 partitions.'],
-    [4, '4', ['123', '124'], 'One more node failure can stop 1 of 1 partition.'],
+    [4, '4', ['123', '124'], 'One more node failure can stop the only partition.'],
     [4, '4', ['123', '123'], 'Every partition survives 1 more node failure.'],
     [3, '3', ['1', '1', '2'], 'One more node failure can stop 1 of 2 partitions.'],
     [4, '4', ['1234', '1234'], 'One more node failure stops the cluster.'],
@@ -95,8 +95,8 @@ describe('advice', () => {
   });
 
   it('counts neither a learner nor a quarantined replica as a voter', () => {
-    expect(advice(4, '3', ['123', '1234'], { 4: { role: 'learner' } })).toContain('can stop 1 of 1');
-    expect(advice(3, '', ['123', '123'], { 3: { state: 'in_doubt' } })).toContain('can stop 1 of 1');
+    expect(advice(4, '3', ['123', '1234'], { 4: { role: 'learner' } })).toContain('can stop the only partition');
+    expect(advice(3, '', ['123', '123'], { 3: { state: 'in_doubt' } })).toContain('can stop the only partition');
   });
 
   it('notices a failed replica of the metadata group on a node that is up', () => {

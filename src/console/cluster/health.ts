@@ -1,7 +1,8 @@
 /** Sums up the cluster's state in one line. */
 import { layoutOf } from '../../base/status-layout.ts';
+import { describePartitions } from '../../base/survival.ts';
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
-import { formatBytes, formatCount, formatDuration, formatNames, plural } from '../format.ts';
+import { formatBytes, formatDuration, formatNames, plural } from '../format.ts';
 import { describeTolerance } from './tolerance.ts';
 
 export interface Health {
@@ -73,7 +74,7 @@ export function healthOf(input: HealthInput): Health {
   const problems = [...replicationProblems(input), ...resourceProblems(input)];
   const unavailable = partitions.filter(isUnavailable).length;
   if (unavailable > 0) {
-    const lost = `${formatCount(unavailable)} of ${plural(partitions.length, 'partition')} without a leader or a quorum`;
+    const lost = `${describePartitions(unavailable, partitions.length)}${partitions.length === 1 ? ' is' : ''} without a leader or a quorum`;
     const reason = [lost, ...problems, members].join('; ');
     return { tone: 'bad', label: 'Unavailable', reason, advice: outageAdvice(downNodes(nodes)) };
   }

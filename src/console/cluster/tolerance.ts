@@ -1,6 +1,6 @@
 /** Says how many more node failures the cluster survives. The group with the fewest spare voters decides. */
-import { outageWithout, survivalOf, type Layout } from '../../base/survival.ts';
-import { formatCount, plural } from '../format.ts';
+import { describePartitions, outageWithout, survivalOf, type Layout } from '../../base/survival.ts';
+import { plural } from '../format.ts';
 
 export function describeTolerance(layout: Layout): string {
   const { nodes, partitions } = layout;
@@ -13,5 +13,5 @@ export function describeTolerance(layout: Layout): string {
   const most = Math.max(0, ...stopped);
   if (most === 0) return 'One more node failure can stop the metadata group.';
   if (stopped.every((count) => count === partitions.length)) return 'One more node failure stops the cluster.';
-  return `One more node failure can stop ${formatCount(most)} of ${plural(partitions.length, 'partition')}.`;
+  return `One more node failure can stop ${describePartitions(most, partitions.length)}.`;
 }

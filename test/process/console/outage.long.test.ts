@@ -29,7 +29,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       await tab.isLive();
       await Promise.all([second!.kill(), third!.kill()]);
       await sees('Stale listing.');
-      await sees(/^Unavailable: 1 of 1 partition .* n2 and n3 are down.*Start n2 and n3/);
+      await sees(/^Unavailable: the only partition .* n2 and n3 are down.*Start n2 and n3/);
       await link('config').waitFor();
 
       await field('Filter by prefix').fill('config');
