@@ -19,6 +19,7 @@ import type {
   ConfigurationAt,
   ConfigurationChange,
   Leadership,
+  LogIndex,
   Message,
   Persist,
   RaftStatus,
@@ -353,6 +354,13 @@ export class Replica implements Driven {
     const { raft } = this.#parts;
     const revision = revisionOf(raft.incarnation, this.range().revisionBase + raft.status().lastIndex);
     return { term: raft.lastTerm, revision };
+  }
+
+  /** The term of the committed entry that follows an earlier `logEnd`, if there is one yet. Throws like `logEnd`. */
+  committedTermAfter({ revision }: LogEnd): number | undefined {
+    const { raft } = this.#parts;
+    const index = revision - revisionOf(raft.incarnation, this.range().revisionBase);
+    return raft.committedTerm((index + 1) as LogIndex);
   }
 
   machineState(): MachineState {

@@ -62,6 +62,8 @@ export interface RequestOptions {
   readonly isFromPeer?: true;
   /** The term stamp with which that peer forwarded a read. */
   readonly stamp?: PeerStamp | undefined;
+  /** Only the leader of this term may serve the request. It does not travel, so use it with `redirect`. */
+  readonly term?: number | undefined;
 }
 
 /** The replica that served a request. */

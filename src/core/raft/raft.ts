@@ -261,6 +261,11 @@ export class Raft implements RaftCore {
     return this.#member.log.lastTerm;
   }
 
+  /** Undefined unless the entry is committed and still in the log. */
+  committedTerm(index: LogIndex): Term | undefined {
+    return index <= this.#member.commitIndex ? this.#member.log.term(index) : undefined;
+  }
+
   status(): RaftStatus {
     const { replicaId, hardState, commitIndex, appliedIndex, log, membership, role, quiesced, removed } = this.#member;
     return {

@@ -36,6 +36,7 @@ export interface NodeKvBackendOptions {
   readonly leaderOf: KvBackend['leaderOf'];
   readonly leads: KvBackend['leads'];
   readonly logEnd: KvBackend['logEnd'];
+  readonly committedTermAfter: KvBackend['committedTermAfter'];
 }
 
 export class NodeKvBackend implements KvBackend {
@@ -108,6 +109,10 @@ export class NodeKvBackend implements KvBackend {
 
   logEnd(partition: PartitionId): LogEnd | undefined {
     return this.#options.logEnd(partition);
+  }
+
+  committedTermAfter(partition: PartitionId, end: LogEnd): number | undefined {
+    return this.#options.committedTermAfter(partition, end);
   }
 
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined {

@@ -44,6 +44,8 @@ export interface KvBackend {
   leads(partition: PartitionId): boolean;
   /** Undefined if this node has no replica of the partition. */
   logEnd(partition: PartitionId): LogEnd | undefined;
+  /** The term of the entry that follows `end`. Undefined unless this node has that entry and knows it to be committed. */
+  committedTermAfter(partition: PartitionId, end: LogEnd): number | undefined;
   /** A key and a lease of its partition as applied here, if this node believes that it leads. It may be outdated. */
   appliedRead(key: Uint8Array, lease: LeaseId): LeaderState | undefined;
   /** The versions of a partition's keys in this node's replica, if it has one. They may be outdated. */

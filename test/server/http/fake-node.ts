@@ -161,6 +161,7 @@ export class FakeNode implements KvBackend, Admin {
   delegate: KvBackend['delegate'] = () => Promise.resolve('declined');
   leads: KvBackend['leads'] = () => false;
   logEnd: KvBackend['logEnd'] = () => undefined;
+  committedTermAfter: KvBackend['committedTermAfter'] = () => undefined;
   observe: KvBackend['observe'] = () => undefined;
   leaderOf: KvBackend['leaderOf'] = () => undefined;
 

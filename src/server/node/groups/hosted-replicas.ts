@@ -135,6 +135,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
+  committedTermAfter(partition: PartitionId, end: LogEnd): number | undefined {
+    try {
+      return this.#readable(partition)?.committedTermAfter(end);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
   issueTransactionId(
     partition: PartitionId,
     share: TransactionCommand,

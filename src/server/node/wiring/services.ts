@@ -57,6 +57,7 @@ export function buildServices(
     leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
     leads: (partition) => host.replicas.replica(partition)?.leads === true,
     logEnd: (partition) => host.replicas.logEnd(partition),
+    committedTermAfter: (partition, end) => host.replicas.committedTermAfter(partition, end),
     observe: (partition, keys) => host.replicas.observe(partition, keys),
     issueTransactionId: (partition, share, dedup) => host.replicas.issueTransactionId(partition, share, dedup),
     appliedRead: (partition, key, lease) => host.replicas.appliedRead(partition, key, lease),

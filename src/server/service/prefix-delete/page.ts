@@ -59,12 +59,13 @@ export async function deletePageForPeer(
   { partition, deadlineAt }: TaskScope,
   stamp: PeerStamp,
 ): Promise<PageOutcomes | 'declined'> {
-  const execute = (request: KvRequest): Promise<KvOutcome> =>
-    backend.execute(request, { route: 'redirect', hops: 1, isFromPeer: true, partition, deadlineAt, stamp });
+  const options = { route: 'redirect', hops: 1, isFromPeer: true, partition, deadlineAt, stamp } as const;
+  const execute = (request: KvRequest): Promise<KvOutcome> => backend.execute(request, options);
   const listing = await list({ partition, execute }, page, true);
   if (needsRouting(listing)) return 'declined';
   if (listing.type !== 'values' || !hasKeys(listing) || !precedes(listing, page.fence)) return { listing };
-  const deletion = await execute(deleteOf(listing));
+  // Safety: the sender takes the end of this term as proof that the delete will not be applied (`lost-page.ts`).
+  const deletion = await backend.execute(deleteOf(listing), { ...options, term: listing.origin.term });
   return needsRouting(deletion) ? { listing } : { listing, deletion };
 }
 

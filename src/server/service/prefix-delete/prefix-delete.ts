@@ -17,6 +17,7 @@ import { hasSplitSince, wholeRangeOf, type Layout } from '../layout.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { partitionsOf } from '../scan/mark.ts';
 import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from '../scan/step-cursor.ts';
+import { provesNoEffect } from './lost-page.ts';
 import { deletePageTask, type PageToDelete } from './page-messages.ts';
 import { deletePage, type DeletedPage, type StepFailure } from './page.ts';
 
@@ -131,11 +132,12 @@ async function sendPage(
   const fence = backend.logEnd(partition);
   const mayForward = (context.hops ?? 0) < limits.hopsMax;
   const delegated = mayForward ? await backend.delegate(deletePageTask, { ...page, fence }, scope) : 'declined';
+  const route = { partition, execute };
   // Without a fence, the leader only lists.
-  if (delegated === 'lost' && fence !== undefined) {
+  if (delegated === 'lost' && fence !== undefined && !(await provesNoEffect(ports, route, { ...scope, fence }))) {
     return { kind: 'write', outcome: { type: 'unknown', partition, detail: 'the leader did not respond' } };
   }
-  return deletePage(ports, { partition, execute }, page, typeof delegated === 'string' ? undefined : delegated);
+  return deletePage(ports, route, page, typeof delegated === 'string' ? undefined : delegated);
 }
 
 /** A cursor counts all partitions, also for a prefix within a tag, so that nodes of all versions agree on it. */

@@ -101,6 +101,8 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
       node.servicePorts() === ports ? backend.delegate(task, input, scope) : Promise.resolve('declined'),
     leads: (partition) => backend.leads(partition),
     logEnd: (partition) => (node.servicePorts() === ports ? backend.logEnd(partition) : undefined),
+    committedTermAfter: (partition, end) =>
+      node.servicePorts() === ports ? backend.committedTermAfter(partition, end) : undefined,
     refusal: (key) => backend.refusal(key),
     maySplit: () => backend.maySplit(),
     layout: () => backend.layout(),
