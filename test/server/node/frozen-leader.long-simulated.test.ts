@@ -1,5 +1,7 @@
 /** Calls through a follower whose leader has just frozen, on whole nodes in virtual time. */
 import { expect, test } from 'vitest';
+import type { KvService } from '../../../src/server/service/kv-service.ts';
+import { formatLeaseId, type LeaseId } from '../../../src/server/service/leases/leases.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { prefixQuery } from '../../../src/testing/sim/workload/client.ts';
 import { put } from '../../core/kv/partition.ts';
@@ -82,4 +84,25 @@ test('a write for a term that has ended is not applied, although the same node l
   });
   expect((await nodes.done(deletePrefix(nodes, 'n1', kv))).outcome).toMatchObject({ type: 'incomplete' });
   expect(await list(nodes, 'n1', 'p/')).toContain('old');
+});
+
+function release(kv: KvService, id: LeaseId, token: number | undefined): ReturnType<KvService['locks']['release']> {
+  return kv.locks.release({ name: 'l', lease: formatLeaseId(id), token }, context);
+}
+
+test('a release with a token fails over, and the resumed leader does not release the next hold', async () => {
+  const { nodes, kv, done, ask, id, token, state } = await prepare();
+  nodes.node('n1').pause();
+  expect(await done(release(kv('n2'), id, token))).toBeUndefined();
+  const next = await ask(id, {}, 'n2').done();
+  nodes.node('n1').resume();
+  await nodes.run(3000);
+  expect(next).toBeGreaterThan(token);
+  expect(await state()).toMatchObject({ holder: { token: next } });
+});
+
+test('a release without a token stays unknown, because it may still remove the next hold', async () => {
+  const { nodes, kv, done, id } = await prepare();
+  nodes.node('n1').pause();
+  expect(await done(release(kv('n2'), id, undefined))).toMatchObject({ code: 'outcome_unknown' });
 });

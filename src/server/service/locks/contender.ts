@@ -140,12 +140,20 @@ export class Contender {
     return 'first';
   }
 
-  /** Deletes the key. With a token, only if it is still the key's revision. */
+  /**
+   * Deletes the key. With a token, only if it is still the key's revision.
+   *
+   * Safety: a revision never returns, so at most one attempt with a token has an effect, however late it arrives. One
+   * whose leader has not responded is therefore repeated. Without a token, it could still remove the lease's next hold.
+   */
   async release(token: number | undefined): Promise<Refusal | NotHeld | undefined> {
     const compare = token === undefined ? [] : [{ key: this.key, revision: token }];
     const applied = await this.#transact(compare, [this.#delete()], []);
-    if (isRefusal(applied)) return applied;
-    return applied.succeeded ? undefined : { type: 'not_held' };
+    if (!isRefusal(applied)) return applied.succeeded ? undefined : { type: 'not_held' };
+    if (token === undefined || applied.code !== 'outcome_unknown') return applied;
+    const repeated = await this.#transact(compare, [this.#delete()], []);
+    // A key that is gone may have been deleted by the first attempt, so it does not show that the lock was broken.
+    return !isRefusal(repeated) && repeated.succeeded ? undefined : applied;
   }
 
   /** A direct put can keep the content type but detach the lease. Such a key would hold the lock forever. */
