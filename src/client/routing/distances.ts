@@ -124,11 +124,14 @@ export class Distances {
     if (![...this.#byNode.keys()].some((other) => this.#isFartherThan(ms, other))) return;
     for (const [other, distance] of this.#byNode) {
       const isElsewhere = this.#isFartherThan(ms, other) || this.#isFartherThan(distance.roundTrip.ms, node);
-      if (distance.isSuspect || isElsewhere) continue;
-      distance.isSuspect = true;
-      distance.probes = 0;
-      distance.nextProbeAtMs = other === node ? this.#nowMs() + distrustMsMin : 0;
+      if (!isElsewhere) this.#distrust(distance, other === node ? this.#nowMs() + distrustMsMin : 0);
     }
+  }
+
+  /** `node` gives way to all others, at any distance, until it reports that it is ready. */
+  suspectAlone(node: string): void {
+    const distance = this.#byNode.get(node);
+    if (distance !== undefined && this.#byNode.size > 1) this.#distrust(distance, this.#nowMs() + distrustMsMin);
   }
 
   isSuspect(node: string): boolean {
@@ -149,6 +152,13 @@ export class Distances {
       .filter(([, distance]) => nowMs >= distance.nextProbeAtMs && isWanted(distance))
       .sort(([, one], [, other]) => one.nextProbeAtMs - other.nextProbeAtMs)
       .map(([node]) => node);
+  }
+
+  #distrust(distance: Distance, nextProbeAtMs: number): void {
+    if (distance.isSuspect) return;
+    distance.isSuspect = true;
+    distance.probes = 0;
+    distance.nextProbeAtMs = nextProbeAtMs;
   }
 
   #withoutFarther(nodes: string[], isFarther: (leastMs: number, node: string) => boolean): string[] {

@@ -198,7 +198,9 @@ export class Nodes {
 
   /** The node has responded with this error, to a request or to a part of one. */
   refused(url: string, code: string): void {
-    if (signsOfIsolation.has(code)) this.distances.suspect(url);
+    if (!signsOfIsolation.has(code)) return;
+    this.distances.suspect(url);
+    this.distances.suspectAlone(url);
   }
 
   /** Avoids a node for `ms` at its own request. This does not count as a failure. */
