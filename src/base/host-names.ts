@@ -27,7 +27,7 @@ interface Name {
   resolvedAtMs: number;
   /** No lookup starts before this time. */
   nextLookupAtMs: number;
-  /** Addresses that accepted a connection which then failed, the latest last. */
+  /** Addresses that accepted a connection and then did not serve it, the latest last. */
   demoted: readonly string[];
   /** The error code of the last lookup, if it failed. */
   failure: string | undefined;
@@ -81,6 +81,13 @@ export class HostNames {
   /** The time that a connection needs beyond its timeout to get to the last address of `host`. */
   extraConnectMs(host: string): number {
     return Math.max(0, (this.#names.get(host)?.addresses.length ?? 0) - 1) * addressAttemptMs;
+  }
+
+  /** How many machines the name stands for. One with an IPv4 and an IPv6 address, like `localhost`, counts once. */
+  machineCount(host: string): number {
+    const addresses = this.#names.get(host)?.addresses ?? [];
+    const ipv4 = addresses.filter((address) => isIP(address) === 4).length;
+    return Math.max(1, ipv4, addresses.length - ipv4);
   }
 
   /** Tries `address` last from now on. Node.js moves on to the next address only if it cannot connect at all. */

@@ -102,6 +102,8 @@ export interface CallState {
   target: Target;
   redirects: number;
   attempts: number;
+  /** How many machines behind a host name have turned the call away. */
+  turnedAway: number;
   /** The one immediate retry after a broken pooled connection has been used. */
   retriedReusedConnection: boolean;
   mayApply: boolean;

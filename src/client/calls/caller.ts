@@ -5,9 +5,11 @@
  * `mayApply`, from which `outcome.ts` labels the error.
  */
 import { performance } from 'node:perf_hooks';
+import type { Problem } from '../../api/errors.ts';
+import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, onAbort } from '../abort.ts';
-import { usesTls } from '../http/addresses.ts';
+import { hostOf, usesTls } from '../http/addresses.ts';
 import {
   closedRefusal,
   finalRefusal,
@@ -34,7 +36,7 @@ import { attemptMsOf, attemptTimes, hasOneAttempt, waitHeaders } from './attempt
 import { ClusterPin } from '../routing/cluster-pin.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { hasLargeBody, type Flow } from './flows.ts';
-import type { NodeResponse, HttpFailure } from '../http/exchange.ts';
+import { turnsAway, type NodeResponse, type HttpFailure } from '../http/exchange.ts';
 import { HttpExchanger } from '../http/exchanger.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
@@ -117,6 +119,12 @@ export class Caller {
   /** Refreshes the member list in the background from `node`, which has just responded. */
   learnNodes(node: string): void {
     void this.routing.loader.maybeLoad(node);
+  }
+
+  /** A successful response of `node` has this error for one of its operations. */
+  refusedPart(node: string, { code, status }: Pick<Problem, 'code' | 'status'>): void {
+    this.#nodes.refused(node, code);
+    if (turnsAway(status)) this.#exchanger.pooled.leaveResponder(node);
   }
 
   /** Resolves with the successful response (2xx or 304). Rejects with a FlotillaError otherwise. */
@@ -239,6 +247,7 @@ export class Caller {
       target: { node: '', forward: false },
       redirects: 0,
       attempts: 0,
+      turnedAway: 0,
       retriedReusedConnection: false,
       mayApply: call.sentBefore === true,
       sending: false,
@@ -249,6 +258,7 @@ export class Caller {
     if (call.avoid !== undefined) {
       state.refusedBy.add(call.avoid);
       this.#nodes.distances.suspect(call.avoid);
+      this.#exchanger.pooled.leaveResponder(call.avoid);
     }
     state.target = this.#choose(state);
     return state;
@@ -410,6 +420,11 @@ export class Caller {
     const partition = numberHeader(headers, 'flotilla-partition');
     if (elsewhere && partition !== undefined) this.routing.leaders.drop(partition, node);
     const othersLeft = this.#nodes.hasAvailable(new Set([...state.refusedBy, node]));
+    if (!othersLeft && turnsAway(response.status)) {
+      // The host name now leads to another machine, to which this one's `Retry-After` does not apply.
+      state.turnedAway += 1;
+      if (state.turnedAway < hostNames.machineCount(hostOf(node))) return { type: 'follow' };
+    }
     return { type: 'reroute', waitMs: elsewhere && othersLeft ? 0 : retryAfterMs };
   }
 

@@ -1,5 +1,6 @@
 /** One request to one node, and its two possible results. */
 import type { IncomingHttpHeaders } from 'node:http';
+import { errorTable } from '../../api/errors.ts';
 
 export interface HttpRequest {
   readonly method: string;
@@ -72,6 +73,11 @@ export interface WholeSender {
 
 export interface WholeReceiver {
   onWhole(status: number, headers: IncomingHttpHeaders, body: Buffer): void;
+}
+
+/** Whether the status says that this server cannot serve the request, although another one may. */
+export function turnsAway(status: number): boolean {
+  return (status >= 502 && status <= 504) || status === errorTable.wrong_cluster.status;
 }
 
 /** A failure that the client found by itself, without a socket error. */

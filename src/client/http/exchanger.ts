@@ -5,7 +5,7 @@ import { suitsFastPath } from '../../api/fast-path.ts';
 import { setImmediate } from '../../base/real-timers.ts';
 import { Attempt } from './attempt.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
-import { failureOf, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
+import { failureOf, turnsAway, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
 import { LoopStalls } from './loop-stalls.ts';
 import { isSendable, PlainExchange } from './plain-exchange.ts';
 import { PooledConnections } from './pooled-connections.ts';
@@ -72,6 +72,8 @@ export class HttpExchanger {
       const finish = (result: NodeResponse | HttpFailure): void => {
         if (!this.#open.delete(attempt)) return;
         this.onResult?.(request, result, performance.now() - attempt.sentAtMs);
+        if (result.type === 'answer' && upload === undefined && turnsAway(result.status))
+          this.pooled.leaveResponder(node);
         resolve(result);
         if (result.type === 'failure') this.#failed(attempt, result, givesBack);
         else if (givesBack) this.connections.giveBack(node);

@@ -7,6 +7,7 @@
  */
 import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
+import { hostNames } from '../../base/host-names.ts';
 import { addressOf, type Address } from './addresses.ts';
 import type { Carrier } from './attempt.ts';
 import { isLineBreak } from './response-parser.ts';
@@ -47,6 +48,8 @@ interface Pool {
   session: Session | undefined;
   /** Lets the next connection skip most of the TLS handshake. */
   tlsSession: Buffer | undefined;
+  /** The IP address of the latest response. */
+  responder?: string | undefined;
 }
 
 export class PooledConnections {
@@ -73,6 +76,18 @@ export class PooledConnections {
     return idle.pop() ?? new PooledConnection(pool, idle, this.#dial);
   }
 
+  /**
+   * If the host name of `node` stands for several machines, the next request goes to another than the one that
+   * responded last. Requests in flight run to their end.
+   */
+  leaveResponder(node: string): void {
+    const pool = this.#pools.get(node);
+    if (pool?.responder === undefined || hostNames.machineCount(pool.address.host) === 1) return;
+    hostNames.demote(pool.address.host, pool.responder);
+    if (pool.session !== undefined) pool.session.verified = false;
+    for (const connection of pool.open) if (connection.socket.remoteAddress === pool.responder) connection.leave();
+  }
+
   /** Closes the idle connections to `node`, or to all nodes, that have carried no response since `sinceMs`. */
   discardIdle(sinceMs: number, node?: string): void {
     for (const [name, { idle, idleOnFastPath }] of this.#pools) {
@@ -93,6 +108,7 @@ export class PooledConnection implements Carrier {
   readonly #pool: Pool;
   readonly #idle: PooledConnection[];
   readonly #session: Session;
+  #isLeft = false;
 
   constructor(pool: Pool, idle: PooledConnection[], dial: Dial) {
     this.address = pool.address;
@@ -122,11 +138,18 @@ export class PooledConnection implements Carrier {
 
   responded(): void {
     this.usedAtMs = this.#session.respondedAtMs = performance.now();
+    this.#pool.responder = this.socket.remoteAddress;
+  }
+
+  /** Closes the connection as soon as it is idle. */
+  leave(): void {
+    this.#isLeft = true;
+    if (this.receiver === undefined) this.destroy();
   }
 
   /** An idle connection does not keep the process alive. */
   release(): void {
-    if (this.#idle.length >= idleConnectionsMax) return this.destroy();
+    if (this.#isLeft || this.#idle.length >= idleConnectionsMax) return this.destroy();
     this.isReused = true;
     this.#session.hasKeptConnection = true;
     this.socket.unref();

@@ -6,10 +6,11 @@ import {
   type IncomingHttpHeaders,
   type IncomingMessage,
 } from 'node:http';
+import { hostNames } from '../../base/host-names.ts';
 import { addressOf, usesTls } from './addresses.ts';
 import { Attempt } from './attempt.ts';
 import { BodyReader } from './body-reader.ts';
-import type { NodeResponse, HttpFailure, HttpRequest } from './exchange.ts';
+import { turnsAway, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
 
 export interface LineStream {
@@ -84,7 +85,10 @@ export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: Cl
   const attempt = new Attempt(request, { host, isReused: false, destroy: (error) => outgoing.destroy(error) });
   // Node.js too holds the request back until it has verified the certificate.
   outgoing.once('socket', (socket) => attempt.start(socket));
-  outgoing.once('response', () => (attempt.responded = true));
+  outgoing.once('response', ({ statusCode = 0, socket }) => {
+    attempt.responded = true;
+    if (turnsAway(statusCode)) hostNames.demote(host, socket.remoteAddress);
+  });
   return { outgoing, attempt };
 }
 

@@ -52,7 +52,7 @@ export async function runBatch(
     const latest = (parseJson(response.body) as Partial<BatchBody> | undefined)?.results;
     results = latest?.map((result, i) => combined(results[i], result)) ?? results;
     const failed = latest?.find(({ error }) => error !== undefined && !isDecided(error.code))?.error;
-    if (failed !== undefined) caller.nodes.refused(node, failed.code);
+    if (failed !== undefined) caller.refusedPart(node, failed);
     return latest?.find(({ error }) => error?.stalled === true)?.error;
   };
   let resent: boolean;

@@ -36,6 +36,8 @@ const identifyTimeoutMs = 5000;
  * It is below the default timeout, so that a first call still succeeds if most addresses are frozen.
  */
 const voteMsMin = 3000;
+/** The time for one machine to identify itself, while its host name has others to try. */
+const machineTimeoutMs = 1500;
 
 /** Takes the place of the response to a request that was not sent. */
 type Rejection = NodeResponse | HttpFailure;
@@ -133,8 +135,35 @@ export class ClusterPin {
     return isExcused ? { ...result, blameless: true } : result;
   }
 
-  /** Like `identify`, but a timeout that is not the address's fault does not count. */
+  /** If a host name stands for several machines, they are asked in turn until one is a node of the cluster. */
   async #identify(node: string, timeoutMs: number): Promise<Identity> {
+    const host = hostOf(node);
+    const deadlineAtMs = performance.now() + timeoutMs;
+    for (let asked = 1; ; asked += 1) {
+      const hasNext = (): boolean => asked < hostNames.machineCount(host) && performance.now() < deadlineAtMs;
+      const identity = await this.#identifyOne(node, hasNext() ? Math.min(timeoutMs, machineTimeoutMs) : timeoutMs);
+      if (!hasNext() || !this.#callsForNextMachine(node, identity)) return identity;
+      // A failed attempt has demoted its address already.
+      if (identity.type !== 'failure') this.#exchanger.pooled.leaveResponder(node);
+    }
+  }
+
+  #callsForNextMachine(node: string, identity: Identity): boolean {
+    switch (identity.type) {
+      case 'node':
+        return identity.clusterId === '' || identity.clusterId !== (this.#clusterId ?? identity.clusterId);
+      case 'unidentified':
+        return identity.status >= 500 || !this.#possibleProxies.has(node);
+      case 'answer':
+        return true;
+      case 'failure':
+        // A connection is refused only after all machines were tried.
+        return identity.abandoned !== true && (!identity.neverSent || identity.timedOut || identity.tlsFailed === true);
+    }
+  }
+
+  /** Like `identify`, but a timeout that is not the address's fault does not count. */
+  async #identifyOne(node: string, timeoutMs: number): Promise<Identity> {
     for (;;) {
       const startedAtMs = performance.now();
       const identity = await identify(this.#exchanger, node, timeoutMs);
