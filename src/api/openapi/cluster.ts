@@ -6,6 +6,7 @@ import type { ParameterName } from './parameters.ts';
 import type { OperationDescription, ResponseDescription, RouteDescription, TagName } from './types.ts';
 
 const nodeSchemas: readonly SchemaName[] = ['livez', 'readyz', 'openApi'];
+const schemasWithDigest: readonly SchemaName[] = ['livez', 'readyz', 'cluster'];
 const monitorSchemas: readonly SchemaName[] = [
   'partition',
   'dashboard',
@@ -103,7 +104,7 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
         {
           status: 503,
           description: 'The node is not ready. The body lists the reasons.',
-          headers: ['Retry-After'],
+          headers: ['Retry-After', 'Flotilla-Members'],
           content: { type: 'json', schema: 'readyz' },
         },
       ),
@@ -175,13 +176,14 @@ function jsonGet(
   variable?: { readonly of: ParameterName; readonly problem: ErrorCode },
 ): OperationDescription {
   const tag: TagName = nodeSchemas.includes(schema) ? 'node' : 'cluster';
+  const headers = schemasWithDigest.includes(schema) ? (['Flotilla-Members'] as const) : [];
   return {
     operationId,
     tag,
     access: tag === 'node' ? 'public' : monitorSchemas.includes(schema) ? 'monitor' : 'token',
     summary,
     parameters: variable === undefined ? ['requestId'] : [variable.of, 'requestId'],
-    responses: [{ status: 200, description: 'This node’s current view.', content: { type: 'json', schema } }],
+    responses: [{ status: 200, description: 'This node’s current view.', headers, content: { type: 'json', schema } }],
     ...(variable === undefined ? {} : { problems: [variable.problem] }),
   };
 }

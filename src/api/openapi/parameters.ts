@@ -307,6 +307,10 @@ export const headers = {
   'Flotilla-Node': { description: 'The node that responded.', schema: nonEmptyText },
   'Flotilla-Cluster': { description: 'The id of the node’s cluster, once it has joined one.', schema: nonEmptyText },
   'Flotilla-Partition': { description: 'The partition of the key, or the one that caused the error.', schema: count },
+  'Flotilla-Members': {
+    description: 'A digest of the members and their addresses. When it changes, fetch `/v1/cluster` again.',
+    schema: { type: 'string' },
+  },
   'Flotilla-Partition-Count': { description: 'The number of partitions, which a split raises.', schema: count },
   'Flotilla-Term': { description: 'The term of the partition’s leader.', schema: count },
   'Flotilla-Leader-Of': {

@@ -45,6 +45,12 @@ export function memberNodes({ nodes }: Pick<PartitionMap, 'nodes'>): readonly Ma
   return nodes.filter(({ standing }) => standing !== 'removed');
 }
 
+/** Changes with the members' addresses and standings, and unlike the epoch not with every move of a replica. */
+export function membersDigest(map: Pick<PartitionMap, 'nodes'>): string {
+  const lines = memberNodes(map).map(({ nodeId, http, standing }) => `${nodeId} ${http} ${standing}`);
+  return textHash(lines.join('\n')).toString(16);
+}
+
 /** Every Raft group, with the metadata group first. */
 export function allGroups(
   map: Pick<PartitionMap, 'metadata' | 'partitions' | 'forming'>,

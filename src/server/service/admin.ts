@@ -16,6 +16,7 @@ import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { FinalizeOutcome, Upgrade } from '../../cluster/features/upgrade.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
+import { membersDigest } from '../../cluster/map/partition-map.ts';
 import type { Control } from '../../cluster/metadata/control.ts';
 import type { Revocations } from '../../cluster/metadata/revocations.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
@@ -57,6 +58,7 @@ export function createAdmin(parts: AdminParts) {
     /** Monotonic ms, the clock of `deadlineAt`. */
     nowMs: () => clock.monotonicMs(),
     readiness: () => health.readiness(),
+    membersDigest: () => membersDigest(map),
 
     locate: (key: Uint8Array) => locateKey(map, key, parts.leaderOf),
     clusterStatus: async () =>
@@ -96,7 +98,7 @@ export function createAdmin(parts: AdminParts) {
 }
 
 /** The members of `Admin` that the public probes use. Each of the others needs a rule. */
-export type Unguarded = 'nodeId' | 'clusterId' | 'nowMs' | 'readiness';
+export type Unguarded = 'nodeId' | 'clusterId' | 'nowMs' | 'readiness' | 'membersDigest';
 
 /** The rule of a read is its permission. That of a change also describes it for the audit log. */
 export type AdminRule<Call> =

@@ -44,6 +44,7 @@ export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog)
     clusterId: () => admin.clusterId(),
     nowMs: () => admin.nowMs(),
     readiness: () => admin.readiness(),
+    membersDigest: () => admin.membersDigest(),
     ...calls,
     // Any token may read the ranges and leaders. Key counts and sizes need `monitor`.
     async partitionStatus(principal) {

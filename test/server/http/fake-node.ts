@@ -96,6 +96,7 @@ export class FakeNode implements KvBackend, Admin {
   finalizeUpgrade: Admin['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
+  membersDigest: () => string = () => 'd1';
   readonly #partition = new Partition();
   readonly #answers: Answer[] = [];
   readonly #transferAnswers: (() => TransferOutcome | Promise<TransferOutcome>)[] = [];

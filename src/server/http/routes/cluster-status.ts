@@ -16,7 +16,11 @@ import { parameter } from '../parse/query.ts';
 import { setPartitions } from './cluster-changes.ts';
 import { endpoint, json, route, type Request } from './endpoint.ts';
 
-const getCluster = endpoint({}, async (request) => json('cluster', await clusterStatus(request)));
+const getCluster = endpoint({}, async (request) => {
+  // Taken first, so that a change during the request makes a client load the list again.
+  const headers = ['Flotilla-Members', request.admin.membersDigest()];
+  return json('cluster', await clusterStatus(request), { headers });
+});
 
 const listPartitions = endpoint({}, async ({ admin, principal }) =>
   json('partitions', await admin.partitionStatus(principal)),

@@ -3,12 +3,15 @@ import { endpoint, json, route } from './endpoint.ts';
 
 const anyQuery = { query: 'ignored' } as const;
 
-const livez = endpoint(anyQuery, ({ admin }) => json('livez', { status: 'ok', nodeId: admin.nodeId }));
+const livez = endpoint(anyQuery, ({ admin }) =>
+  json('livez', { status: 'ok', nodeId: admin.nodeId }, { headers: ['Flotilla-Members', admin.membersDigest()] }),
+);
 
 const readyz = endpoint(anyQuery, ({ admin }) => {
   const { ready, ...why } = admin.readiness();
   const body = { status: ready ? 'ready' : 'not_ready', nodeId: admin.nodeId, ...why } as const;
-  return json('readyz', body, ready ? {} : { status: 503, headers: ['Retry-After', '1'] });
+  const headers = ['Flotilla-Members', admin.membersDigest()];
+  return json('readyz', body, ready ? { headers } : { status: 503, headers: [...headers, 'Retry-After', '1'] });
 });
 
 export const healthRoutes = [
