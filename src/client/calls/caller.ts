@@ -100,7 +100,8 @@ export class Caller {
     this.#admission = new AdmissionControl(this.#exchanger.connections);
     this.#nodes = new Nodes(servers, nowMs, transport?.describe);
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
-    this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes });
+    const isEmbedded = transport !== undefined;
+    this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes, isEmbedded });
     this.guard = guard;
     this.embedded = transport;
     this.#failFast = failFast;
@@ -231,6 +232,7 @@ export class Caller {
     this.#closed = true;
     this.#admission.close();
     this.#exchanger.close();
+    this.routing.close();
     this.retryNow();
   }
 

@@ -1,6 +1,7 @@
 /** Fetches the member list and the partition map in the background. A failure costs redirects and batching. */
 import { parseJson } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
+import type { NodeResponse } from '../http/exchange.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
 import type { Leaders } from './leaders.ts';
 import { clientLimits } from '../limits.ts';
@@ -25,6 +26,8 @@ const refreshIntervalMs = 300_000;
 const refreshRetryMs = 10_000;
 
 export class MapLoader {
+  /** Replaced by each load that succeeds. An older node sends no digest. */
+  members: { readonly digest: string | undefined } | undefined;
   readonly #parts: Parts;
   #beganAtMs = -Infinity;
   #loading: Promise<void> | undefined;
@@ -48,12 +51,15 @@ export class MapLoader {
   }
 
   async #load(node: string): Promise<void> {
-    const [cluster, partitions] = await Promise.all([
+    const [cluster, map] = await Promise.all([
       this.#fetch(node, '/v1/cluster'),
       this.#fetch(node, '/v1/cluster/partitions'),
     ]);
-    const members = (cluster as { readonly nodes?: readonly NodeStatus[] } | undefined)?.nodes;
+    if (cluster === undefined || map === undefined) return;
+    const members = (parseJson(cluster.body) as { readonly nodes?: readonly NodeStatus[] } | undefined)?.nodes;
+    const partitions = parseJson(map.body);
     if (members === undefined || !Array.isArray(partitions)) return;
+    this.members = { digest: membersDigestOf(cluster) };
     const urls = this.#usableUrls(members);
     this.#parts.nodes.replaceLearned([...urls.values()]);
     this.#parts.leaders.setMap(partitions as readonly PartitionStatus[], urls);
@@ -70,7 +76,7 @@ export class MapLoader {
     return new Map(present.filter(({ url }) => guard.allows(url)).map(({ nodeId, url }) => [nodeId, url]));
   }
 
-  async #fetch(node: string, path: string, retries = 0): Promise<unknown> {
+  async #fetch(node: string, path: string, retries = 0): Promise<NodeResponse | undefined> {
     const { mapTimeoutMs: timeoutMs, connectTimeoutMs } = clientLimits;
     const request = { method: 'GET', node, path, headers: {}, body: undefined, timeoutMs, connectTimeoutMs };
     const { exchanger, pin } = this.#parts;
@@ -79,6 +85,11 @@ export class MapLoader {
     // The server may have just closed the connection as idle, and the next load is a whole interval away.
     const mayRetry = response.type === 'failure' && response.onReusedConnection && retries < retriesMax;
     if (mayRetry) return this.#fetch(node, path, retries + 1);
-    return response.type === 'answer' && response.status === 200 ? parseJson(response.body) : undefined;
+    return response.type === 'answer' && response.status === 200 ? response : undefined;
   }
+}
+
+export function membersDigestOf({ headers }: NodeResponse): string | undefined {
+  const digest = headers['flotilla-members'];
+  return typeof digest === 'string' ? digest : undefined;
 }

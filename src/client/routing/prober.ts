@@ -1,6 +1,6 @@
 /**
  * Sends the background requests that show whether an address works and how far away it is. No call waits for them.
- * Only calls start them and there is no timer, so an idle store sends nothing.
+ * There is no timer: calls start them, and so does a change of the members.
  */
 import { performance } from 'node:perf_hooks';
 import type { HttpFailure, HttpRequest, NodeResponse } from '../http/exchange.ts';
@@ -40,7 +40,6 @@ export class Prober {
 
   constructor(parts: ProberParts) {
     this.#parts = parts;
-    parts.exchanger.onResult = (request, result, ms) => this.#record(request, result, ms);
   }
 
   /** Finds out whether an address works. Returns whether it sent a probe. */
@@ -70,6 +69,13 @@ export class Prober {
     this.#reviewAtMs = nowMs + reviewIntervalMs;
     this.#review(target);
     this.#recentTargets.clear();
+  }
+
+  /** Call at the end of each request. */
+  onResult({ node, path }: HttpRequest, result: NodeResponse | HttpFailure, ms: number): void {
+    const { distances } = this.#parts.nodes;
+    if (path === '/livez' || path === '/readyz') distances.probed(node, isFromNode(result) ? ms : undefined);
+    else if (isFromNode(result)) distances.responded(node, ms);
   }
 
   #review(target: string): void {
@@ -105,12 +111,6 @@ export class Prober {
     if (distances.isSuspect(node) || isMuchNearer(0, distances.msTo(node) ?? Infinity)) return true;
     // A few milliseconds are usually load. They matter only if calls go to the node, or already avoid it.
     return this.#requests > firstRequests && (this.#recentTargets.has(node) || distances.isSettled(node));
-  }
-
-  #record({ node, path }: HttpRequest, result: NodeResponse | HttpFailure, ms: number): void {
-    const { distances } = this.#parts.nodes;
-    if (path === '/livez' || path === '/readyz') distances.probed(node, isFromNode(result) ? ms : undefined);
-    else if (isFromNode(result)) distances.responded(node, ms);
   }
 }
 

@@ -13,6 +13,7 @@ import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
 import { Leaders } from './leaders.ts';
 import { MapLoader } from './map-loader.ts';
+import { MemberChecks } from './member-checks.ts';
 import type { Nodes } from './nodes.ts';
 import { Prober } from './prober.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
@@ -30,24 +31,38 @@ interface Parts {
   readonly pin: ClusterPin;
   readonly guard: TokenGuard;
   readonly nodes: Nodes;
+  /** An embedded store has one address, which never changes. */
+  readonly isEmbedded: boolean;
 }
 
 const none: ReadonlySet<string> = new Set();
 /** The map costs about as much as a few listings, so a store that makes only a few does not fetch it. */
 const unconfirmedCallsBeforeMap = 16;
 const unconfirmedCallsPerMap = 1024;
+/** After a change of the members, this many of the newest are probed, so that the next call finds one that works. */
+const newMembersToProbe = 3;
 
 export class Routing {
   readonly leaders = new Leaders();
   readonly loader: MapLoader;
   readonly prober: Prober;
   readonly #parts: Parts;
+  readonly #memberChecks: MemberChecks;
   #unconfirmedCallsLeft = unconfirmedCallsBeforeMap;
 
   constructor(parts: Parts) {
     this.#parts = parts;
     this.loader = new MapLoader({ ...parts, leaders: this.leaders, nowMs: () => performance.now() });
     this.prober = new Prober({ ...parts, loader: this.loader });
+    this.#memberChecks = new MemberChecks({ ...parts, loader: this.loader, onChange: () => this.#probeAfterChange() });
+    parts.exchanger.onResult = (request, result, ms) => {
+      this.prober.onResult(request, result, ms);
+      if (!parts.isEmbedded) this.#memberChecks.onResult(request, result);
+    };
+  }
+
+  close(): void {
+    this.#memberChecks.close();
   }
 
   /** For a request that any node can serve. */
@@ -173,6 +188,12 @@ export class Routing {
   /** Probes the addresses that are not known to work. */
   probeAll(): void {
     for (const node of this.#parts.nodes.toProbe()) this.prober.maybeCheck(node);
+  }
+
+  /** The configured addresses stay known for good, so an idle store must find out which of them are gone. */
+  #probeAfterChange(): void {
+    const { nodes } = this.#parts;
+    for (const node of [...nodes.named, ...nodes.toProbe().slice(-newMembersToProbe)]) this.prober.maybeCheck(node);
   }
 
   #nearFollower(partition: number | undefined, except: ReadonlySet<string>): string | undefined {

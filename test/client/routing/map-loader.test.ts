@@ -11,7 +11,7 @@ async function load(failures: unknown[]) {
   const send = vi.fn(({ path }: { path: string }) => {
     const failure = path === '/v1/cluster' ? failures.shift() : undefined;
     const body = Buffer.from(path === '/v1/cluster' ? '{"nodes":[]}' : '[]');
-    return Promise.resolve(failure ?? { type: 'answer', status: 200, body });
+    return Promise.resolve(failure ?? { type: 'answer', status: 200, headers: {}, body });
   });
   const setMap = vi.fn();
   const parts = {

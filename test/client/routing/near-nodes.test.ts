@@ -153,8 +153,9 @@ describe('probes', () => {
     const { nodesOf, probes, requests } = start(Array.from({ length: 81 }, () => 80));
     await nodesOf(get, 80);
     expect(probes().length).toBeLessThanOrEqual(2 * 81 + 64 + 80 / 8);
-    const sent = requests.length;
+    requests.length = 0;
     await vi.advanceTimersByTimeAsync(3_600_000);
-    expect(requests).toHaveLength(sent);
+    // Only the checks of the members go on.
+    expect(requests.filter(({ path }) => path !== '/readyz' && !path.startsWith('/v1/cluster'))).toEqual([]);
   });
 });
