@@ -95,7 +95,7 @@ export const schemas = {
       object({ ...putEvent, data: withKey({ value: text, ...changed }, { contentType: name }) }),
       object({ ...putEvent, data: withKey({ valueBase64: base64, ...changed }, { contentType: name }) }),
       object({ event: { enum: ['delete', 'expire'] }, cursor: name, data: withKey(changed) }),
-      object({ event: { const: 'bookmark' }, cursor: name }, { leader: name }),
+      object({ event: { const: 'bookmark' }, cursor: name }, { leader: name, quieter: name }),
       object({ event: { const: 'synced' }, cursor: name }),
       object({ event: { const: 'end' }, data: problem }),
       object({ event: { const: 'page' }, cursor: name, data: base64 }),

@@ -271,6 +271,12 @@ export const parameters = {
       '`leader` any other node that leads most of the watched partitions, and so would send events sooner.',
     { type: 'boolean' },
   ),
+  balanceHints: inHeader(
+    'Flotilla-Balance-Hints',
+    'With `true` and `Flotilla-Leader-Hints`, a node with a high load asks a few watches at a time to move. Their ' +
+      'bookmark names as `quieter` a node that serves fewer watches.',
+    { type: 'boolean' },
+  ),
   listingPages: inHeader(
     'Flotilla-Listing-Pages',
     'With `true` and JSON lines, the initial listing may have `page` events in place of runs of puts. The data of each ' +

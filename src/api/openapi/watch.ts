@@ -29,6 +29,7 @@ export const watchRoutes: readonly RouteDescription[] = [
           'route',
           'lastEventId',
           'leaderHints',
+          'balanceHints',
           'listingPages',
           'timeoutMs',
           'requestId',

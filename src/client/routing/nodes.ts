@@ -105,6 +105,11 @@ export class Nodes {
     return this.#takeTurn(this.distances.nearby(this.#preferred(except)));
   }
 
+  /** Whether `nextNearby` could choose the node. */
+  isNearby(url: string): boolean {
+    return this.distances.nearby(this.#preferred(new Set())).includes(url);
+  }
+
   /** Whether a node that works is much nearer than `leader`. */
   hasShortcutTo(leader: string, except: ReadonlySet<string>): boolean {
     if (!this.distances.isFar(leader)) return false;

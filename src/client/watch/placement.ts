@@ -5,6 +5,8 @@
  * A burst of watches delays the probes of the other nodes, so a crowded node can seem to be the only near one. Its
  * watches would never leave it. Nodes that seem a little farther therefore take turns too while any node is crowded.
  *
+ * A crowded node asks a few of its watches at a time to move to a quieter node. They do if that one is about as near.
+ *
  * Everything here is a hint: any node can serve any watch.
  */
 import { performance } from 'node:perf_hooks';
@@ -52,6 +54,17 @@ export class WatchPlacement {
     const leader = this.#routing.leaders.urlOf(leaderId);
     if (leader === undefined) void this.#routing.loader.maybeLoad(current);
     return leader !== undefined && leader !== current && this.#mayPrefer(leader) ? leader : undefined;
+  }
+
+  /** Like `destination`, for a node that serves fewer watches. If it is unknown so far, a later call may accept it. */
+  quieterDestination(current: string, nodeId: string): string | undefined {
+    const node = this.#routing.leaders.urlOf(nodeId);
+    if (node === undefined) void this.#routing.loader.maybeLoad(current);
+    if (node === undefined || node === current || !this.#routing.isUsableOrProbe(node)) return undefined;
+    if (this.#nodes.isNearby(node)) return node;
+    // The node may have been busy when it was measured, and a store that only watches has no calls to start probes.
+    this.#routing.prober.onRequest(current);
+    return undefined;
   }
 
   avoid(leader: string): void {

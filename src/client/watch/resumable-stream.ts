@@ -1,7 +1,7 @@
 /**
  * The lines of a watch, as one sequence without gaps or duplicates. If a node fails, ends or refuses the stream, or
- * stops responding, the watch resumes on another node after the last cursor. It moves to its keys' leader in the same
- * way.
+ * stops responding, the watch resumes on another node after the last cursor. It moves to its keys' leader, or to a
+ * node with fewer watches, in the same way.
  *
  * Until a node first accepts it, the watch has a deadline, because the address may be wrong. After that it has none.
  * It then fails if a node refuses it for good or another cluster has replaced its own. Any other failure may be repaired
@@ -34,6 +34,8 @@ import type { Trace } from '../calls/tracing.ts';
 const stayMsMin = 2000;
 /** Events wait while a stream moves. */
 const moveTimeoutMs = 2000;
+/** The bookmarks at which a watch considers a quieter node. The store may first have to find its address and probe it. */
+const quieterBookmarksMax = 3;
 
 /** One line of the response, in wire format. */
 export interface WatchLine {
@@ -43,6 +45,8 @@ export interface WatchLine {
   readonly data?: unknown;
   /** On a bookmark: the id of another node that would send the events sooner. */
   readonly leader?: string;
+  /** On a bookmark: the id of a node with fewer watches, to which this one should move. */
+  readonly quieter?: string;
 }
 
 interface NodeStream {
@@ -105,6 +109,8 @@ export class ResumableStream {
   #failingSinceMs = 0;
   readonly #refusedBy = new Set<string>();
   #last: Refusal | undefined;
+  /** The current stream's request to move, while it is still considered. */
+  #quieter: { readonly nodeId: string; bookmarksLeft: number } | undefined;
 
   /** Aborting `signal` closes the connection and ends the iteration. */
   constructor(parts: WatchParts, starts: WatchStarts, request: WatchRequest, signal: AbortSignal) {
@@ -175,6 +181,7 @@ export class ResumableStream {
       ...this.#request.trace?.headers,
       Accept: 'application/x-ndjson',
       'Flotilla-Leader-Hints': 'true',
+      'Flotilla-Balance-Hints': 'true',
       'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(timeoutMs * nodeTimeoutShare))),
     };
     if (this.#request.acceptsPages && this.#isListing()) headers['Flotilla-Listing-Pages'] = 'true';
@@ -226,6 +233,7 @@ export class ResumableStream {
     onStarted: () => void,
   ): AsyncGenerator<WatchLine, NodeStream | undefined, undefined> {
     const staysUntilMs = performance.now() + stayMsMin;
+    this.#quieter = undefined;
     let count = 0;
     const lists = this.#isListing();
     if (!lists) onStarted();
@@ -249,8 +257,11 @@ export class ResumableStream {
       }
       if (line.cursor !== undefined) this.#cursor = line.cursor;
       yield line;
-      if (line.leader === undefined || line.cursor === undefined || this.#isListing()) continue;
-      const moved = await this.#maybeMove(node, line.leader, staysUntilMs);
+      if (line.event !== 'bookmark' || line.cursor === undefined || this.#isListing()) continue;
+      // Asking early gets the address probed in time.
+      const choice = this.#destination(node, line);
+      if (choice === undefined || performance.now() < staysUntilMs || this.#stopped()) continue;
+      const moved = await this.#maybeMove(choice);
       if (moved !== undefined) return moved;
     }
     const reason = broken();
@@ -258,24 +269,36 @@ export class ResumableStream {
     return undefined;
   }
 
+  /** Where the watch should move after this bookmark of `current`, if anywhere. */
+  #destination(current: string, { leader, quieter }: WatchLine): WatchChoice | undefined {
+    const { placement } = this.#parts;
+    if (leader !== undefined) {
+      const node = placement.destination(current, leader);
+      return node === undefined ? undefined : { node, isPreferred: true };
+    }
+    if (quieter !== undefined) this.#quieter = { nodeId: quieter, bookmarksLeft: quieterBookmarksMax };
+    if (this.#quieter === undefined) return undefined;
+    const node = placement.quieterDestination(current, this.#quieter.nodeId);
+    this.#quieter.bookmarksLeft -= 1;
+    if (node !== undefined || this.#quieter.bookmarksLeft === 0) this.#quieter = undefined;
+    return node === undefined ? undefined : { node, isPreferred: false };
+  }
+
   /**
-   * Opens a stream at the leader. If that fails, the watch continues where it is.
+   * Opens a stream at another node. If that fails, the watch continues where it is.
    *
    * Safety: the old stream is not read meanwhile, and the new one starts after the last cursor that was yielded. Both
    * therefore continue from the same position, and only one of them is read on.
    */
-  async #maybeMove(current: string, leaderId: string, staysUntilMs: number): Promise<NodeStream | undefined> {
-    const { placement } = this.#parts;
-    // Asking early gets the leader's address probed in time.
-    const node = placement.destination(current, leaderId);
-    if (node === undefined || performance.now() < staysUntilMs || this.#stopped()) return undefined;
+  async #maybeMove(choice: WatchChoice): Promise<NodeStream | undefined> {
+    const { node } = choice;
     try {
-      const stream = await this.#open({ node, isPreferred: true }, moveTimeoutMs);
+      const stream = await this.#open(choice, moveTimeoutMs);
       if (stream.type === 'stream') return { node, stream };
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
     }
-    placement.avoid(node);
+    this.#parts.placement.avoid(node);
     return undefined;
   }
 

@@ -11,6 +11,7 @@ import { guardAdmin, type GuardedAdmin } from './guarded-admin.ts';
 import { KvService } from './kv-service.ts';
 import type { RestoreBackend } from './restore/backend.ts';
 import { RestoreService } from './restore/restore-service.ts';
+import type { WatchBalance } from './watch/balance.ts';
 
 export interface Services {
   readonly kv: KvService;
@@ -20,6 +21,8 @@ export interface Services {
   readonly restores: RestoreService;
   /** Lets a protocol refuse a request before it reads the body, and protect routes that use no service. */
   readonly access: AccessControl;
+  /** A protocol counts its watch streams here. It holds no data, so it needs no authorization. */
+  readonly watchBalance: WatchBalance;
 }
 
 export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'audit'> {
@@ -28,9 +31,11 @@ export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'au
   readonly auth: AuthBackend;
   readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
   readonly restore: RestoreBackend;
+  readonly watchBalance: WatchBalance;
 }
 
-export function createServices({ kv, admin, auth, backup, restore, policy, audit }: ServiceBackends): Services {
+export function createServices(backends: ServiceBackends): Services {
+  const { kv, admin, auth, backup, restore, policy, audit, watchBalance } = backends;
   const { clock, limits } = kv;
   const access = new AccessControl({ policy, audit, clock });
   const authService = new AuthService({ backend: auth, access, audit, clock, limits });
@@ -43,5 +48,6 @@ export function createServices({ kv, admin, auth, backup, restore, policy, audit
     backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),
     restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),
     access,
+    watchBalance,
   };
 }

@@ -1,4 +1,4 @@
-/** When a watch moves to the leader that a bookmark names, against scripted nodes. */
+/** When a watch moves to the node that a bookmark names, against scripted nodes. */
 import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -79,6 +79,30 @@ it.each([
   pass(11_000);
   send(old, hint('c5'), put('k', 'v', 'c6'));
   expect([await next(), await next(), moves()]).toEqual(['c5', 'c6', ['c1', 'c5']]);
+});
+
+const quieter = (cursor: string) => ({ ...bookmark(cursor), quieter: 'leader' });
+
+it('continues at a quieter node from the bookmark, even if that one is crowded too', async () => {
+  const { old, next, moves, pass } = await atFollower(streamWith('high', bookmark('c1'), put('k', 'v', 'new')));
+  fixDistances();
+  pass(2500);
+  send(old, quieter('c1'), put('k', 'v', 'old'));
+  expect([await next(), await next(), await next(), moves()]).toEqual(['c1', 'c1', 'new', ['c1']]);
+  await expect.poll(() => old.closed).toBe(true);
+});
+
+it.each([
+  ['moves if a quieter node proves to be near within two more bookmarks', 'c3', ['c3']],
+  ['stays if a quieter node is much farther', 'c4', []],
+])('%s', async (_, nearAt, expected) => {
+  const { leader, old, next, moves, pass } = await atFollower(refusal('overloaded'));
+  let leaderMs = 80;
+  fixDistances((url) => (url === leader.url ? leaderMs : 1));
+  pass(2500);
+  send(old, quieter('c1'), ...['c2', 'c3', 'c4', 'c5'].map(bookmark));
+  for (let cursor = ''; cursor !== 'c5'; cursor = await next()) if (cursor === nearAt) leaderMs = 1;
+  expect(moves()).toEqual(expected);
 });
 
 it.each([1, 9])('an older leader, which reports no load, shares many watches with a node at %d ms', async (ms) => {

@@ -45,6 +45,7 @@ import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import { silentLogger, type Logger } from '../../../src/base/logger.ts';
 import { AuditLog } from '../../../src/server/service/auth/audit-log.ts';
 import { createServices, type Services } from '../../../src/server/service/services.ts';
+import { WatchBalance, type PeerStreams } from '../../../src/server/service/watch/balance.ts';
 import { FakeBackups } from './fake-backups.ts';
 import { noRestores } from './fake-restores.ts';
 import { FakePolicy } from './fake-policy.ts';
@@ -76,6 +77,7 @@ export class FakeNode implements KvBackend, Admin {
   readonly nodeId = 'n1' as NodeId;
   readonly auth = new FakePolicy(() => this.wallMs());
   readonly backups = new FakeBackups();
+  readonly peerStreams: PeerStreams[] = [];
   readonly seen: SeenRequest[] = [];
   readonly seenTransfers: SeenTransfer[] = [];
   readonly seenChanges: SeenChange[] = [];
@@ -113,7 +115,13 @@ export class FakeNode implements KvBackend, Admin {
     const kv = this.#ports(config);
     const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
     const backup = { backend: this.backups, limits: config.backup };
-    return createServices({ kv, admin: this, auth: this.auth, backup, restore: noRestores, policy: this.auth, audit });
+    const watchBalance = new WatchBalance({
+      ...kv,
+      random: () => 0,
+      survey: () => Promise.resolve([...this.peerStreams]),
+    });
+    const { auth } = this;
+    return createServices({ kv, admin: this, auth, backup, restore: noRestores, policy: auth, audit, watchBalance });
   }
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {

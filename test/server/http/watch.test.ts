@@ -293,10 +293,15 @@ describe('leader hints', () => {
       const stop = new AbortController();
       onTestFinished(() => stop.abort());
       const response = await fetch(`${own.baseUrl}/v1/watch${query}`, { headers, signal: stop.signal });
-      own.node.watches.at(-1)!.sink.bookmark('c0');
-      const { value } = (await response.body!.getReader().read()) as { value: Uint8Array };
-      const { leader } = JSON.parse(Buffer.from(value).toString()) as { leader?: string };
-      return { hints: [response.headers.get('Flotilla-Watch-Load'), leader], close: () => stop.abort() };
+      const { sink } = own.node.watches.at(-1)!;
+      const reader = response.body!.getReader();
+      const nextBookmark = async () => {
+        sink.bookmark('c0');
+        const { value } = (await reader.read()) as { value: Uint8Array };
+        return JSON.parse(Buffer.from(value).toString()) as { leader?: string };
+      };
+      const { leader } = await nextBookmark();
+      return { hints: [response.headers.get('Flotilla-Watch-Load'), leader], nextBookmark, close: () => stop.abort() };
     };
     return { own, watch };
   }
@@ -311,6 +316,19 @@ describe('leader hints', () => {
     const { watch } = await nodeWith(leaders);
     expect((await watch(query, hinted)).hints).toEqual(['low', leader]);
     expect((await watch(query, ndjson)).hints).toEqual([null, undefined]);
+  });
+
+  it('a crowded node names a quieter one, but only to a watch that has asked for that', async () => {
+    const { own, watch } = await nodeWith([]);
+    own.node.peerStreams.push({ nodeId: 'n2' as NodeId, streams: 0 });
+    for (let count = 1; count <= 32; count += 1) await watch('', ndjson);
+    const older = await watch('', hinted);
+    const asking = await watch('', { ...hinted, 'Flotilla-Balance-Hints': 'true' });
+    const bookmark = { event: 'bookmark', cursor: 'c0' };
+    expect([await older.nextBookmark(), await asking.nextBookmark()]).toEqual([
+      bookmark,
+      { ...bookmark, quieter: 'n2' },
+    ]);
   });
 
   it('a node with more than 32 streams reports a high load and names no leader, until some have closed', async () => {

@@ -43,7 +43,7 @@ async function serveCursor({ kv, config, exchange, query, caller, timeoutMs }: R
 }
 
 async function serveWatch(request: Request<typeof input>): Promise<Reply> {
-  const { kv, config, exchange, query, caller, timeoutMs } = request;
+  const { kv, watchBalance, config, exchange, query, caller, timeoutMs } = request;
   const { headers } = exchange.request;
   const call = parseWatch(query, headers, config.limits.keyBytesMax);
   if (isFailure(call)) return call;
@@ -51,15 +51,14 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   const { target, from, initial } = call;
   const { connection } = exchange;
   const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';
+  const wantsBalance = wantsHints && headers['flotilla-balance-hints'] === 'true';
   const wantsPages = format === asLines && headers['flotilla-listing-pages'] === 'true';
-  const streams = streamsOf(kv);
-  const isCrowded = (): boolean => streams.open > uncrowdedStreamsMax;
   // A request pipelined after the watch would have to wait for its end.
   connection.closing = true;
   const begin = (): WatchSink => {
     const type = format === asLines ? ndjson : eventStream;
-    streams.open += 1;
-    connection.whenClosed(() => (streams.open -= 1));
+    const counted = watchBalance.open();
+    connection.whenClosed(counted.close);
     // Proxies must neither buffer nor cache the stream.
     const stream = exchange.stream([
       'Content-Type',
@@ -70,7 +69,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
       'no',
       'Vary',
       'Accept',
-      ...(wantsHints ? ['Flotilla-Watch-Load', isCrowded() ? 'high' : 'low'] : []),
+      ...(wantsHints ? ['Flotilla-Watch-Load', watchBalance.isCrowded ? 'high' : 'low'] : []),
     ]);
     exchange.detach();
     // Confirms the start of the watch to the client without waiting for the first event.
@@ -78,12 +77,13 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     if (format === asEvents) stream.send(`retry: ${retryMs}\n\n`);
     const requestId = exchange.requestId();
     const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
-    const sink = sinkOf({ exchange, stream, format, bodies: streams.bodies, problemOf });
+    const sink = sinkOf({ exchange, stream, format, bodies: bodiesOf(kv), problemOf });
     const bookmark = (cursor: string): void => {
       // A crowded node names no leader, because all its watches would try to move there at once.
-      const best = isCrowded() ? undefined : kv.leaderOfWatch(target);
+      const best = watchBalance.isCrowded ? undefined : kv.leaderOfWatch(target);
       const leader = best === config.nodeId ? undefined : best;
-      stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader })}\n`);
+      const quieter = wantsBalance ? counted.quieterNode() : undefined;
+      stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader, quieter })}\n`);
     };
     const hinted = wantsHints ? { ...sink, bookmark } : sink;
     return wantsPages ? withPages(hinted, stream) : hinted;
@@ -96,21 +96,12 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
 /** How long a browser waits before it reconnects. */
 const retryMs = 500;
 
-/** With more streams than this, sharing the work among the nodes matters more than the message that a leader saves. */
-const uncrowdedStreamsMax = 32;
+const bodiesByNode = new WeakMap<HttpContext['kv'], SharedBodies>();
 
-/** The state that a node's watch streams share. */
-interface Streams {
-  readonly bodies: SharedBodies;
-  open: number;
-}
-
-const streamsByNode = new WeakMap<HttpContext['kv'], Streams>();
-
-function streamsOf(kv: HttpContext['kv']): Streams {
-  const streams = streamsByNode.get(kv) ?? { bodies: new SharedBodies(), open: 0 };
-  streamsByNode.set(kv, streams);
-  return streams;
+function bodiesOf(kv: HttpContext['kv']): SharedBodies {
+  const bodies = bodiesByNode.get(kv) ?? new SharedBodies();
+  bodiesByNode.set(kv, bodies);
+  return bodies;
 }
 
 function refusalOf(outcome: Exclude<WatchOutcome, { type: 'watching' }> | Refusal): Failure {

@@ -14,6 +14,8 @@ import { deletePageTask } from '../../service/prefix-delete/page-messages.ts';
 import { deletePageForPeer } from '../../service/prefix-delete/page.ts';
 import { createServices, type Services } from '../../service/services.ts';
 import { Resolver } from '../../service/transactions/resolver.ts';
+import { WatchBalance } from '../../service/watch/balance.ts';
+import { streamCountRpc, surveyStreams } from '../../service/watch/stream-counts.ts';
 import { NodeHealth } from '../health.ts';
 import { NodeKvBackend } from '../kv-backend.ts';
 import { connectivityProblems } from '../lifecycle/connectivity.ts';
@@ -107,7 +109,10 @@ export function buildServices(
     onCorruption: (error) => host.fail(error),
   });
   restore.register(server);
-  const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy: auth.cache, audit });
+  const watchBalance = new WatchBalance({ clock, random: parts.random, survey: () => surveyStreams(ports) });
+  server.register(streamCountRpc, () => (health.readiness().ready ? watchBalance.streams : null));
+  const policy = auth.cache;
+  const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy, audit, watchBalance });
   return { services, servicePorts, backend, admin, health, resolver, reaper };
 }
 
