@@ -22,7 +22,9 @@ export const limits = section(description, {
     default: 4 * MiB,
     range: [1, 64 * MiB],
     public: true,
-    description: 'Size of one log entry, such as a transaction. At least the largest key and value plus 64 KiB.',
+    description:
+      'Size of one log entry, such as a transaction. At least the largest key and value plus 64 KiB. A transaction ' +
+      'across partitions or with ranges may read at most half of it.',
   }),
   batchReadBytesMax: bytes({
     // The response is built in memory.
