@@ -102,7 +102,7 @@ export const storage = section(description, {
     default: 32 * MiB,
     range: [0, 64 * GiB],
     public: true,
-    description: "Size of LevelDB's block cache.",
+    description: "Size of LevelDB's block cache. It uses at most 4 GiB.",
   }),
   headerCacheBytes: bytes({
     // The cache saves a database read on each write, and block verification on each get.
@@ -111,7 +111,8 @@ export const storage = section(description, {
     public: true,
     description:
       'Cache of record headers, which speeds up gets and writes. It grows with the keys, and the default ' +
-      'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it.',
+      'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it. ' +
+      'On Node.js 20 it uses at most 16 GiB.',
   }),
   headerReadPauseMs: milliseconds({
     // At this pace, 5 million keys take two minutes.

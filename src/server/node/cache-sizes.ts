@@ -4,6 +4,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { defaults, type Config, type StorageConfig } from '../../config/config.ts';
+import { cacheBytesMax } from '../../storage/cache-limits.ts';
 import type { FittedConfig } from './descriptor-budget.ts';
 import { memoryLimit } from './memory-limit.ts';
 
@@ -24,12 +25,13 @@ const caches = ['headerCacheBytes', 'valueCacheBytes', 'blockCacheBytes', 'write
 
 /**
  * Lowers the caches that have their default size, in proportion, or raises the header cache if memory is plentiful.
- * Keeps any other size.
+ * Keeps any other size that the cache can have.
  */
 export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryLimits = ownLimits()): FittedConfig {
   const limit = `the memory limit of ${inMiB(processBytes)}`;
-  const notices: string[] = [];
-  let { storage } = config;
+  const possible = withPossibleSizes(config.storage);
+  const { notices } = possible;
+  let { storage } = possible;
   const excess = neededBytes(storage) - processBytes;
   const adjustable = caches.filter((name) => storage[name] === defaults.storage[name]);
   if (excess > 0 && adjustable.length > 0) {
@@ -37,7 +39,7 @@ export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryL
     const share = Math.max(shareMin, 1 - excess / adjustableBytes);
     for (const name of adjustable) storage = { ...storage, [name]: Math.floor((storage[name] * share) / MiB) * MiB };
     const lowered = adjustable.map((name) => `storage.${name} to ${inMiB(storage[name])}`).join(', ');
-    notices.push(`${limit} lowers ${lowered}; allow ${inMiB(neededBytes(config.storage))} to keep the defaults`);
+    notices.push(`${limit} lowers ${lowered}; allow ${inMiB(neededBytes(possible.storage))} to keep the defaults`);
   } else if (adjustable.includes('headerCacheBytes')) {
     const bytes = Math.min(headerBytesMax, processBytes * headerShare, storage.headerCacheBytes - excess);
     if (bytes > storage.headerCacheBytes) storage = { ...storage, headerCacheBytes: Math.floor(bytes / MiB) * MiB };
@@ -55,6 +57,21 @@ export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryL
     );
   }
   return { config: storage === config.storage ? config : { ...config, storage }, notices };
+}
+
+function withPossibleSizes(given: StorageConfig): { storage: StorageConfig; notices: string[] } {
+  const limitedBy = { blockCacheBytes: 'LevelDB', headerCacheBytes: 'this version of Node.js' };
+  const notices: string[] = [];
+  let storage = given;
+  for (const name of ['blockCacheBytes', 'headerCacheBytes'] as const) {
+    const bytesMax = cacheBytesMax[name];
+    if (given[name] <= bytesMax) continue;
+    storage = { ...storage, [name]: bytesMax };
+    notices.push(
+      `storage.${name} is ${given[name]}, but ${limitedBy[name]} allows at most ${bytesMax}, which is used instead`,
+    );
+  }
+  return { storage, notices };
 }
 
 function ownLimits(): MemoryLimits {

@@ -4,6 +4,7 @@ import { canRemoveOpenFiles } from '../../base/platform.ts';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
+import { cacheBytesMax } from '../cache-limits.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import {
@@ -99,7 +100,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     writeBufferSize: config.writeBufferBytes,
-    cacheSize: config.blockCacheBytes,
+    cacheSize: Math.min(config.blockCacheBytes, cacheBytesMax.blockCacheBytes),
     compression: config.compression,
     maxFileSize: config.tableBytesMax,
     blockSize: config.blockBytes,

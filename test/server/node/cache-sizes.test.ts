@@ -1,4 +1,5 @@
 /** A node fits its caches into its memory limit, or says that they do not fit. */
+import { constants } from 'node:buffer';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -37,6 +38,20 @@ it.each<[number, Partial<StorageConfig>, number[]]>([
   [4096, { blockCacheBytes: 3500 * MiB }, [196, 32, 3500, 24]],
 ])('with %i MiB and %j, raises only a default header cache, as far as it fits', (limit, storage, sizes) => {
   expect(fit(limit, storage)).toEqual({ sizes, notices: '' });
+});
+
+it.each([4096, 8200, 65_536])('lowers a block cache of %i MiB to what LevelDB accepts, and says so', (size) => {
+  expect(fit(1_000_000, { blockCacheBytes: size * MiB })).toEqual({
+    sizes: [1024, 32, (2 ** 32 - 1) / MiB, 24],
+    notices: `storage.blockCacheBytes is ${size * MiB}, but LevelDB allows at most 4294967295, which is used instead`,
+  });
+});
+
+it('lowers a header cache only if it exceeds the longest array of this Node.js', () => {
+  const { sizes, notices } = fit(1_000_000, { headerCacheBytes: 65_536 * MiB });
+  const isLowered = constants.MAX_LENGTH === 2 ** 32;
+  expect(sizes[0]).toBe(isLowered ? 16_384 : 65_536);
+  expect(notices).toMatch(isLowered ? /^storage.headerCacheBytes is 68719476736, but .* 17179869184, which/ : /^$/);
 });
 
 it('warns of a heap that is larger than the limit', () => {
