@@ -77,9 +77,13 @@ function logDifferences({ config, setsLabels, logger }: OwnLabelsInput, recorded
   }
   const kept = filterLabels(labels, (name, value) => value !== '' && !Object.hasOwn(config.labels, name));
   if (Object.keys(kept).length > 0 && (setsLabels || Object.keys(next.configured).length > 0)) {
+    // The variable replaces the whole setting, and an omitted label would be removed too.
+    const withRemoval = JSON.stringify({ ...config.labels, NAME: '' });
     logger.warn(
       { kept },
-      'this node keeps recorded labels that its configuration omits. Add them to labels, with the value "" to remove one',
+      'this node keeps recorded labels that its configuration omits. Add those that should stay to labels. ' +
+        `To remove one, restart once with --set labels.NAME= or with FLOTILLA_LABELS='${withRemoval}'. ` +
+        'An empty FLOTILLA_LABELS_NAME is ignored',
     );
   }
 }

@@ -1,8 +1,10 @@
 /** Which labels a member asks for over several starts, and what it logs. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { editedLabels, type Labels } from '../../../../src/cluster/addresses/label-edits.ts';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts';
+import { loadConfiguration, type Flag } from '../../../../src/config/configuration.ts';
+import type { Environment } from '../../../../src/config/environment.ts';
 import { reviewLabels } from '../../../../src/server/node/lifecycle/own-labels.ts';
 import type { StoredLabels } from '../../../../src/storage/directory/identity.ts';
 import { founders } from '../quarantine/identities.ts';
@@ -63,6 +65,42 @@ test('only an empty value removes the host', () => {
   start({ host: 'h' });
   expect(start({ zone: 'a' })).toEqual([{ host: 'h', zone: 'a' }, changed, keeps]);
   expect(start({ zone: 'a', host: '' })).toEqual([{ zone: 'a' }, changed]);
+});
+
+describe('after the variable of a label is emptied', () => {
+  /** Starts a member whose zone came from a variable, and returns the function for further starts. */
+  function emptied() {
+    const start = member({ zone: 'a', rack: 'r' });
+    const startWith = (environment: Environment, flags: readonly Flag[] = []) => {
+      const loaded = loadConfiguration({ file: undefined, flags, environment });
+      if (loaded.type !== 'ok') throw new Error(loaded.problems.join());
+      return start(loaded.setsLabels ? loaded.config.labels : undefined);
+    };
+    startWith({ FLOTILLA_LABELS_ZONE: 'a' });
+    const environment = { FLOTILLA_LABELS_ZONE: '' };
+    const [labels, advice] = startWith(environment);
+    expect(labels).toEqual({ zone: 'a', rack: 'r' });
+    return { startWith, environment, advice: String(advice) };
+  }
+
+  test('the flag that the log advises removes the label, also for later starts', () => {
+    const { startWith, environment, advice } = emptied();
+    const [, path = '', text = ''] = /--set (\S+)=(\S*)/.exec(advice.replace('NAME', 'zone')) ?? [];
+    expect(startWith(environment, [{ name: '--set', path, text }])[0]).toEqual({ rack: 'r' });
+    expect(startWith(environment)[0]).toEqual({ rack: 'r' });
+  });
+
+  test('the variable that the log advises removes the label, also for later starts', () => {
+    const { startWith, environment, advice } = emptied();
+    const [, name = '', text] = /(FLOTILLA_\w+)='(.*?)'/.exec(advice.replaceAll('NAME', 'zone')) ?? [];
+    expect(startWith({ ...environment, [name]: text })[0]).toEqual({ rack: 'r' });
+    expect(startWith(environment)[0]).toEqual({ rack: 'r' });
+  });
+});
+
+test('the advised variable repeats the configured labels, because it replaces them', () => {
+  const [, advice] = member({ zone: 'a', rack: 'r' })({ rack: 'r' });
+  expect(advice).toContain(`FLOTILLA_LABELS='{"rack":"r","NAME":""}'`);
 });
 
 test('a new member adds labels to its record, but overrides none', () => {
