@@ -21,19 +21,25 @@ const clockTime = (atMs: number): string => new Date(atMs).toTimeString().slice(
 
 /** With `node`, shows only that node. */
 export function Plots({ node }: { readonly node?: string }) {
-  const { samples, intervalMs } = useCluster();
+  const { samples, intervalMs, stats } = useCluster();
   const shown = useMemo(() => {
     const outages = outagesOf(samples, intervalMs).filter((outage) => node === undefined || outage.node === node);
     return { node, outages, points: pointsOf(samples, intervalMs) };
   }, [samples, node]);
+  const isUnreachable = stats.some(({ id, reachable }) => id === node && !reachable);
+  const isBlank = isUnreachable && !samples.some(({ nodes }) => nodes.some(({ id }) => id === node));
   return (
     <div>
-      <div class="plots">
-        <Plot title="Operations per second" figure="operationsPerSecond" format={formatNumber} {...shown} />
-        <Plot title="Request latency, p99" figure="requestP99Ms" format={formatLatency} {...shown} />
-        <Plot title="Log fsync time, p99" figure="fsyncP99Ms" format={formatLatency} {...shown} />
-        {node !== undefined && <Plot title="Memory" figure="memoryBytes" format={formatBytes} {...shown} />}
-      </div>
+      {isBlank ? (
+        <p class="muted">Only {node} itself knows its resources and past measurements, so there are no plots.</p>
+      ) : (
+        <div class="plots">
+          <Plot title="Operations per second" figure="operationsPerSecond" format={formatNumber} {...shown} />
+          <Plot title="Request latency, p99" figure="requestP99Ms" format={formatLatency} {...shown} />
+          <Plot title="Log fsync time, p99" figure="fsyncP99Ms" format={formatLatency} {...shown} />
+          {node !== undefined && <Plot title="Memory" figure="memoryBytes" format={formatBytes} {...shown} />}
+        </div>
+      )}
       <Notes {...shown} />
     </div>
   );

@@ -125,6 +125,13 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect(await panel('Recent events').textContent()).not.toMatch(/n[12] became the leader/);
     await tab.expectAccessible();
 
+    // A tab that is opened after the failure has never seen the node's history.
+    await tab.page.reload();
+    await sees('Only n3 itself knows its resources and past measurements, so there are no plots.');
+    await sees(/^n3 unreachable since/);
+    expect(await panel('Operations per second').count()).toBe(0);
+    await tab.expectAccessible();
+
     await cluster.nodes[1]!.kill();
     await sees('Without a leader or a quorum: 12 of its 12 partitions.');
   });
