@@ -9,7 +9,7 @@ import { list } from './read-world.ts';
 import { Nodes, p1 } from './world.ts';
 
 /** n1 is replaced as the leader of partition 1, and does not notice until the returned function is called. */
-async function depose(nodes: Nodes): Promise<() => void> {
+export async function depose(nodes: Nodes): Promise<() => void> {
   const deposed = nodes.replica('n1');
   Object.assign(deposed, { receive: () => undefined, tick: () => undefined });
   for (const name of ['n2', 'n3']) nodes.replica(name).peerGone(n(1));
