@@ -8,6 +8,7 @@ import { revisionOf } from '../../../src/core/kv/revision.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { anonymous } from '../../../src/server/service/access.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
+import { expectNoLostFields } from '../../network/rpc/lost-fields.ts';
 import { Listener } from './listener.ts';
 import { corruptEnd, keysOf, sourceGeneration, Target, wordOf } from './restore-world.ts';
 import { p1 } from './world.ts';
@@ -22,6 +23,8 @@ async function statusOf(target: Target, at: string): Promise<{ incarnation: numb
 }
 
 describe('the generation', () => {
+  expectNoLostFields();
+
   test("rises above the backup's in every partition and in the map, and survives a restart", async () => {
     const target = await Target.start();
     expect(await target.restore('n1', 'a')).toBe(restored);

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
+import { expectNoLostFields } from '../../network/rpc/lost-fields.ts';
 import { keptSeeds } from './kept-seeds.ts';
 
 const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
@@ -20,10 +21,14 @@ function flotilla(...words: readonly string[]): { readonly status: number | null
 const traceHashIn = (output: string): string => /^trace ([0-9a-f]{16})$/m.exec(output)![1]!;
 
 describe('no invariant is violated', () => {
-  test('by a seed that selects splits', async () => {
-    const { violation, happened } = await simulate({ seed: 25, swarm: { seconds: 15 } });
-    expect(violation).toBeUndefined();
-    expect(happened.splits).toBeGreaterThan(0);
+  describe('and no peer message loses a field', () => {
+    expectNoLostFields();
+
+    test('by a seed that selects splits', async () => {
+      const { violation, happened } = await simulate({ seed: 25, swarm: { seconds: 15 } });
+      expect(violation).toBeUndefined();
+      expect(happened.splits).toBeGreaterThan(0);
+    });
   });
 
   test('by a cluster with 64 partitions', async () => {
