@@ -3,6 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
+import { nodeRoles, nodeWithRole, roleOf } from '../../server/node/roles.ts';
+import { p1 } from '../../server/node/world.ts';
 import { AuthWorld } from './world.ts';
 
 /** Five nodes, so two of them have no replica of the metadata group. */
@@ -44,30 +46,33 @@ describe('a revocation', () => {
     expect(watches.map(({ end }) => end)).toEqual(others.map(() => 'unauthenticated'));
   });
 
-  test('of an administrator stops its changes at the leader, even from a node that does not know of it yet', async () => {
+  test.each(nodeRoles)('of an administrator stops its concurrent change through %s', async (role) => {
     const { world } = await withReader();
     const second = await world.createToken('admin');
-    const [follower = ''] = world.followers;
+    const at = nodeWithRole(world.nodes, role, metadataPartition);
     const id = principalOf(second).id;
     const revoking = world.begin(world.leader, world.admin, (auth, call) =>
       auth.revokeToken({ id, force: false }, call),
     );
-    const minted = await world.call(follower, second, (auth, call) =>
+    const minted = await world.call(at, second, (auth, call) =>
       auth.createToken({ name: 'spare', roles: ['admin'], ttlMs: 0 }, call),
     );
     await world.nodes.done(revoking);
     expect(minted).toMatchObject({ code: 'forbidden' });
+    expect(roleOf(world.nodes, at, metadataPartition)).toBe(role);
   });
 });
 
-describe.each([false, true])('an open watch, with initial %s,', (initial) => {
+const watchCases = nodeRoles.flatMap((role) => [false, true].map((initial) => [role, initial] as const));
+
+describe.each(watchCases)('an open watch through %s, with initial %s,', (role, initial) => {
   test.each<[string, string, (world: AuthWorld, reader: string) => Promise<unknown>]>([
     ['its token is revoked', 'unauthenticated', (world, reader) => world.revoke(reader)],
     ['its role is narrowed', 'forbidden', (world) => world.putRole('reader', 'k1')],
     ['its role is deleted', 'forbidden', (world) => world.must((auth, call) => auth.deleteRole('reader', call))],
   ])('ends when %s, and other watches continue', async (_, code, change) => {
     const { world, reader } = await withReader();
-    const at = world.followers.at(-1) ?? '';
+    const at = nodeWithRole(world.nodes, role, p1);
     const [watch, other] = [await world.watch(at, reader, initial), await world.watch(at, world.admin)];
     await world.put(at, world.admin, 'k1');
     await world.nodes.until(() => watch.keys.length === 1);
@@ -75,6 +80,7 @@ describe.each([false, true])('an open watch, with initial %s,', (initial) => {
     await world.put(at, world.admin, 'k2');
     await world.nodes.until(() => other.keys.length === 2);
     expect([watch, other.end]).toEqual([{ keys: ['k1'], end: code }, undefined]);
+    expect(roleOf(world.nodes, at, p1)).toBe(role);
   });
 });
 
