@@ -66,7 +66,7 @@ class Site {
 
   /** Points commands at the cluster, as the quick start does. */
   async exportVariables(): Promise<void> {
-    await this.shell.run(security.block('Quick start', 3).split('\n')[0]!);
+    await this.shell.run(security.block('Quick start', 3).replace('flotilla status', ''));
   }
 
   async kill(nodeId: string): Promise<void> {
@@ -148,6 +148,16 @@ describe('a cluster from the quick start', () => {
   }
 
   test('may lose any one zone', expectFaultTolerance);
+
+  test('reports its status while the zone of the first node is down', async ({ onTestFinished }) => {
+    await site.kill('n1');
+    onTestFinished(() => site.start('n1'));
+    for (const exported of [security.block('Quick start', 3), `${cluster.block('Cluster changes')}flotilla status`]) {
+      await expect
+        .poll(async () => (await site.shell.attempt(exported)).stdout, sparingly)
+        .toContain('2 of 3 nodes up');
+    }
+  });
 
   test("serves an application's token", async () => {
     await run(security.block('Quick start', 4));
