@@ -1,9 +1,10 @@
-/** Every route and method of the route table, with every kind of bad token, on a real cluster. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+/** Every route and method of the route table, with every kind of bad token, through real nodes of every role. */
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { routeDescriptions } from '../../../src/api/openapi/document.ts';
 import { newToken } from '../../../src/base/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
+import type { NodeRole } from '../../server/node/roles.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 
 type Rule = 'public' | 'token' | 'monitor' | 'join' | 'backup' | 'admin';
@@ -120,6 +121,7 @@ const table = [...routes, ...keyRoutes].flatMap(({ path, access, methods }) =>
 const roles = ['admin', 'monitor', 'join', 'backup', 'read', 'write', 'contend', 'other'] as const;
 const tokens = new Map<string, string>();
 const badTokens: Record<string, string | null> = { no: null, malformed: 'secret', wrong: newToken() };
+const withoutFastPath = 'n2';
 let cluster: SecureTestCluster;
 
 async function createToken(role: string, ttl?: string): Promise<{ id: string; token: string }> {
@@ -130,8 +132,10 @@ async function createToken(role: string, ttl?: string): Promise<{ id: string; to
 }
 
 beforeAll(async () => {
-  const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId === 'n1') });
-  cluster = await startCluster({ secure: true, partitions: 3, environment });
+  const environment = (nodeId: string) => ({ FLOTILLA_LIMITS_FAST_PATH: String(nodeId !== withoutFastPath) });
+  cluster = await startCluster({ secure: true, nodes: 4, replicationFactor: 3, partitions: 1, environment });
+  const lead = () => cluster.request('POST', '/v1/cluster/partitions/1/leader', { body: '{"nodeId":"n1"}' });
+  await vi.waitFor(async () => expect((await lead()).status).toBe(200), 60_000);
   const locks = ['locks/{in-'];
   const grants = {
     read: { read: ['in-', ...locks] },
@@ -150,16 +154,12 @@ beforeAll(async () => {
 
 afterAll(() => cluster.close());
 
-/** A key whose partition the node leads, or does not lead. */
-async function findKey(node: TestNode, isLed: boolean): Promise<string> {
-  const path = '/v1/cluster/partitions/1/leader';
-  const leader = isLed ? node.nodeId : 'n3';
-  const move = () => cluster.request('POST', path, { body: JSON.stringify({ nodeId: leader }) });
-  await vi.waitFor(async () => expect((await move()).status).toBe(200), 60_000);
-  for (let n = 0; ; n += 1) {
-    const { partition } = (await cluster.request('GET', `/v1/locate/in-${n}`)).json() as { partition: number };
-    if (partition === 1) return `in-${n}`;
-  }
+/** The node's role in the only partition. */
+async function roleOf({ nodeId }: TestNode): Promise<NodeRole> {
+  const response = await cluster.request('GET', '/v1/cluster/partitions/1');
+  const { leader, replicas } = response.json() as { leader: string; replicas: { nodeId: string }[] };
+  if (leader === nodeId) return 'the leader';
+  return replicas.some((replica) => replica.nodeId === nodeId) ? 'a follower' : 'a node without a replica';
 }
 
 /** `/v1/batches` reports a forbidden batch in that batch's line. */
@@ -190,28 +190,34 @@ const partitionRoutes = table.filter(
     /^\/v1\/(leases|sessions|cluster\/partitions\/)/.test(path),
 );
 
-/** Every other route also meets both settings of the fast path, and both values of `Flotilla-Route`. */
+/** Every other route also meets each role, both settings of the fast path, and both values of `Flotilla-Route`. */
 const ways = [
-  { fastPath: 'on', way: 'direct', checked: partitionRoutes },
-  { fastPath: 'on', way: 'forward', checked: partitionRoutes },
-  { fastPath: 'on', way: 'redirect', checked: table },
-  { fastPath: 'off', way: 'forward', checked: table },
+  { nodeId: 'n1', role: 'the leader', way: 'redirect', checked: table },
+  { nodeId: 'n4', role: 'a follower', way: 'redirect', checked: partitionRoutes },
+  { nodeId: withoutFastPath, role: 'a follower', way: 'forward', checked: table },
+  { nodeId: 'n3', role: 'a node without a replica', way: 'forward', checked: table },
+  { nodeId: 'n3', role: 'a node without a replica', way: 'redirect', checked: partitionRoutes },
 ];
 
-describe.each(ways)('with the fast path $fastPath, $way', ({ fastPath, way, checked }) => {
+describe.each(ways)('through $nodeId, $role, with $way', ({ nodeId, role: nodeRole, way, checked }) => {
+  const key = 'in-1';
+  const headers = { 'Flotilla-Route': way };
   let node: TestNode;
-  let key: string;
 
   beforeAll(async () => {
-    node = cluster.nodes[fastPath === 'on' ? 0 : 1] as TestNode;
-    key = await findKey(node, way === 'direct');
+    node = cluster.nodes.find((one) => one.nodeId === nodeId) as TestNode;
     // This node may not have heard of the new leader yet.
     await vi.waitUntil(async () => (await cluster.request('GET', '/readyz', { node })).status === 200, 60_000);
+    await expectRole();
   });
+  afterEach(expectRole);
+
+  function expectRole(): Promise<void> {
+    return vi.waitFor(async () => expect(await roleOf(node)).toBe(nodeRole), 60_000);
+  }
 
   function send({ name, path, method }: (typeof table)[number], token: string | null): Promise<Response> {
     const [target, body] = samples[name]?.[1]?.(key) ?? [path];
-    const headers = { 'Flotilla-Route': way === 'forward' ? 'forward' : 'redirect' };
     return cluster.request(method, target, {
       node,
       token,
@@ -252,6 +258,24 @@ describe.each(ways)('with the fast path $fastPath, $way', ({ fastPath, way, chec
         else expect(status, label).toBe(403);
       }
     }
+  });
+
+  it("refuses another token's lease", async () => {
+    const as = (role: string, method: string, path: string, body = '') =>
+      cluster.request(method, path, { node, headers, token: tokens.get(role) ?? null, ...(body !== '' && { body }) });
+    const { id } = (await as('other', 'POST', '/v1/leases', '{"ttl":"1h"}')).json() as { id: string };
+    for (const [method, path, body] of [
+      ['GET', `/v1/leases/${id}`],
+      ['POST', `/v1/leases/${id}/keepalive`],
+      ['DELETE', `/v1/leases/${id}`],
+      ['PUT', `/v1/kv/${key}?lease=${id}`, 'v'],
+    ] as const) {
+      expect((await as('write', method, path, body)).json(), path).toMatchObject({
+        code: 'forbidden',
+        detail: expect.stringContaining('belongs to another token') as string,
+      });
+    }
+    expect((await as('other', 'DELETE', `/v1/leases/${id}`)).status).toBe(204);
   });
 });
 
