@@ -17,20 +17,23 @@ export async function whileHolding<Result>(lock: Lock, work: LockWork<Result>): 
     await pause(performance.now() + leaseLimits.workOnCloseMs, undefined, (wake) => (resumeClose = wake));
     heldUntilMs = -Infinity;
   };
+  let result: Result;
   try {
     lock.signal.throwIfAborted();
-    const result = await work(lock);
+    result = await work(lock);
     const reason: unknown = lock.signal.reason;
     if (hasCode(reason, 'lock_lost')) throw overlapped(reason.detail, reason);
     if (performance.now() >= heldUntilMs) {
       throw overlapped(`Lock ${JSON.stringify(lock.name)} was lost, because the store was closed.`, reason);
     }
-    await releaseAfterWork(lock);
-    return result;
-  } finally {
+  } catch (error) {
     resumeClose();
     await lock[Symbol.asyncDispose]();
+    throw error;
   }
+  resumeClose();
+  await releaseAfterWork(lock);
+  return result;
 }
 
 /** Fails only with `lock_lost`, if the lock was broken too recently for its signal to show it. */
