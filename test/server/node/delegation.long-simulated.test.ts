@@ -45,6 +45,23 @@ test('a node without a replica deletes a prefix and revokes a lease', async () =
   expect(nodes.asked.filter(isTask)).toHaveLength(2);
 });
 
+test('the leader runs a delegated task within the deadline of its caller', async () => {
+  const nodes = await twoLeaders();
+  const client = new Client(nodes, 'n3');
+  const lease = await client.grant();
+  await write(nodes, 'n3', put(`p/{${client.keysIn(p1)[0]}}`, 'v'));
+  for (const send of [() => client.start(client.kv.leases.revoke(lease, context)), () => deletePrefix(nodes, 'n3')]) {
+    const execute = vi.spyOn(backendOf(nodes, 'n1'), 'execute');
+    const deadlineAt = nodes.node('n1').admin()!.nowMs() + context.timeoutMs!;
+    await nodes.done<unknown>(send());
+    const spareMs = execute.mock.calls.map(([, options]) => deadlineAt - options.deadlineAt);
+    execute.mockRestore();
+    expect(spareMs).not.toEqual([]);
+    // The response needs time to return.
+    expect(spareMs.filter((ms) => ms <= 0 || ms > context.timeoutMs! / 2)).toEqual([]);
+  }
+});
+
 test('a revocation whose response is lost never counts as not applied', async () => {
   const nodes = await twoLeaders();
   const client = new Client(nodes, 'n3');

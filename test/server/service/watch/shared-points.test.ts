@@ -63,6 +63,16 @@ test('partitions have separate requests', async () => {
   expect(asked.map(({ partition }) => partition)).toEqual([one, other]);
 });
 
+test('requests that wait for different keys are separate', async () => {
+  const { asked, points } = newPoints();
+  const [a, b, c] = ['a', 'b', 'c'].map((key) => Buffer.from(key)) as [Buffer, Buffer, Buffer];
+  for (const keys of [undefined, { from: a, to: b }, { from: a, to: c }, { from: b, to: c }]) {
+    void points.ask(one, 5000, keys);
+  }
+  await settle();
+  expect(asked).toHaveLength(4);
+});
+
 test('a hanging request delays the next one only briefly', async () => {
   const { clock, asked, points } = newPoints();
   void points.ask(one, 5000);
