@@ -69,15 +69,20 @@ export class Attempt {
       const connectMs = this.request.connectTimeoutMs + hostNames.extraConnectMs(this.carrier.host);
       this.#after(connectMs, () => socket.connecting && this.#timeOut(`no connection within ${connectMs} ms`));
     });
-    socket.once('connect', () => {
-      this.#connectedTo = socket.remoteAddress;
-      if ('encrypted' in socket) this.#handshaking = socket as TLSSocket;
-      else send();
-    });
-    socket.once('secureConnect', () => {
+    const onSecure = (): void => {
       // The check of the host may have just failed.
       if (socket.destroyed) return;
       this.#handshaking = undefined;
+      send();
+    };
+    socket.once('secureConnect', onSecure).once('connect', () => {
+      this.#connectedTo = socket.remoteAddress;
+      if ('encrypted' in socket) {
+        this.#handshaking = socket as TLSSocket;
+        return;
+      }
+      // Through this listener, an open connection would keep a store that the application has dropped.
+      socket.off('secureConnect', onSecure);
       send();
     });
   }
