@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { Subscriptions } from '../../../../src/cluster/replica/subscriptions.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { KeyRanges } from '../../../../src/core/kv/key-ranges.ts';
-import type { StateEvent } from '../../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Entry } from '../../../../src/core/raft/types.ts';
 import { prefixBounds } from '../../../../src/server/service/scan/merge.ts';
@@ -82,7 +81,7 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
     const filter = { version: 1, previous: 0, differsAfter: 10, ranges: new KeyRanges([boundsOf('a')]) };
     polls.open({ ...poll, id: 1, filter }, () => undefined);
     appliedIndex = 11;
-    subscriptions.applied({ index: 11, body: Buffer.alloc(1) } as unknown as Entry, [change as StateEvent]);
+    subscriptions.applied({ index: 11, body: Buffer.alloc(1) } as unknown as Entry, [change]);
     let found: ChangesResponse | undefined;
     polls.open({ ...poll, id: 2, ...next }, (response) => (found = response));
     return found;
