@@ -1,4 +1,4 @@
-/** The wire form of `prefix.delete`, in which a leader lists one page of keys and deletes them. */
+/** The wire form of the task in which a leader lists one page of keys and deletes them. */
 import { operationsMax } from '../../../api/limits.ts';
 import { fieldsOf, isCount } from '../../../base/shapes.ts';
 import type { WholeRange } from '../../../cluster/replica/lineage.ts';
@@ -27,8 +27,9 @@ export interface PageOutcomes {
   readonly deletion?: KvOutcome;
 }
 
+/** Safety: a node that knows this name deletes only in the term of the fence, on which `lost-page.ts` relies. */
 export const deletePageTask: LeaderTask<DelegatedPage, PageOutcomes> = {
-  name: 'prefix.delete',
+  name: 'prefix.delete_in_term',
   decodeInput({ from, to, splits, limit, stopsAtLock, fence }) {
     if (!isBytes(from) || (to !== undefined && !isBytes(to))) return undefined;
     if (!isCount(limit) || limit === 0 || limit > operationsMax) return undefined;
@@ -45,6 +46,12 @@ export const deletePageTask: LeaderTask<DelegatedPage, PageOutcomes> = {
     const deletion = decodeOutcome(fields['deletion'], 'write');
     return listing && deletion && { listing, deletion };
   },
+};
+
+/** The name under which 0.6 sends the task. It is only served, because a leader of 0.6 may delete in a later term. */
+export const olderDeletePageTask: LeaderTask<DelegatedPage, PageOutcomes> = {
+  ...deletePageTask,
+  name: 'prefix.delete',
 };
 
 function decodeLogEnd(encoded: unknown): LogEnd | undefined {

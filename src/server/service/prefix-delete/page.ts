@@ -52,7 +52,7 @@ export async function deletePage(
   return { deleted, page: isSameLeadership(listing.origin, deletion.origin) ? listing.page : undefined };
 }
 
-/** Serves `prefix.delete`. It uses only the local replica, and leaves the search for another leader to the sender. */
+/** Serves `deletePageTask`. It uses only the local replica, and leaves the search for another leader to the sender. */
 export async function deletePageForPeer(
   { backend }: ServicePorts,
   page: DelegatedPage,
