@@ -20,8 +20,7 @@
  *
  * An attempt waits for locks only in ascending order of hashes, so no cycle forms. With several other partitions,
  * the first attempt prepares them in parallel and does not wait. On the home's leader, it usually also combines steps 1
- * and 3 (`two-rounds.ts`). A transaction whose keys and ranges share a partition first tries `one-entry.ts`. One
- * that reads too much in both branches together goes on in `one-branch.ts`.
+ * and 3 (`two-rounds.ts`). A transaction whose keys and ranges share a partition first tries `one-entry.ts`.
  *
  * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a
  * prepare is late, the intent's timeout ends with the deadline, and its leader releases it.
@@ -34,7 +33,6 @@ import type { Decision, TransactionId } from '../../../core/kv/intents.ts';
 import type { Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
-import { runEitherBranch, type OtherBranch } from './one-branch.ts';
 import { attemptOneEntry } from './one-entry.ts';
 import type { RangesOutcome } from './ranges.ts';
 import type { Resolver } from './resolver.ts';
@@ -58,7 +56,7 @@ const retryDelayMs = 10;
 export class Coordinator {
   readonly counts = { committed: 0, retried: 0, failed: 0, unknown: 0 };
   readonly resolver: Resolver;
-  /** The limit on the values that the branch that runs may read. */
+  /** The limit on the values that each branch may read. */
   readonly readBytesMax: number;
   readonly #ports: ServicePorts;
   readonly #steps: Steps;
@@ -74,16 +72,11 @@ export class Coordinator {
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
     const direct =
       transaction.localRanges && (await attemptOneEntry(this.#ports, transaction, transaction.localRanges));
-    const outcome = direct ?? (await runEitherBranch(transaction, (one) => this.#runAttempts(one)));
-    this.counts[kindOf(outcome)] += 1;
-    return outcome;
-  }
-
-  async #runAttempts(transaction: SpanningTransaction): Promise<KvOutcome | OtherBranch> {
+    if (direct !== undefined) return this.#counted(direct);
     const { backend, clock, farthestMs } = this.#ports;
-    const { deadlineAt, failOnStall, onlyBranch } = transaction;
+    const { deadlineAt, failOnStall } = transaction;
     let timeoutMs = firstTimeoutMs + shareRoundTrips * transaction.shares.length * (farthestMs?.() ?? 0);
-    let issued = onlyBranch === undefined ? openTwoRounds(this.#ports, transaction) : undefined;
+    let issued = openTwoRounds(this.#ports, transaction);
     for (let isParallel = issued !== undefined || transaction.shares.length > 2; ; isParallel = false) {
       const startedAt = clock.monotonicMs();
       const attempt = { isParallel, timeoutMs, ...transaction };
@@ -91,21 +84,26 @@ export class Coordinator {
         ? this.#attempt(attempt)
         : attemptTwoRounds(this.#steps, attempt, issued));
       issued = undefined;
-      if (ended.type !== 'retry') return ended;
-      if (clock.monotonicMs() + attemptMsMin >= deadlineAt) return ended.outcome;
+      if (ended.type !== 'retry') return this.#counted(ended);
+      if (clock.monotonicMs() + attemptMsMin >= deadlineAt) return this.#counted(ended.outcome);
       const key = ended.lockedKey;
       if (key !== undefined || clock.monotonicMs() - startedAt > timeoutMs / 2) timeoutMs *= 2;
       if (key !== undefined) {
         // A read waits for the key while this transaction holds no lock.
         const options = { route: 'forward', hops: 0, deadlineAt } as const;
         const read = await backend.execute({ type: 'read', key, failOnStall }, options);
-        if (read.type !== 'value') return read.type === 'conflict' ? read : ended.outcome;
+        if (read.type !== 'value') return this.#counted(read.type === 'conflict' ? read : ended.outcome);
       } else if (!isParallel) await sleep(clock, retryDelayMs);
       this.counts.retried += 1;
     }
   }
 
-  async #attempt(attempt: Attempt): Promise<KvOutcome | Retry | OtherBranch> {
+  #counted(outcome: KvOutcome): KvOutcome {
+    this.counts[kindOf(outcome)] += 1;
+    return outcome;
+  }
+
+  async #attempt(attempt: Attempt): Promise<KvOutcome | Retry> {
     const [home, ...others] = attempt.shares as [Share, ...Share[]];
     const readBytesMax = this.#steps.triedBytesMax;
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
@@ -128,9 +126,7 @@ export class Coordinator {
     const ranges = await this.#validate(attempt, id, prepared);
     const result = ranges.type === 'compared' ? combineShares(prepared, ranges.holds) : undefined;
     const isTooLarge = result !== undefined && readBytesOf(result) > this.#steps.readBytesMax;
-    const isOtherBranch = attempt.onlyBranch === (result?.succeeded === true ? 'otherwise' : 'then');
-    const hasTime = this.#steps.hasTimeToDecide(attempt, stepMs);
-    if (result !== undefined && !isTooLarge && !isOtherBranch && hasTime) {
+    if (result !== undefined && !isTooLarge && this.#steps.hasTimeToDecide(attempt, stepMs)) {
       // Safety: a failed validation is decided too, or a delayed attempt of the same request could still succeed.
       return this.#decide(attempt, id, prepared, result);
     }
@@ -139,8 +135,7 @@ export class Coordinator {
       prepared.map(({ partition }) => partition),
     );
     if (isTooLarge) return { ...first.outcome, result: { type: 'result_too_large' } };
-    if (ranges.type !== 'compared') return ranges;
-    return hasTime ? { type: 'other_branch' } : tooLate(home.partition);
+    return ranges.type === 'compared' ? tooLate(home.partition) : ranges;
   }
 
   /** A partition gets no longer to respond than the intents last. */

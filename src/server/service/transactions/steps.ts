@@ -9,7 +9,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { LocalRanges, RangesOutcome, Validation } from './ranges.ts';
 import { Resolver } from './resolver.ts';
-import type { Branch, PreparedShare, Share } from './shares.ts';
+import type { PreparedShare, Share } from './shares.ts';
 
 export interface SpanningTransaction {
   /** At least two, or one with `validate`. */
@@ -18,8 +18,6 @@ export interface SpanningTransaction {
   readonly validate?: ((validation: Validation) => Promise<RangesOutcome>) | undefined;
   /** Only with a single share. */
   readonly localRanges?: LocalRanges | undefined;
-  /** Set if the shares omit the other branch (`one-branch.ts`). */
-  readonly onlyBranch?: Branch;
   readonly dedup: Dedup | undefined;
   readonly deadlineAt: number;
   readonly failOnStall?: boolean | undefined;
@@ -115,7 +113,7 @@ export class Steps {
   }
 
   async prepare(
-    { shares, onlyBranch, timeoutMs: timeoutMsMax, deadlineAt, failOnStall }: Attempt,
+    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall }: Attempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
   ): Promise<Prepared | KvOutcome | Retry> {
@@ -124,8 +122,7 @@ export class Steps {
     const leftMs = Math.max(0, Math.ceil(deadlineAt - sentAt));
     const timeoutMs = Math.min(timeoutMsMax, leftMs + timeoutSlackMs);
     const { partition, transaction } = share;
-    // Safety: an early failure is recorded as the result, which is wrong if `otherwise` is only omitted.
-    const failsEarly = onlyBranch === undefined && shares.every((one) => one.transaction.otherwise.length === 0);
+    const failsEarly = shares.every((one) => one.transaction.otherwise.length === 0);
     const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
     const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall });
     if (outcome.type === 'conflict' && outcome.stalled !== true) {
