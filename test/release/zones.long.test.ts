@@ -80,14 +80,16 @@ describe.each(releasesFrom('bb443d0b'))('%s', (commit) => {
   // A cluster that had lost the decision for teams would only repair its zones, and a node that had lost its last
   // `labels` setting would not see a change.
   test('new zones that cut across the teams apply, and new teams form without a rebalance', async () => {
-    const zones = ['a', 'a', 'b', 'b', 'c', 'c'];
+    // With three equal zones, the repair alone would happen to form teams.
+    const zones = ['a', 'a', 'b', 'c', 'd', 'e'];
     await restartWith(zones.map((zone) => ({ zone })));
     await expect.poll(labels).toEqual(zones.map((zone, at) => ({ host: `host-${at + 1}`, zone })));
-    const zonesOfTeams = async () => {
+    const zoneOf = (nodeId: string) => zones[recorded.configs.findIndex((config) => config.nodeId === nodeId)];
+    const zonesPerTeam = async () => {
       const teams = new Set(placementOf(await store.status()).map(String));
-      return [...teams].map((team) => team.replaceAll(/n(\d)/g, (_, n: string) => zones[Number(n) - 1]!));
+      return [...teams].map((team) => new Set(team.split(',').map(zoneOf)).size);
     };
-    await expect.poll(zonesOfTeams, patience).toEqual(['a,b,c', 'a,b,c']);
+    await expect.poll(zonesPerTeam, patience).toEqual([3, 3]);
     expect(await entries()).toEqual(recorded.entries);
   });
 
