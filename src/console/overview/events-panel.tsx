@@ -1,4 +1,5 @@
 import type { ResponseBody } from '../../api/schemas.ts';
+import { withGroupName } from '../../base/replication.ts';
 import { NodeText } from '../cluster/node-link.tsx';
 import { plural } from '../format.ts';
 import { Empty, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
@@ -39,14 +40,14 @@ function EventRow({ burst }: { readonly burst: Burst }) {
       <Status tone={tones[type] ?? 'neutral'} />
       {burst.length === 1 ? (
         <span class="grow">
-          <NodeText text={detail} />
+          <NodeText text={withGroupName(detail)} />
         </span>
       ) : (
         <details class="grow">
           <summary>{plural(burst.length, type)}</summary>
           {burst.map((event) => (
             <p key={event.detail} class="muted">
-              <NodeText text={event.detail} />
+              <NodeText text={withGroupName(event.detail)} />
             </p>
           ))}
         </details>
