@@ -3,6 +3,8 @@ import type { RequestHead } from '../server/carrier.ts';
 
 /** These clients follow no redirect unless the program tells them to. */
 const nonFollowingAgent = /^(?:Java-http-client|python-httpx)\//;
+/** These follow it only for a read: `urllib` always, and `HttpURLConnection` if it streams its body. */
+const readFollowingAgent = /^(?:Python-urllib|Java)\//;
 const dotSegment = /^[^?]*\/\.\.?(?:[/?]|$)/;
 
 export function cannotBeRedirected({ method, url = '', headers }: RequestHead): boolean {
@@ -13,7 +15,7 @@ export function cannotBeRedirected({ method, url = '', headers }: RequestHead): 
   if (url.includes('/.') && dotSegment.test(url)) return true;
   const agent = headers['user-agent'];
   // Python's http.client follows no redirect either. It sends no name, but always this header.
-  if (agent === undefined) return headers['accept-encoding'] === 'identity';
-  if (agent.startsWith('Python-urllib/')) return method !== 'GET' && method !== 'HEAD';
+  if (agent === undefined) return headers['accept-encoding'] !== undefined;
+  if (readFollowingAgent.test(agent)) return method !== 'GET' && method !== 'HEAD';
   return nonFollowingAgent.test(agent);
 }

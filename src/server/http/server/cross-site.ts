@@ -39,8 +39,9 @@ function referringPage({ url = '', headers }: RequestHead): string | undefined {
 
 /** Safety: a page can end its own URL with the target, but cannot remove all of these headers. */
 function mayBeBrowser(headers: IncomingHttpHeaders): boolean {
-  if (headers['sec-fetch-site'] !== undefined || headers['accept-language'] !== undefined) return true;
-  return /^(?:Mozilla|Opera)\//.test(headers['user-agent'] ?? '');
+  const agent = headers['user-agent'] ?? '';
+  if (headers['sec-fetch-site'] !== undefined || /^(?:Mozilla|Opera)\//.test(agent)) return true;
+  return headers['accept-language'] !== undefined && !agent.startsWith('Go-http-client/');
 }
 
 /** The proxy headers need no trusted proxy: a page would need a preflight to forge them. */

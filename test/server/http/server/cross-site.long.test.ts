@@ -56,6 +56,7 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     for (const call of [put, transaction, setByGet]) {
       for (const headers of [
         { ...go, Referer: `http://localhost:7002${call.path}` },
+        { ...go, 'Accept-Language': 'en', Referer: `http://localhost:7002${call.path}` },
         { 'User-Agent': 'curl/8.0', Referer: `https://proxy.test/flotilla${call.path}` },
         { ...go, 'User-Agent': 'OpenTofu/1.8', Referer: 'http://proxy.test/rewritten' },
       ]) {
