@@ -283,6 +283,13 @@ describe('several prefixes', () => {
     expect([stdout.match(/out\/[^"]*/g), stderr]).toEqual([['out/a/1', 'out/c/1'], '']);
   });
 
+  it('do not export all keys for an empty one that a later one overrides', async () => {
+    for (const key of ['default/a/1', 'default/b/1']) await store.set(key, 'v');
+    const { stdout, stderr } = await flotilla(['export', ...prefixes('', 'default/a/')]);
+    expect(stdout.match(/default\/[^"]*/g)).toEqual(['default/a/1']);
+    expect(stderr).toContain('an empty --prefix is ignored');
+  });
+
   it('are all imported from an archive, with a warning of one that is empty or matches nothing', async () => {
     const archive = new TestArchive();
     await archive.pointWith({ 'in/user/1': 'v', 'in/other/1': 'v' });

@@ -26,7 +26,7 @@ function addExport(program: Command): void {
     .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
       const last = argumentOrPrefix(program, argument, flags) ?? '';
       const { runExport } = await import('./export-run.ts');
-      await runExport([...given.filter((value) => value !== null), last], flags);
+      await runExport(withoutOverriddenEmpty([...given.filter((value) => value !== null), last]), flags);
     });
 }
 
@@ -67,6 +67,10 @@ function usedPrefixes({ prefix: given = [], into, prune }: GivenImportFlags): re
     warnOfEarlierValues('--prefix', given, prune === true ? 'with --prune' : 'with --into');
     return given.slice(-1);
   }
+  return withoutOverriddenEmpty(given);
+}
+
+function withoutOverriddenEmpty(given: readonly string[]): readonly string[] {
   if (given.at(-1) === '' || !given.includes('')) return given;
   printWarning('an empty --prefix is ignored, because another follows it');
   return given.filter((prefix) => prefix !== '');
