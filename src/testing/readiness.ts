@@ -76,10 +76,14 @@ async function readLinearizably(client: HttpClient, url: string, key: string): P
   }
 }
 
-/** A node that has just started under load may shed requests for a while. */
+/** A node that has just started under load may shed requests for a while. One that resumes closes idle connections. */
 async function partitionCount({ client, url, timeoutMs }: WaitOptions): Promise<number> {
   const deadlineAt = performance.now() + timeoutMs;
-  const send = (): ReturnType<HttpClient['request']> => client.request('GET', `${url}/v1/cluster`, { timeoutMs });
+  const send = (): ReturnType<HttpClient['request']> =>
+    client.request('GET', `${url}/v1/cluster`, { timeoutMs }).catch((error: unknown) => {
+      if ((error as NodeJS.ErrnoException).code === 'ECONNRESET' && performance.now() < deadlineAt) return send();
+      throw error;
+    });
   let response = await send();
   while (response.status === 429 && performance.now() < deadlineAt) {
     await delay(retryDelayMs);
