@@ -1,7 +1,7 @@
 /** A consumer that computes for each item lets the event loop turn, or no lease of its process would be renewed. */
 import { performance } from 'node:perf_hooks';
 import Keyv from 'keyv';
-import { beforeAll, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
 import { FlotillaLevel } from '../../src/client/adapters/level.ts';
@@ -113,4 +113,36 @@ it.each<[string, Consume]>([
   await consume(consumer.work);
   expect(consumer.items).toBe(ids.length);
   expect(consumer.mostInOneTurn).toBeLessThanOrEqual(itemsPerTurnMax);
+});
+
+describe('a schema that computes', () => {
+  const slowRecords = (name: string, work: () => void) => {
+    const slow = schema.refine(() => {
+      work();
+      return true;
+    });
+    return collection(store, name, { schema: slow, indexes: { n: { fields: ['n'] } } });
+  };
+
+  it('in a bulk write, which still stores the values that it was given', async () => {
+    const consumer = busyConsumer();
+    const written = slowRecords('written', consumer.work);
+    await written.buildIndexes();
+    const items = ids.map((id) => ({ id, value: { n: 1 } }));
+    const writing = written.setMany(items);
+    for (const { value } of items) value.n = 2;
+    expect(await writing).toEqual(ids.map(() => ({ n: 1 })));
+    // A write runs the schema twice.
+    expect(consumer.mostInOneTurn).toBeLessThanOrEqual(itemsPerTurnMax + 1);
+  });
+
+  it.each<[string, (slow: ReturnType<typeof slowRecords>) => Promise<unknown>]>([
+    ['getMany', (slow) => slow.getMany(ids)],
+    ['repairIndexes', (slow) => slow.repairIndexes()],
+  ])('in %s', async (_, call) => {
+    const consumer = busyConsumer();
+    await call(slowRecords('records', consumer.work));
+    expect(consumer.items).toBeGreaterThanOrEqual(ids.length);
+    expect(consumer.mostInOneTurn).toBeLessThanOrEqual(itemsPerTurnMax);
+  });
 });

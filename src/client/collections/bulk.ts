@@ -1,8 +1,10 @@
 /** Writes many records. Outside a transaction that takes several commits, so an error says how far the call came. */
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { isRecord } from '../arguments/option-checker.ts';
 import type { CallOptions } from '../connect.ts';
 import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
+import type { Encoded } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
 import { flexibleSize } from '../library-hooks.ts';
@@ -11,6 +13,7 @@ import { encodeRecord, type Definition } from './definition.ts';
 import { Pace, writeInGroups, type GroupedWrite } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 import { writeCall } from './options.ts';
+import { isPlainData } from './plain-data.ts';
 import type { Scope } from './scope.ts';
 import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
 import type { Item, RecordOptions, Records } from './types.ts';
@@ -44,7 +47,7 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
     const puts = items.map(({ id, value }) => ({
       mode,
       id,
-      encoding: encodeRecord(definition, id, value),
+      encoding: encodeInTurn(definition, id, value),
       ttlMs,
     }));
     // Every value is checked before the first is written.
@@ -108,6 +111,14 @@ async function sweepAll(definition: Definition, index: IndexKeys, call: CallOpti
   do {
     after = (await sweepEntries({ definition, index, call }, pace, after)).last;
   } while (after !== undefined);
+}
+
+/** A value that has to wait is copied, because the caller may change it as soon as the call has returned. */
+async function encodeInTurn<Value>(definition: Definition<Value>, id: string, value: unknown): Promise<Encoded<Value>> {
+  if (!isTurnOver() || !isPlainData(value)) return encodeRecord(definition, id, value);
+  const copy = structuredClone(value);
+  await waitForTurn();
+  return encodeRecord(definition, id, copy);
 }
 
 async function groupedPut<Value>(definition: Definition<Value>, put: RecordPut<Value>): Promise<BulkWrite<Value>> {

@@ -1,4 +1,5 @@
 /** A declared collection, and the conversion between its values and their stored JSON. */
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import type { Store } from '../connect.ts';
 import { hasCode } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
@@ -62,7 +63,11 @@ function warnIfOmitted(definition: Definition, index: IndexKeys, value: unknown)
 }
 
 /** Fails with `invalid_record`. */
-export function decodeRecord<Value>({ schema, records }: Definition<Value>, record: StoredRecord): Promise<Value> {
+export async function decodeRecord<Value>(
+  { schema, records }: Definition<Value>,
+  record: StoredRecord,
+): Promise<Value> {
+  if (isTurnOver()) await waitForTurn();
   return decode(schema, records.keyOf(record.id), record.text);
 }
 

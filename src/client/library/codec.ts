@@ -5,6 +5,7 @@
  */
 import { isDate } from 'node:util/types';
 import { errorMessage } from '../../base/errors.ts';
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { invalid } from './errors.ts';
 import { isObject, isThenable } from './json.ts';
 import { issuesOf, parse, type Path } from './parse.ts';
@@ -51,6 +52,7 @@ export async function decode<Value>(schema: Schema<unknown, Value>, key: string,
 
 /** Undefined if the text does not fit the schema. */
 export async function maybeDecode<Value>(schema: Schema<unknown, Value>, text: string): Promise<Value | undefined> {
+  if (isTurnOver()) await waitForTurn();
   const result = await parse(schema, text);
   return result.issues === undefined ? result.value : undefined;
 }
