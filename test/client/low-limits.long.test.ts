@@ -1,4 +1,4 @@
-/** Calls that choose the sizes of their own requests, against a node whose limits are far below the defaults. */
+/** Calls that choose the sizes and timeouts of their own requests, against a node whose limits are far below the defaults. */
 import Keyv from 'keyv';
 import { beforeAll, expect, it, vi } from 'vitest';
 import { z } from 'zod';
@@ -16,7 +16,7 @@ const ids = Array.from({ length: 120 }, (_, n) => `k${n}`).sort();
 let url: string;
 let store: Store;
 beforeAll(async () => {
-  const limits = { scanKeysMax: 7, jsonBytesMax: 4096 };
+  const limits = { scanKeysMax: 7, jsonBytesMax: 4096, requestTimeoutMsMax: 10_000 };
   const cluster = await startCluster({ nodes: 1, partitions: 1, settings: { limits } });
   url = cluster.nodes[0]!.url;
   store = connect(url, { timeoutMs: 60_000 });
@@ -32,6 +32,17 @@ it('scans, pages and mirrors', async () => {
   expect(await store.transaction((tx) => all(tx.scan('plain/')))).toHaveLength(120);
   await using mirror = await store.mirror('plain/');
   expect(mirror.size).toBe(120);
+});
+
+it.each<[string, (fresh: Store) => Promise<unknown>]>([
+  ['a transaction', (fresh) => fresh.transaction(async (tx) => tx.set('timed', String(await tx.has('timed'))))],
+  ['a prefix delete, which is sent only once', (fresh) => fresh.deletePrefix('none/')],
+  ['a burst', (fresh) => Promise.all(ids.map((id) => fresh.get(`plain/${id}`)))],
+  ['a mirror', async (fresh) => (await fresh.mirror('none/')).close()],
+  ['a backup', (fresh) => all(fresh.backup())],
+])('%s asks for no more time than the node allows', async (_, call) => {
+  await using fresh = connect(url, { timeoutMs: 60_000 });
+  await expect(call(fresh).then(() => 'served')).resolves.toBe('served');
 });
 
 it('a size that the application has set is still refused', async () => {

@@ -33,6 +33,13 @@ test('a client finds the largest page that a node allows', async () => {
   expect(/^limit must be a whole number from 1 to ([1-9]\d*)/.exec(body.detail)?.[1]).toBe('10000');
 });
 
+test('a client finds the longest timeout that a node allows', async () => {
+  const { baseUrl } = await front();
+  const response = await send(baseUrl, { path: '/v1/kv/k', headers: { 'Flotilla-Timeout-Ms': '60001' } });
+  const { detail } = expectProblem(response, 'invalid_request');
+  expect(/Flotilla-Timeout-Ms must be a whole number from 1 to ([1-9]\d*)/.exec(detail)?.[1]).toBe('60000');
+});
+
 test.each([
   ['unknown', 0],
   ['unknown', 500],

@@ -53,7 +53,7 @@ export interface HttpFailure {
   readonly onReusedConnection: boolean;
   /** The request timed out on a reused connection, before any response. */
   readonly wasSilent?: boolean;
-  /** The time ran out through no fault of the node: this process stalled, or the cluster is not pinned yet. */
+  /** The node is not at fault: this process stalled, the cluster is not pinned yet, or the timeout was too long. */
   readonly blameless?: boolean;
   /** The request was not sent, because other addresses responded to a new store first. It is also `blameless`. */
   readonly overtaken?: boolean;

@@ -28,6 +28,7 @@ import type { Nodes } from './nodes.ts';
 import { detectReplacement } from './replaced-cluster.ts';
 import { openLines, type LineStream } from '../http/stream-exchange.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
+import { TimeoutLimit } from './timeout-limit.ts';
 
 /** Calls share one identity check per address, so it has a timeout of its own. */
 const identifyTimeoutMs = 5000;
@@ -60,6 +61,7 @@ export class ClusterPin {
   readonly #vote: ClusterVote;
   readonly #firstContact: FirstContact;
   readonly #checks = new Map<string, Check>();
+  readonly #timeoutLimit = new TimeoutLimit();
   /** Configured addresses that have never identified themselves: they may be proxies that expose only some routes. */
   readonly #possibleProxies: Set<string>;
 
@@ -103,8 +105,9 @@ export class ClusterPin {
       if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
       return this.#excuse(admitted, startedAtMs);
     }
-    const response = await this.#exchanger.send(this.#pinned(admitted));
-    return this.#excuse(this.#checkResponse(request, response) ?? response, startedAtMs);
+    const sent = this.#timeoutLimit.apply(admitted);
+    const response = await this.#exchanger.send(this.#pinned(sent));
+    return this.#excuse(this.#checkResponse(sent, response) ?? response, startedAtMs);
   }
 
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
@@ -112,8 +115,9 @@ export class ClusterPin {
     const startedAtMs = performance.now();
     const admitted = await this.#admit(request, signal);
     if ('type' in admitted) return this.#excuse(admitted, startedAtMs);
-    const response = await openLines(this.#pinned(admitted), this.#exchanger.streamAgent, signal);
-    const failure = this.#checkResponse(request, response);
+    const sent = this.#timeoutLimit.apply(admitted);
+    const response = await openLines(this.#pinned(sent), this.#exchanger.streamAgent, signal);
+    const failure = this.#checkResponse(sent, response);
     if (failure !== undefined && response.type === 'stream') response.close();
     return this.#excuse(failure ?? response, startedAtMs);
   }
@@ -285,7 +289,8 @@ export class ClusterPin {
   /** The failure to report instead of `response`, if any. */
   #checkResponse(request: HttpRequest, response: LineStream | NodeResponse | HttpFailure): HttpFailure | undefined {
     const failure = response.type === 'failure' ? response : this.#checkSender(request, response);
-    return failure === undefined ? undefined : this.#failed(request.node, failure);
+    if (failure !== undefined) return this.#failed(request.node, failure);
+    return response.type === 'answer' ? this.#timeoutLimit.maybeLearn(request, response) : undefined;
   }
 
   /** After any failure but a slow response, the address must identify itself again. */
