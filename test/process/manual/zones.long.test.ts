@@ -15,7 +15,7 @@ test('the cluster in three zones says what it survives, and serves without a lea
   onTestFinished(() => shell.close());
   const port = await freePortBlock([0, 100]);
   shell.replace(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${port}:${port + 100}`);
-  shell.replace('10.0.0.1:7001', `127.0.0.1:${port}`);
+  shell.replace(/10\.0\.0\.(\d):7001/g, `127.0.0.$1:${port}`);
   await shell.run(page.block('Create a cluster in three zones'));
   const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(quickStart(3).replace('n1', nodeId), 'cluster'));
   const [, shown] = /```text\n(.*?)```/s.exec(page.markdown)!;
