@@ -28,7 +28,14 @@ beforeAll(() => {
   mkdirSync(join(project, 'node_modules'));
   const packages = ['.bin', 'commander', 'fast-check', 'vitest'].map((name) => `node_modules/${name}`);
   for (const path of ['src', ...packages]) symlinkSync(join(root, path), join(project, path), 'junction');
-  for (const path of ['config', 'package.json', 'tsconfig.json', 'test/setup.ts', join('test', 'seed.ts')]) {
+  for (const path of [
+    'config',
+    'package.json',
+    'tsconfig.json',
+    'test/setup.ts',
+    'test/steady-distances.ts',
+    join('test', 'seed.ts'),
+  ]) {
     cpSync(join(root, path), join(project, path), { recursive: true });
   }
   // With single quotes above, this file would itself count as a random test.
