@@ -114,6 +114,7 @@ const modules = {
       'base/abandoned-splits',
       'base/errors',
       'base/key-hash',
+      'base/replication',
       'base/round-trip-text',
       'base/status-layout',
       'base/survival',
