@@ -5,6 +5,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Exclusions, Hello, Lane, TransportHandlers } from '../../core/ports/transport.ts';
 import type { ConnectionContext } from './connection.ts';
 import type { LimitedLog } from './limited-log.ts';
+import type { PeerSockets } from './peer-sockets.ts';
 import type { PeerTls } from './peer-tls.ts';
 
 export interface TransportSelf {
@@ -20,6 +21,7 @@ export interface TransportSelf {
 
 export interface TransportContext extends ConnectionContext {
   readonly self: () => TransportSelf;
+  readonly sockets: PeerSockets;
   readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
   readonly verifyHello: (hello: Hello) => string | undefined;

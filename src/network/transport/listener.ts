@@ -3,7 +3,7 @@ import type { Server, Socket } from 'node:net';
 import { AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
 import type { Address } from '../sockets/dial.ts';
-import { createPeerServer, listen } from '../sockets/listen.ts';
+import { listen } from '../sockets/listen.ts';
 import { readInPlace } from '../sockets/read-in-place.ts';
 import type { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -69,14 +69,14 @@ export class Listener {
   constructor(context: TransportContext, peers: ListenerPeers) {
     this.#context = context;
     this.#peers = peers;
-    const { tls, config, warnings } = context;
+    const { sockets, tls, config, warnings } = context;
     const onAccepted = (socket: Socket): void => this.#accept(socket);
     // The TLS handshake and the hello share one limit.
     const pendingMax = (): number => config.pendingConnectionsMax - this.#pending.size;
     const timeoutMs = config.handshakeTimeoutMs;
     const acceptor = tls && createPeerAcceptor({ tls, timeoutMs, pendingMax, warnings, onAccepted });
     this.#acceptor = acceptor;
-    this.#server = createPeerServer(acceptor === undefined ? onAccepted : (socket) => acceptor.accept(socket));
+    this.#server = sockets.createServer(acceptor === undefined ? onAccepted : (socket) => acceptor.accept(socket));
   }
 
   /** Resolves with the port, which is a free one if 0 was given. Rejects with a ListenError. */
@@ -272,7 +272,7 @@ export class Listener {
       // request's bytes, is encoded.
       connection.giveBack(body);
       inbound.requestsRunning--;
-      setImmediate(() => {
+      this.#context.sockets.afterTurn(() => {
         connection.flush();
         this.#endIfDrained(inbound);
       });

@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { hostNames } from '../../base/host-names.ts';
 import { RoundTrip } from '../../base/round-trips.ts';
-import { dial, dialTls, type Address } from '../sockets/dial.ts';
+import { dialTls, type Address } from '../sockets/dial.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Hello, Lane, PeerMessage } from '../../core/ports/transport.ts';
@@ -60,12 +60,12 @@ export class Outbound {
   constructor(options: OutboundOptions) {
     this.#options = options;
     const { address, lane, context } = options;
-    const { config, clock, tls } = context;
+    const { config, clock, sockets, tls } = context;
     this.#requests = new RequestTable(clock);
     // A node that restarts while DNS is down knows no addresses, but its peers still know its own and connect to it.
     const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
     const open = (onBytes: OnBytes): Socket =>
-      dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : dial(target, onBytes);
+      dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : sockets.dial(target, onBytes);
     this.#connection = new Connection(open, context, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {
@@ -269,7 +269,7 @@ export class Outbound {
   #planFlush(): void {
     if (this.#flushPlanned) return;
     this.#flushPlanned = true;
-    setImmediate(() => {
+    this.#options.context.sockets.afterTurn(() => {
       this.#flushPlanned = false;
       this.flush();
     });

@@ -10,6 +10,7 @@ import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';
 import type { PeerAddress } from './outbound.ts';
 import { Peer } from './peer.ts';
+import { systemSockets, type PeerSockets } from './peer-sockets.ts';
 import type { PeerTls } from './peer-tls.ts';
 import { requestFailure } from './requests.ts';
 
@@ -18,6 +19,8 @@ export interface TransportOptions {
   readonly listen: { readonly host: string; readonly port: number };
   readonly self: TransportSelf;
   readonly config: TransportConfig;
+  /** Default: those of the operating system. */
+  readonly sockets?: PeerSockets;
   /** Undefined for plaintext only. */
   readonly tls?: PeerTls | undefined;
   readonly handlers: TransportHandlers;
@@ -96,6 +99,7 @@ class TcpNodeTransport implements TcpTransport {
       self: () => this.#self,
       config,
       sent: { messages: 0, writes: 0, bytes: 0 },
+      sockets: options.sockets ?? systemSockets,
       tls,
       handlers,
       verifyHello,
