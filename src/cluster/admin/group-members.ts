@@ -13,6 +13,7 @@ import type {
   ReplicaId,
 } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
+import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import { isUnanswered, type LeaderCalls, type LeaderCall, type Unanswered } from '../routing/leader-calls.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isBytes, isNodeId } from '../../network/rpc/shapes.ts';
@@ -28,6 +29,8 @@ export interface MemberProgress {
   readonly recentlyActive: boolean;
   /** Set while the member's snapshot transfer keeps failing. Leaders of an earlier version never set it. */
   readonly snapshotFailure?: string;
+  /** Set while a snapshot transfer to the member is running or resumable, except by leaders of an earlier version. */
+  readonly snapshot?: SnapshotProgress;
 }
 
 /** A group as its leader sees it. */
@@ -160,17 +163,22 @@ function decodeView(fields: Fields): GroupView | undefined {
     committed,
     leader: leader as ReplicaId,
     lastIndex: lastIndex as LogIndex,
-    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive, snapshotFailure }) => {
+    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive, snapshotFailure, snapshot }) => {
       return {
         replicaId,
         matchIndex,
         state,
         recentlyActive,
         ...(typeof snapshotFailure === 'string' && { snapshotFailure }),
+        ...(isSnapshotProgress(snapshot) && { snapshot }),
       };
     }),
     bytes,
   };
+}
+
+function isSnapshotProgress(value: unknown): value is SnapshotProgress {
+  return isFields(value) && isCount(value['index']) && isCount(value['sentBytes']) && isCount(value['totalBytes']);
 }
 
 function maybeDecodeConfiguration(bytes: Uint8Array): Configuration | undefined {

@@ -52,6 +52,10 @@ export class KeptSnapshots {
     return undefined;
   }
 
+  peek(receiver: Receiver): HeldSnapshot | undefined {
+    return this.#byReplica.get(keyOf(receiver))?.held;
+  }
+
   drop(receiver: Receiver): void {
     const kept = this.#byReplica.get(keyOf(receiver));
     if (kept === undefined) return;

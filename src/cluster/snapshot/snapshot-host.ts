@@ -3,7 +3,7 @@ import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { SnapshotReadings } from '../../core/ports/meters.ts';
 import { encodeConfiguration } from '../../core/raft/configuration.ts';
-import type { LogIndex } from '../../core/raft/types.ts';
+import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
 import { bootstrapConfiguration } from '../replica/initial-configuration.ts';
 import type { SnapshotDue } from '../replica/options.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -11,7 +11,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { SnapshotId, SnapshotWanted } from '../../core/ports/snapshot.ts';
+import type { SnapshotId, SnapshotProgress, SnapshotWanted } from '../../core/ports/snapshot.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { TransferFailures } from './transfer-failures.ts';
@@ -90,6 +90,11 @@ export class SnapshotHost {
   /** Describes the transfer to a node if it keeps failing. */
   failureOf(partition: PartitionId, to: NodeId): string | undefined {
     return this.#failures.describe(partition, to);
+  }
+
+  /** The progress of the running or resumable transfer to a follower of a local leader, if there is one. */
+  progressOf(partition: PartitionId, to: ReplicaId): SnapshotProgress | undefined {
+    return this.#sender.progress(partition, to);
   }
 
   register(server: RpcRegistry): void {

@@ -8,6 +8,7 @@ import { ByteRate } from '../../base/byte-rate.ts';
 import { HeldSnapshot } from './held-snapshot.ts';
 import { KeptSnapshots, keyOf } from './kept-snapshots.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
+import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import type { StateSnapshot } from '../../core/ports/storage.ts';
 import {
   SnapshotTransfer,
@@ -117,6 +118,14 @@ export class SnapshotSender {
     for (const { target, state } of this.#sendings.values()) if (state.type === 'sending') pin(target, state.held);
     for (const { target, held } of this.#kept.all()) pin(target, held);
     return lowest;
+  }
+
+  /** The progress of the running or resumable transfer to a replica, if there is one. */
+  progress(partition: PartitionId, replicaId: ReplicaId): SnapshotProgress | undefined {
+    const receiver = { partition, to: { replicaId } };
+    const state = this.#sendings.get(keyOf(receiver))?.state;
+    const held = state?.type === 'sending' ? state.held : this.#kept.peek(receiver);
+    return held && { index: held.index, sentBytes: held.bytesSent, totalBytes: held.machineState.bytes };
   }
 
   /** For metrics and status reports. `bytesSent` is the total that receivers have staged since this node started. */

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { decodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { machineState, stateOf } from './snapshot-fakes.ts';
-import { founding, limits, p1, World, type Fate } from './snapshot-world.ts';
+import { founding, limits, p1, target, World, type Fate } from './snapshot-world.ts';
 
 const installed = { type: 'installed', index: 100 };
 
@@ -130,6 +130,10 @@ describe('an interrupted transfer', () => {
     const world = await broken(fate);
     expect(world.openSnapshots()).toBe(1);
     expect(world.sender.pinnedIndex(p1)).toBe(100);
+    expect(world.sender.progress(p1, target().to.replicaId)).toMatchObject({
+      index: 100,
+      sentBytes: world.sender.status().bytesSent,
+    });
     world.source().index = 105; // a new snapshot would show it
     world.send();
     await world.clock.advance(500);

@@ -119,7 +119,10 @@ export class GroupHost {
       isHalted,
       onFailure,
     });
-    this.groups = new LedGroups(this.replicas, (partition, to) => this.#snapshots.failureOf(partition, to));
+    this.groups = new LedGroups(this.replicas, {
+      failureOf: (partition, to) => this.#snapshots.failureOf(partition, to),
+      progressOf: (partition, to) => this.#snapshots.progressOf(partition, to),
+    });
 
     // Turns and ticks.
     const onTurn = (): void => {

@@ -1,18 +1,18 @@
 /** Reads and changes the membership of the groups that this node leads. */
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../core/raft/types.ts';
 import type { GroupView, LocalGroups } from '../../../cluster/admin/group-members.ts';
+import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
 
-/** Describes the snapshot transfer to a node if it keeps failing. */
-type SnapshotFailureOf = (partition: PartitionId, to: NodeId) => string | undefined;
+type Transfers = Pick<SnapshotHost, 'failureOf' | 'progressOf'>;
 
 export class LedGroups implements LocalGroups {
   readonly #hosted: HostedReplicas;
-  readonly #snapshotFailureOf: SnapshotFailureOf;
+  readonly #transfers: Transfers;
 
-  constructor(hosted: HostedReplicas, snapshotFailureOf: SnapshotFailureOf) {
-    this.#snapshotFailureOf = snapshotFailureOf;
+  constructor(hosted: HostedReplicas, transfers: Transfers) {
+    this.#transfers = transfers;
     this.#hosted = hosted;
   }
 
@@ -25,13 +25,15 @@ export class LedGroups implements LocalGroups {
     const others = progress
       .filter(({ replicaId }) => replicaId !== leader)
       .map(({ replicaId, matchIndex, state, recentlyActive }) => {
-        const snapshotFailure = this.#snapshotFailureOf(partition, (hosts.get(replicaId) ?? '') as NodeId);
+        const snapshotFailure = this.#transfers.failureOf(partition, (hosts.get(replicaId) ?? '') as NodeId);
+        const snapshot = this.#transfers.progressOf(partition, replicaId);
         return {
           replicaId,
           matchIndex,
           state,
           recentlyActive,
           ...(snapshotFailure !== undefined && { snapshotFailure }),
+          ...(snapshot !== undefined && { snapshot }),
         };
       });
     return { ...replica.configuration(), leader, lastIndex, progress: others, bytes: replica.machineState().bytes };
