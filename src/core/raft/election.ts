@@ -49,6 +49,15 @@ export function askStranger(member: Member, to: ReplicaId): void {
   askForPreVote(member, to);
 }
 
+/**
+ * A follower that wakes alone would time out beside a healthy, quiesced leader. A pre-vote request wakes that leader,
+ * which ignores it otherwise. Safety: the request changes nothing, and this member ignores a grant while it follows.
+ */
+export function wakeLeader(member: Member): void {
+  const { role } = member;
+  if (role.name === 'follower' && role.leader !== noReplica && !role.leaderGone) askForPreVote(member, role.leader);
+}
+
 /** A member with a stalled disk cannot persist its own vote, so its campaign would only delay the election. */
 function mayCampaign(member: Member): boolean {
   if (member.role.name === 'leader' || !isVoter(member)) return false;

@@ -20,6 +20,7 @@ import {
   defersCampaign,
   refusePreVote,
   tickElection,
+  wakeLeader,
 } from './election.ts';
 import { handleAppendEntries, handleHeartbeat, refuseOldLeader } from './follower.ts';
 import { installSnapshot } from './install.ts';
@@ -340,6 +341,7 @@ export class Raft implements RaftCore {
   }
 
   wake(): void {
+    if (this.#member.quiesced) wakeLeader(this.#member);
     wake(this.#member);
   }
 

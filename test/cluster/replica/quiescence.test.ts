@@ -72,6 +72,13 @@ test('a follower that loses the connection to its leader restarts its timer and 
   expect([n2, n3]).toContain(world.leaders.get(n2)?.nodeId);
 });
 
+test('followers that suspect a healthy leader wake it, and elect no other', async () => {
+  const { world } = await silentWorld();
+  for (const nodeId of [n2, n3]) world.node(nodeId).peerChanged(n1);
+  await world.ticks(60);
+  expect(world.node('n1').status()).toMatchObject({ role: 'leader', term: 1, quiesced: true });
+});
+
 test('a connection change to a node outside the group wakes no replica', async () => {
   const { world, sent } = await silentWorld();
   for (const { nodeId } of world.members) world.node(nodeId).peerChanged('n9' as NodeId);
