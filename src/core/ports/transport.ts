@@ -39,8 +39,18 @@ export interface Transport {
    * modify it until the promise resolves, and never if it rejects, because it may then still be in the send queue.
    */
   request(to: NodeId, kind: string, payload: unknown, timeoutMs: number, lane?: Lane): Promise<unknown>;
-  /** Whether the main lane to the peer is established. */
+  /**
+   * Whether the main lane to the peer is established, so that a request can be sent and answered. The peer need not dial
+   * back, and a node that is joining, or that has not learned this node's address, does not.
+   */
   connected(to: NodeId): boolean;
+  /**
+   * Whether Raft messages pass in both directions. Each node sends them on the connection that it dialed, so both
+   * connections must be up, and neither may be overdue. No handler reports an overdue connection before it is closed.
+   */
+  linked(peer: NodeId): boolean;
+  /** Whether the peer is a responsive node of this cluster that has no connection to this node. */
+  outboundOnly?(peer: NodeId): boolean;
   /** The shortest recent round trip on the main lane. Undefined while the peer is not connected. */
   roundTripMs(to: NodeId): number | undefined;
 }
@@ -56,6 +66,8 @@ export interface TransportHandlers {
   onPeerUp(peer: NodeId): void;
   /** The main lane to the peer was lost. The loss of a bulk lane only fails the requests on it. */
   onPeerDown(peer: NodeId, reason: string): void;
+  /** The main lane from the peer to this node, if it carries Raft messages, was established or lost. */
+  onInboundChanged?(peer: NodeId): void;
   /**
    * Hints that the peer's process is dead: a new connection on the main lane was refused. Called at most once after
    * each `onPeerDown`. The redial is immediate, unless the lost connection was very short-lived.

@@ -3,6 +3,7 @@
  * write per flush, bounds both buffers, and closes exactly once with a reason.
  */
 import type { Socket } from 'node:net';
+import type { Clock } from '../../base/clock.ts';
 import type { TransportConfig } from '../../config/config.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -15,6 +16,7 @@ import { messageBytes } from './messages.ts';
 import { FrameOutbox } from './outbox.ts';
 import { decodeInPlace, decodePayload } from './payloads.ts';
 import type { EncodedRequest } from './requests.ts';
+import { Silence } from './silence.ts';
 import { frameOverheadBytes, FrameType, WireError } from './wire.ts';
 
 export interface ConnectionHandlers {
@@ -43,6 +45,7 @@ export interface SentTotals {
 export interface ConnectionContext {
   readonly config: TransportConfig;
   readonly sent: SentTotals;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
 }
 
 export type SendResult = 'queued' | 'queue_full' | 'too_large' | 'closed';
@@ -57,13 +60,14 @@ export class Connection {
   readonly #handlers: ConnectionHandlers;
   readonly #inbox: FrameInbox;
   readonly #outbox: FrameOutbox;
+  readonly #silence: Silence;
   #decodeRequest = decodePayload;
   #phase: 'handshake' | 'established' | 'draining' | 'closed' = 'handshake';
-  #hasReceived = false;
-  #silentBeats = 0;
 
   /** `open` creates or adopts the socket, and passes its input to `onBytes`: see `../sockets/read-in-place.ts`. */
-  constructor(open: (onBytes: OnBytes) => Socket, { config, sent }: ConnectionContext, handlers: ConnectionHandlers) {
+  constructor(open: (onBytes: OnBytes) => Socket, context: ConnectionContext, handlers: ConnectionHandlers) {
+    const { config, sent, clock } = context;
+    this.#silence = new Silence(config, clock);
     this.#config = config;
     this.#sent = sent;
     this.#handlers = handlers;
@@ -99,6 +103,11 @@ export class Connection {
 
   get closed(): boolean {
     return this.#phase === 'closed';
+  }
+
+  /** See `Silence.isOverdue`. */
+  get isOverdue(): boolean {
+    return this.#silence.isOverdue;
   }
 
   /** Bytes queued here and in the socket. */
@@ -175,15 +184,10 @@ export class Connection {
     return true;
   }
 
-  /**
-   * Called every `pingIntervalMs`. The timeout counts calls instead of reading a clock. A node that was itself paused
-   * therefore sees only one interval, and does not drop healthy peers.
-   */
+  /** Called every `pingIntervalMs`. */
   beat(): void {
-    this.#silentBeats = this.#hasReceived ? 0 : this.#silentBeats + 1;
-    this.#hasReceived = false;
-    if (this.#silentBeats * this.#config.pingIntervalMs < this.#config.silenceTimeoutMs) return;
-    this.close(`nothing received for ${this.#config.silenceTimeoutMs} ms`);
+    const { silenceTimeoutMs } = this.#config;
+    if (this.#silence.beat() >= silenceTimeoutMs) this.close(`nothing received for ${silenceTimeoutMs} ms`);
   }
 
   /** Stops reading. Frames can still be sent until `endAfterWrites`. */
@@ -251,7 +255,7 @@ export class Connection {
 
   #receive(chunk: Buffer): void {
     if (this.#phase === 'closed' || this.#phase === 'draining') return;
-    this.#hasReceived = true;
+    this.#silence.end();
     this.#inbox.push(chunk);
     for (;;) {
       // Only decoding errors are caught. An exception from a handler is a local bug and must propagate.

@@ -65,6 +65,8 @@ export class Listener {
   readonly #sockets = new Set<Socket>();
   readonly #pending = new Set<Connection>();
   readonly #established = new Set<Inbound>();
+  /** The established connections that deliver Raft messages. */
+  readonly #raftSources = new Map<NodeId, Inbound>();
 
   constructor(context: TransportContext, peers: ListenerPeers) {
     this.#context = context;
@@ -97,6 +99,15 @@ export class Listener {
   /** The peers that have a connection to this node. */
   callers(): ReadonlySet<NodeId> {
     return new Set([...this.#established].map(({ peer }) => peer));
+  }
+
+  isRaftSource(peer: NodeId): boolean {
+    return this.#raftSources.has(peer);
+  }
+
+  /** Raft messages from the peer get through. */
+  hears(peer: NodeId): boolean {
+    return this.#raftSources.get(peer)?.connection.isOverdue === false;
   }
 
   /** The IP address from which `peer` is connected. */
@@ -152,7 +163,7 @@ export class Listener {
       onClosed: ({ kind, reason }) => {
         cancelTimeout();
         this.#pending.delete(connection);
-        if (inbound !== undefined) this.#established.delete(inbound);
+        if (inbound !== undefined) this.#forget(inbound);
         if (kind === 'bad_frame') {
           warnings.warn('bad_frame', 'bad frame: connection closed', { peer: inbound?.peer, remote, reason });
         }
@@ -224,7 +235,18 @@ export class Listener {
     };
     this.#established.add(inbound);
     this.#peers.onHandshake(peer);
+    if (lane === 'main' && inbound.carriesRaft) {
+      this.#raftSources.set(peer, inbound);
+      this.#context.handlers.onInboundChanged?.(peer);
+    }
     return inbound;
+  }
+
+  #forget(inbound: Inbound): void {
+    this.#established.delete(inbound);
+    if (this.#raftSources.get(inbound.peer) !== inbound) return;
+    this.#raftSources.delete(inbound.peer);
+    this.#context.handlers.onInboundChanged?.(inbound.peer);
   }
 
   #onFrame(inbound: Inbound, frame: Frame, body: Buffer): void {

@@ -107,6 +107,10 @@ export class Outbound {
     return this.#carriesRaft;
   }
 
+  get isOverdue(): boolean {
+    return this.#connection.isOverdue;
+  }
+
   get queuedBytes(): number {
     return this.#connection.queuedBytes;
   }

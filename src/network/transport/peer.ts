@@ -72,6 +72,12 @@ export class Peer {
     return this.#established !== undefined;
   }
 
+  /** Raft messages get through to the peer. */
+  get delivers(): boolean {
+    const outbound = this.#established;
+    return outbound !== undefined && outbound.carriesRaft && !outbound.isOverdue;
+  }
+
   get roundTripMs(): number | undefined {
     return this.#established?.roundTripMs;
   }

@@ -174,6 +174,14 @@ class TcpNodeTransport implements TcpTransport {
     return this.#peers.get(to)?.up ?? false;
   }
 
+  linked(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.delivers === true && this.#listener.hears(peer);
+  }
+
+  outboundOnly(peer: NodeId): boolean {
+    return this.#peers.get(peer)?.delivers === true && !this.#listener.isRaftSource(peer);
+  }
+
   roundTripMs(to: NodeId): number | undefined {
     return this.#peers.get(to)?.roundTripMs;
   }
@@ -227,6 +235,9 @@ class TcpNodeTransport implements TcpTransport {
       },
       onPeerDown: (peer, reason) => {
         if (!this.#closed) handlers.onPeerDown(peer, reason);
+      },
+      onInboundChanged: (peer) => {
+        if (!this.#closed) handlers.onInboundChanged?.(peer);
       },
       onPeerRefused: (peer) => {
         if (!this.#closed) handlers.onPeerRefused(peer);

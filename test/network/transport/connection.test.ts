@@ -2,7 +2,7 @@
 import { Socket } from 'node:net';
 import { expect, it } from 'vitest';
 import { Connection, type ConnectionEnd } from '../../../src/network/transport/connection.ts';
-import { quickConfig } from './world.ts';
+import { quickConfig, systemClock } from './world.ts';
 
 const refused = errorOf('ECONNREFUSED');
 const unreachable = errorOf('EHOSTUNREACH');
@@ -15,7 +15,7 @@ it.each<readonly [string, Error, ConnectionEnd]>([
 ])('%s', (_, error, end) => {
   const ends: ConnectionEnd[] = [];
   const socket = new Socket();
-  const context = { config: quickConfig, sent: { messages: 0, writes: 0, bytes: 0 } };
+  const context = { config: quickConfig, clock: systemClock, sent: { messages: 0, writes: 0, bytes: 0 } };
   new Connection(() => socket, context, { onFrame: () => undefined, onClosed: (closed) => ends.push(closed) });
   socket.emit('error', error);
   expect(ends).toEqual([end]);

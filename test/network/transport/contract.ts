@@ -47,6 +47,13 @@ export function transportContract(name: string, makeNetwork: () => ContractNetwo
       }
     });
 
+    it('links nodes that have dialed each other, until one dies', async () => {
+      await until('linked', () => a.linked(nodeB));
+      await network.kill(nodeB);
+      await until('loss noticed', () => !a.linked(nodeB));
+      expect(a.linked('nobody' as NodeId)).toBe(false);
+    });
+
     it('delivers messages to their addressee in order, with group and sender', async () => {
       for (let round = 1; round <= 100; round++) a.send(nodeB, group, heartbeat(round));
       a.send(nodeC, group, heartbeat(1000));

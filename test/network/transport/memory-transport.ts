@@ -77,6 +77,7 @@ export class MemoryNetwork {
         return link.request({ kind, payload, timeoutMs, lane });
       },
       connected: (to) => links.get(to)?.connected ?? false,
+      linked: (to) => links.get(to)?.connected === true && this.#links.get(to)?.get(nodeId)?.connected === true,
       roundTripMs: (to) => (links.get(to)?.connected === true ? 0 : undefined),
       close: () => this.#leave(nodeId, links),
     };

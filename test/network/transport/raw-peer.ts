@@ -65,6 +65,13 @@ export class RawPeer {
     this.send(FrameType.pong);
   }
 
+  /** Responds with null. */
+  sendResponse(id: number): void {
+    const payload = Buffer.from([0, 0, 0, 0, 0xc0]);
+    payload.writeUInt32BE(id);
+    this.send(FrameType.response, payload);
+  }
+
   sendHeartbeat(round: number): void {
     this.socket.write(heartbeatFrame(round));
   }

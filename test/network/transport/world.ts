@@ -73,6 +73,7 @@ export class Witness implements TransportHandlers {
   readonly peerEvents: string[] = [];
   /** The peers reported as refusing connections. */
   readonly refused: NodeId[] = [];
+  readonly inboundChanges: NodeId[] = [];
   readonly requests: { from: NodeId; kind: string; payload: unknown; lane: Lane }[] = [];
   answer: (kind: string, payload: unknown) => Promise<unknown> = (_, payload) => Promise.resolve(payload);
 
@@ -91,6 +92,10 @@ export class Witness implements TransportHandlers {
 
   onPeerDown(peer: NodeId): void {
     this.peerEvents.push(`${peer} down`);
+  }
+
+  onInboundChanged(peer: NodeId): void {
+    this.inboundChanges.push(peer);
   }
 
   onPeerRefused(peer: NodeId): void {

@@ -7,7 +7,7 @@ import type { Transport } from '../../../core/ports/transport.ts';
 export interface PeerLivenessOptions {
   readonly nodeId: NodeId;
   readonly map: LiveMap;
-  readonly transport: Pick<Transport, 'connected'>;
+  readonly transport: Pick<Transport, 'connected' | 'linked'>;
 }
 
 export class PeerLiveness {
@@ -43,8 +43,9 @@ export class PeerLiveness {
     return this.#leaving;
   }
 
+  /** The members whose link fails in either direction. An overdue link causes no event, so this must be polled. */
   disconnected(): readonly NodeId[] {
-    return this.#members.filter((peer) => !this.#transport.connected(peer));
+    return this.#members.filter((peer) => !this.#transport.linked(peer));
   }
 
   areAllConnected(): boolean {

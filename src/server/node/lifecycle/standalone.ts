@@ -31,6 +31,7 @@ export const noPeers: NodeTransport = {
   flush: () => undefined,
   request: () => Promise.reject(requestFailure({ sent: false, reason: 'an embedded store has no peers' })),
   connected: () => false,
+  linked: () => false,
   roundTripMs: () => undefined,
   setClusterId: () => undefined,
   setPeers: () => undefined,

@@ -55,6 +55,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
         listeners()?.changes.peerDown(peer);
         listeners()?.host.peerChanged(peer);
       },
+      onInboundChanged: (peer) => listeners()?.host.peerChanged(peer),
       onPeerRefused: (peer) => {
         logger.info({ peer }, 'peer refused the connection');
         events.peerRefused(peer);
@@ -80,7 +81,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
 export function memberTransport(
   { parts: { identity }, transport }: ConnectedBase,
   host: GroupHost,
-): Pick<Transport, 'request' | 'connected' | 'roundTripMs'> {
+): Pick<Transport, 'request' | 'connected' | 'linked' | 'outboundOnly' | 'roundTripMs'> {
   // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
   let hasFormed = false;
   const isMember = (): boolean => (hasFormed ||= identity.identity().formation.phase === 'formed');
@@ -89,6 +90,8 @@ export function memberTransport(
       // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- The transport's contract.
       isMember() ? transport.request(to, kind, payload, timeoutMs, lane) : Promise.reject(notAMember),
     connected: (peer) => isMember() && transport.connected(peer) && !host.peers.leaving.has(peer),
+    linked: (peer) => transport.linked(peer) && !host.peers.leaving.has(peer),
+    outboundOnly: (peer) => transport.outboundOnly?.(peer) === true && !host.peers.leaving.has(peer),
     roundTripMs: (peer) => transport.roundTripMs(peer),
   };
 }

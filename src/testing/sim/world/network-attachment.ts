@@ -33,6 +33,8 @@ export class Attachment {
         return link.request({ kind, payload, timeoutMs, lane });
       },
       connected: (to) => this.#links.get(to)?.connected ?? false,
+      linked: (peer) => this.#isLinked(peer),
+      outboundOnly: (peer) => this.#links.get(peer)?.carriesRaft === true && !this.#isLinked(peer),
       roundTripMs: (to) =>
         this.#links.get(to)?.connected === true ? this.#network.leastRoundTripMs(this.endpoint.nodeId, to) : undefined,
       setClusterId: (clusterId) => {
@@ -76,6 +78,14 @@ export class Attachment {
       return false;
     const { exclusions, verifyHello } = this.endpoint.binding;
     return (exclusions?.ofNode(hello) ?? verifyHello(hello)) === undefined;
+  }
+
+  /** No news crosses a blocked link, so this end trusts it until its own connection breaks. */
+  #isLinked(peer: NodeId): boolean {
+    const link = this.#links.get(peer);
+    if (link?.carriesRaft !== true) return false;
+    const other = this.#network.attachment(peer);
+    return link.isBlocked() || (other !== undefined && other.#links.get(this.endpoint.nodeId)?.carriesRaft === true);
   }
 
   isOpen(): boolean {

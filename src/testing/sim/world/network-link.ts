@@ -67,6 +67,10 @@ export class Link {
     return this.#peer !== undefined;
   }
 
+  get carriesRaft(): boolean {
+    return this.connected && this.#carriesRaft;
+  }
+
   dial(): void {
     if (this.#dialing || this.#peer !== undefined || this.#closed || !this.#owner.isOpen()) return;
     this.#dialing = true;
@@ -89,12 +93,12 @@ export class Link {
   /** Reports a refused connection only if no process listens, not if the link is blocked or the handshake fails. */
   #reportIfRefused(): void {
     const { nodeId, binding } = this.#owner.endpoint;
-    if (!this.#owner.isOpen() || this.#isBlocked() || this.#network.attachment(this.#to) !== undefined) return;
+    if (!this.#owner.isOpen() || this.isBlocked() || this.#network.attachment(this.#to) !== undefined) return;
     this.#network.options.trace.note(() => `${nodeId} finds nobody at the address of ${this.#to}`);
     binding.handlers.onPeerRefused(this.#to);
   }
 
-  #isBlocked(): boolean {
+  isBlocked(): boolean {
     const { nodeId } = this.#owner.endpoint;
     return this.#network.isBlocked(nodeId, this.#to) || this.#network.isBlocked(this.#to, nodeId);
   }
@@ -103,13 +107,25 @@ export class Link {
     const { nodeId } = this.#owner.endpoint;
     const peer = this.#network.attachment(this.#to);
     if (peer === undefined || this.#closed || !this.#owner.isOpen() || !peer.isOpen()) return;
-    if (this.#isBlocked()) return;
+    if (this.isBlocked() || !this.#network.mayDial(nodeId, this.#to)) return;
     const excluded = peer.endpoint.binding.exclusions?.ofNode(this.#owner.hello(this.#to));
     if (excluded !== undefined) return this.#owner.endpoint.binding.handlers.onDialFailed?.(this.#to, excluded);
     if (!peer.accepts(this.#owner.hello(this.#to)) || !this.#owner.accepts(peer.hello(nodeId))) return;
     this.#peer = peer;
     this.#carriesRaft = this.#owner.clusterId !== undefined && peer.clusterId !== undefined;
     this.#owner.endpoint.binding.handlers.onPeerUp(this.#to);
+    this.#tellListener();
+  }
+
+  /** The other end learns that this connection was made or is about to end, unless the link is blocked. */
+  #tellListener(): void {
+    const peer = this.#peer;
+    if (peer === undefined || !this.#carriesRaft) return;
+    const { nodeId } = this.#owner.endpoint;
+    this.#network.options.scheduler.after(0, () => {
+      if (!peer.isOpen() || this.isBlocked()) return;
+      peer.endpoint.deliver(() => peer.endpoint.binding.handlers.onInboundChanged?.(nodeId));
+    });
   }
 
   redial(): void {
@@ -125,6 +141,7 @@ export class Link {
 
   /** The owner's process has ended or dropped this peer, so `onPeerDown` is not called. */
   end(reason: string): void {
+    this.#tellListener();
     this.#closed = true;
     this.#epoch += 1;
     this.#queue = [];
@@ -133,6 +150,7 @@ export class Link {
   }
 
   #disconnect(reason: string): void {
+    this.#tellListener();
     this.#epoch += 1;
     this.#queue = [];
     const wasConnected = this.connected;

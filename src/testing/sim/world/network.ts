@@ -63,6 +63,7 @@ export class Network {
   readonly #dials: Random;
   readonly #endpoints = new Map<NodeId, Attachment>();
   readonly #blocked = new Set<string>();
+  readonly #blockedDials = new Set<string>();
   readonly #frozen = new Set<NodeId>();
   readonly #clogs = new Map<string, number>();
   /** It applies to the frames that are sent from now on. */
@@ -137,6 +138,16 @@ export class Network {
     this.#blocked.delete(`${from}>${to}`);
   }
 
+  /** Resets the connection that `from` has dialed to `to`, and lets no new one succeed. The other one keeps working. */
+  blockDials(from: NodeId, to: NodeId): void {
+    this.#blockedDials.add(`${from}>${to}`);
+    this.#endpoints.get(from)?.lose(to, 'ECONNRESET');
+  }
+
+  mayDial(from: NodeId, to: NodeId): boolean {
+    return !this.#blockedDials.has(`${from}>${to}`);
+  }
+
   isBlocked(from: NodeId, to: NodeId): boolean {
     return this.#frozen.has(from) || this.#frozen.has(to) || this.#blocked.has(`${from}>${to}`);
   }
@@ -164,6 +175,7 @@ export class Network {
 
   heal(): void {
     this.#blocked.clear();
+    this.#blockedDials.clear();
     this.#clogs.clear();
   }
 

@@ -79,6 +79,7 @@ class World {
         flush: () => undefined,
         request: () => Promise.reject(new Error('nobody is there')),
         connected: () => world.connected,
+        linked: () => world.connected,
         roundTripMs: () => 0,
       },
       clock: world.clock,
