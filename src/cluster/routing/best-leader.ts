@@ -16,7 +16,7 @@ export interface LeaderSources {
   readonly map: PartitionMap;
   readonly hints: LeaderHints;
   readonly replicas: LocalReplicas;
-  readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
+  readonly transport: Pick<Transport, 'connected' | 'outboundOnly' | 'roundTripMs'>;
   /** The nodes to which a partition is moving. Only members of the metadata group know them. */
   readonly moveTarget?: (partition: PartitionId) => readonly NodeId[] | undefined;
 }
@@ -35,6 +35,16 @@ export function bestHint(
   const usable = cached !== undefined && cached.nodeId !== nodeId && map.node(cached.nodeId) !== undefined;
   const best = usable && cached.term > (known?.term ?? -1) ? cached : known;
   return best !== undefined && best.term > search.refutedTerm ? best : undefined;
+}
+
+/**
+ * Whether a local replica will hear from the partition's next leader, so that a request can wait for that. It hears
+ * nothing from a member that cannot dial this node, although that member answers requests.
+ */
+export function willLearnLeader({ replicas, transport }: LeaderSources, partition: PartitionDescriptor): boolean {
+  return (
+    replicas.hosts(partition.id) && !partition.replicas.some(({ nodeId }) => transport.outboundOnly?.(nodeId) === true)
+  );
 }
 
 /** A replica from the map, for use when there is no hint. */

@@ -2,7 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import { askingOrder, noTerm, type LeaderSources } from './best-leader.ts';
+import { askingOrder, noTerm, willLearnLeader, type LeaderSources } from './best-leader.ts';
 import type { LeaderHints } from './hints.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import { isFields } from '../../base/shapes.ts';
@@ -37,13 +37,13 @@ export function peerToAsk(
   search: LeaderSearch,
   hint: LeaderHint | undefined,
 ): LeaderHint | undefined {
-  const { replicas, transport, hints } = sources;
+  const { transport, hints } = sources;
   // The partition's members may have changed since the search began.
   const partition = sources.map.partition(search.partition.id) ?? search.partition;
   const { id } = partition;
   if (hint !== undefined && transport.connected(hint.nodeId)) return hint;
   if (hint !== undefined) hints.drop(id, hint);
-  if (replicas.hosts(id)) return undefined;
+  if (willLearnLeader(sources, partition)) return undefined;
   // No local replica will learn of a leader, so ask the partition's members in turn, and pause after each round.
   // A move may have replaced all listed members, and `unlistedNode` does not get through a large cluster in time.
   const arriving = sources.moveTarget?.(id)?.filter((peer) => transport.connected(peer)) ?? [];

@@ -14,7 +14,7 @@ import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import type { Lineage } from '../replica/lineage.ts';
-import { bestHint, guessLeader, type LeaderSources } from './best-leader.ts';
+import { bestHint, guessLeader, willLearnLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
@@ -67,7 +67,7 @@ export interface RouterPorts extends LeaderSources {
   readonly termStamp: () => number;
   /** See `LiveMap.learnSplits`. */
   readonly learnSplits: (children: Lineage['children']) => void;
-  readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'outboundOnly' | 'roundTripMs'>;
 }
 
 export class Router {
@@ -241,13 +241,13 @@ export class Router {
 
   /** Redirects the caller. If the leader is unreachable, first waits for a new one. */
   #redirect(state: RoutingState, hint: LeaderHint | undefined): KvOutcome | Next {
-    const { replicas, transport, hints } = this.#ports;
-    const hosted = replicas.hosts(state.partition.id);
+    const { transport, hints } = this.#ports;
+    const canWait = willLearnLeader(this.#ports, state.partition);
     const guess = (): KvOutcome => this.#notLeader(state, guessLeader(this.#ports, state.partition));
-    if (hint === undefined) return hosted ? 'wait' : guess();
+    if (hint === undefined) return canWait ? 'wait' : guess();
     if (transport.connected(hint.nodeId) || leaderWaitExpired(this.#ports, state)) return this.#notLeader(state, hint);
     hints.drop(state.partition.id, hint);
-    return hosted ? 'wait' : guess();
+    return canWait ? 'wait' : guess();
   }
 
   #redirectImmediately(state: RoutingState, hint: LeaderHint | undefined): KvOutcome {
