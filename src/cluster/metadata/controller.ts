@@ -11,6 +11,7 @@
 import { sleep } from '../../base/clock.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import { labelsAtAdmission } from '../addresses/label-edits.ts';
 import { LabelRecorder } from '../addresses/label-recorder.ts';
 import { recordAddresses } from '../addresses/record-addresses.ts';
@@ -61,6 +62,7 @@ export interface ControllerPorts
     Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
     Pick<TeamsGoalPorts, 'hasBootstrapped'>,
     Pick<PartitioningPorts, 'largeTags' | 'splitDelay'> {
+  readonly transport: AdmissionPorts['transport'] & Pick<Transport, 'linked'>;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
   readonly splitHost: SplitsPorts['splitHost'] & PartitioningPorts['splitHost'];
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
@@ -498,7 +500,7 @@ export class Controller {
   #cluster(): Cluster {
     const { map, state, transport, nodeId, config, clock, isLow } = this.#ports;
     const { virtualNodes, replaceDownAfterMs } = config.placement;
-    const isUp = (other: NodeId): boolean => other === nodeId || transport.connected(other);
+    const isUp = (other: NodeId): boolean => other === nodeId || transport.linked(other);
     const now = clock.monotonicMs();
     return {
       map,

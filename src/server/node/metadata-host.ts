@@ -43,7 +43,7 @@ export interface MetadataHostOptions {
   readonly groups: LocalGroups;
   /** The replicas that a split runs on. */
   readonly local: LeadershipPorts;
-  readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected'> };
+  readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected' | 'linked'> };
   readonly transfers: LeaderTransfers;
   readonly reports: () => Promise<StatusReports>;
   /** Postpones the copies of splits. Only an embedded store has one. */

@@ -199,6 +199,7 @@ export class MetadataWorld {
 
   readonly transport = {
     connected: (to: NodeId) => this.up.has(to),
+    linked: (to: NodeId) => this.up.has(to),
     request: async (to: NodeId, kind: string, payload: unknown): Promise<unknown> => {
       const joiner = this.joiners.get(to);
       if (!this.up.has(to) || joiner === undefined) throw failure(false);
