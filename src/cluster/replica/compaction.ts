@@ -17,8 +17,10 @@ export interface CompactionView {
   readonly durableAppliedIndex: LogIndex;
   /** The other members. Empty on a follower. */
   readonly followers: readonly Pick<ProgressStatus, 'matchIndex' | 'recentlyActive' | 'state'>[];
-  /** The index of the oldest snapshot in flight. Its receiver will need the entries after it. */
+  /** The oldest position of a snapshot in flight or a watch. The entries after it stay, up to `logBytesMax`. */
   readonly pinnedIndex: LogIndex | undefined;
+  /** The entries after it stay at any size, for a follower that is catching up. `CatchUp` bounds them. */
+  readonly heldIndex?: LogIndex | undefined;
 }
 
 /** The size of a compaction step, as a fraction of the byte limit. */
@@ -37,7 +39,8 @@ export function compactionPoint(view: CompactionView, limits: CompactionLimits):
   const { log } = view;
   const needed = firstNeeded(view);
   const regular = firstKept(log, limits);
-  const keptFrom = Math.min(regular, Math.max(needed, log.firstOfNewest(limits.logBytesMax)));
+  const held = (view.heldIndex ?? Infinity) + 1;
+  const keptFrom = Math.min(regular, held, Math.max(needed, log.firstOfNewest(limits.logBytesMax)));
   // The last entry stays, so that the log itself shows where it ends.
   const through = Math.min(keptFrom - 1, view.durableAppliedIndex, log.lastIndex() - 1) as LogIndex;
   if (through < log.firstIndex()) return undefined;
@@ -71,8 +74,8 @@ function isFullStep(
 }
 
 /** The first entry that a responsive follower still needs. Infinity if there is none. */
-function firstNeeded({ followers, pinnedIndex }: CompactionView): number {
+function firstNeeded({ followers, pinnedIndex, heldIndex }: CompactionView): number {
   // A follower that is receiving a snapshot continues from its index, wherever its own log ends.
   const lagging = followers.filter(({ recentlyActive, state }) => recentlyActive && state !== 'snapshot');
-  return 1 + Math.min(pinnedIndex ?? Infinity, ...lagging.map(({ matchIndex }) => matchIndex));
+  return 1 + Math.min(pinnedIndex ?? Infinity, heldIndex ?? Infinity, ...lagging.map(({ matchIndex }) => matchIndex));
 }

@@ -4,6 +4,7 @@ import { neverLoaded, neverSplit, type RangeRecord } from '../../core/kv/range-r
 import { Raft } from '../../core/raft/raft.ts';
 import type { LogIndex } from '../../core/raft/types.ts';
 import { Applier } from './applier.ts';
+import { CatchUp } from './catch-up/catch-up.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
 import { CommitNotices } from './commit-notices.ts';
 import { LeaseTimers } from './expiry/lease-timers.ts';
@@ -13,6 +14,7 @@ import { TransactionTimers } from './expiry/transaction-timers.ts';
 import { configurationOf } from './initial-configuration.ts';
 import { ReplicaLeadership } from './leadership.ts';
 import { LogCompactor } from './log-compactor.ts';
+import { LogSizes } from './log-sizes.ts';
 import { MemberHosts } from './member-hosts.ts';
 import { MessageStamps } from './message-stamps.ts';
 import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
@@ -39,6 +41,7 @@ export interface Components {
   readonly leadership: ReplicaLeadership;
   readonly logClock: LogClock;
   readonly compactor: LogCompactor;
+  readonly catchUp: CatchUp;
   readonly proposals: Proposals;
   readonly quotas: OwnerQuotas;
   readonly sweeper: Sweeper;
@@ -83,7 +86,10 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const hosts = new MemberHosts(members, () => raft.committedConfiguration.configuration.replicaIdMax);
   hosts.learn(raft.configuration.configuration);
   const leadership = new ReplicaLeadership({ partition, nodeId, raft, hosts, wake });
-  const compactor = new LogCompactor({ partition, logBytes, raft, storage, pinnedIndex, limits, range });
+  const { firstIndex, lastIndex } = raft.status();
+  const sizes = new LogSizes({ firstIndex, lastIndex, bytes: logBytes });
+  const catchUp = new CatchUp({ partition, raft, log: sizes, hosts, lowDisks, clock, limits, ports: options.catchUps });
+  const compactor = new LogCompactor({ partition, log: sizes, catchUp, raft, storage, pinnedIndex, limits, range });
 
   // Writes.
   const idempotency = new IdempotentRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
@@ -277,6 +283,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leadership,
     logClock,
     compactor,
+    catchUp,
     proposals,
     quotas,
     sweeper,
@@ -302,6 +309,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
       raft,
       leadership,
       compactor,
+      catchUp,
       applier,
       sweeper,
       leases,

@@ -3,6 +3,7 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import type { LogIndex, Persist } from '../../core/raft/types.ts';
+import type { CatchUp } from './catch-up/catch-up.ts';
 import {
   type CompactionLimits,
   compactionPoint,
@@ -10,7 +11,7 @@ import {
   discardPoint,
   isCompactionDue,
 } from './compaction.ts';
-import { LogSizes } from './log-sizes.ts';
+import type { LogSizes } from './log-sizes.ts';
 import type { ReplicaLimits, ReplicaOptions } from './options.ts';
 
 type Limits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax'>;
@@ -19,8 +20,8 @@ export type LogByteLimits = Pick<CompactionLimits, 'logKeepBytes' | 'logBytesMax
 
 export interface LogCompactorOptions {
   readonly partition: PartitionId;
-  /** The size of the recovered log. */
-  readonly logBytes: number;
+  readonly log: LogSizes;
+  readonly catchUp: Pick<CatchUp, 'heldIndex'>;
   readonly raft: Pick<Raft, 'status' | 'compact'>;
   readonly storage: Pick<Storage, 'durableAppliedIndex' | 'reclaimLog'>;
   readonly pinnedIndex: ReplicaOptions['pinnedIndex'];
@@ -40,8 +41,7 @@ export class LogCompactor {
 
   constructor(options: LogCompactorOptions) {
     this.#options = options;
-    const { firstIndex, lastIndex } = options.raft.status();
-    this.#sizes = new LogSizes({ firstIndex, lastIndex, bytes: options.logBytes });
+    this.#sizes = options.log;
   }
 
   get logBytes(): number {
@@ -75,10 +75,11 @@ export class LogCompactor {
   }
 
   #view(): CompactionView {
-    const { partition, raft, storage, pinnedIndex } = this.#options;
+    const { partition, raft, storage, pinnedIndex, catchUp } = this.#options;
     const { progress: followers } = raft.status();
     const durableAppliedIndex = storage.durableAppliedIndex(partition);
-    return { log: this.#sizes, durableAppliedIndex, followers, pinnedIndex: pinnedIndex(partition) };
+    const { heldIndex } = catchUp;
+    return { log: this.#sizes, durableAppliedIndex, followers, pinnedIndex: pinnedIndex(partition), heldIndex };
   }
 
   #compactStep(through: LogIndex): void {

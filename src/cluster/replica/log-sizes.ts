@@ -69,6 +69,11 @@ export class LogSizes {
     return this.#totalAt(index) - this.#beforeTotal;
   }
 
+  /** The bytes of the entries after `index`. */
+  bytesAfter(index: LogIndex): number {
+    return this.#lastTotal - this.#totalAt(index);
+  }
+
   /** Whether `bytesThrough(index) >= bytes`. A full log is checked at every tick, so small entries skip the search. */
   hasBytesThrough(index: LogIndex, bytes: number): boolean {
     return (index - this.#beforeIndex) * this.#entryBytesMax >= bytes && this.bytesThrough(index) >= bytes;

@@ -7,6 +7,7 @@ import type { RangeRefusal, Verdict } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
+import type { CatchUpPorts } from './catch-up/catch-up.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { Lineage } from './lineage.ts';
 import type { Collected } from './read/collections.ts';
@@ -86,6 +87,7 @@ export interface ReplicaOptions {
   readonly onLockWait: () => void;
   /** The index of the partition's oldest outgoing snapshot. The entries after it are retained. */
   readonly pinnedIndex: (partition: PartitionId) => LogIndex | undefined;
+  readonly catchUps: CatchUpPorts;
   /** The keys for which watchers wait on the replicas of that node, if any. */
   readonly watchedBy: (nodeId: NodeId) => KeyRanges | undefined;
   /** Receives an error that cannot be returned to a client. The node must stop. */

@@ -54,6 +54,7 @@ export class Replica implements Driven {
   readonly notices: Pick<Components['notices'], 'reported'>;
   readonly writeHold: Pick<WriteHold, 'begin'>;
   readonly split: Omit<SplitAccess, 'applied'>;
+  readonly catchUp: Pick<Components['catchUp'], 'isMetering' | 'holds' | 'lagBytes'>;
   readonly transactionIds: TransactionIds;
   readonly guards: Components['guards'];
   readonly #options: ReplicaOptions;
@@ -85,6 +86,7 @@ export class Replica implements Driven {
     this.notices = this.#parts.notices;
     this.writeHold = this.#parts.writeHold;
     this.split = this.#parts.split;
+    this.catchUp = this.#parts.catchUp;
     this.transactionIds = this.#parts.transactionIds;
     this.guards = this.#parts.guards;
     this.#earlyCampaign = new EarlyCampaign({
@@ -138,6 +140,7 @@ export class Replica implements Driven {
     proposals.stop(detail);
     reads.stop();
     gate.stop();
+    this.#parts.catchUp.reset();
   }
 
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
@@ -486,6 +489,7 @@ export class Replica implements Driven {
     else leases.stop();
     quotas.reset();
     locks.clear();
+    this.#parts.catchUp.reset();
     this.#options.onRole?.(changed.role);
     this.#options.onLeader(leadership.leader());
   }
@@ -518,6 +522,7 @@ export class Replica implements Driven {
     if (nodeId === undefined) return this.snapshotEnded(replicaId);
     const { term } = this.#parts.leadership;
     this.#options.onSnapshotDue({ partition: this.partition, from: this.replicaId, to: { replicaId, nodeId }, term });
+    this.#parts.catchUp.snapshotDue();
   }
 
   #membersOn(nodeId: NodeId): readonly ReplicaId[] {

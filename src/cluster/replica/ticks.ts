@@ -2,6 +2,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import type { Applier } from './applier.ts';
+import type { CatchUp } from './catch-up/catch-up.ts';
 import type { LeaseTimers } from './expiry/lease-timers.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
@@ -14,6 +15,7 @@ export interface TicksOptions {
   readonly raft: Pick<Raft, 'tick' | 'campaign' | 'quiesced'>;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'role' | 'hasSeenLeader'>;
   readonly compactor: Pick<LogCompactor, 'compactIfDue'>;
+  readonly catchUp: Pick<CatchUp, 'tick'>;
   readonly applier: Pick<Applier, 'state' | 'hasExpiring'>;
   readonly sweeper: Pick<Sweeper, 'isDue' | 'sweep'>;
   readonly leases: Pick<LeaseTimers, 'hasRecords'>;
@@ -46,8 +48,9 @@ export class Ticks {
   }
 
   #run(): void {
-    const { raft, compactor, applier, sweeper, proposals, reads, logClock, clock } = this.#options;
+    const { raft, leadership, catchUp, compactor, applier, sweeper, proposals, reads, logClock, clock } = this.#options;
     raft.tick();
+    if (leadership.leads) catchUp.tick();
     compactor.compactIfDue();
     if (this.#isSweepDue()) sweeper.sweep(applier.state, logClock.now());
     if (this.#shouldCampaign()) raft.campaign();

@@ -8,12 +8,13 @@
  */
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
+import type { WriteMeter } from '../replica/write/write-meter.ts';
 import { ChangedRows } from './changed-rows.ts';
 import type { ChildState, ChildStep } from './child-calls.ts';
+import { copyMeter } from './copy-meter.ts';
 import { OldRows, ratePollMs } from './old-rows.ts';
 import { AttemptFailed, type Parent } from './parent.ts';
 import { firstRow, inEntries, inherited, type Inheritance, type RowCursor } from './rows.ts';
-import { WriteMeter } from './write-meter.ts';
 
 export interface CopyTarget extends Inheritance {
   readonly partition: PartitionId;
@@ -52,7 +53,7 @@ export class Copy {
     this.#parent = parent;
     this.child = child;
     this.attempt = attempt;
-    this.meter = new WriteMeter(parent, child);
+    this.meter = copyMeter(parent, child);
     this.#changed = new ChangedRows(child, parent.ports.limits.entryBytes);
   }
 

@@ -43,6 +43,11 @@ const spareRpc: Rpc<null, number> = {
 };
 
 /** A node's spare bytes are those above its reserve and its margin. They are negative within the margin. */
+export function spareBytesOf({ storage }: Pick<Config, 'storage'>, freeBytes = Infinity): number {
+  const { diskFreeBytesMin, diskFreeBytesMargin, writeBufferBytes } = storage;
+  return freeBytes - diskFreeBytesMin - Math.max(diskFreeBytesMargin, memtablesAtOnce * writeBufferBytes);
+}
+
 export class SpareSpace {
   readonly #ports: SpareSpacePorts;
   readonly #bytes = new Map<NodeId, number>();
@@ -53,7 +58,7 @@ export class SpareSpace {
   }
 
   register(server: RpcRegistry): void {
-    server.register(spareRpc, () => this.#spareOf(this.#ports.freeBytes()));
+    server.register(spareRpc, () => spareBytesOf(this.#ports.config, this.#ports.freeBytes()));
   }
 
   /** Resolves with Infinity if the node does not know or does not respond. */
@@ -75,17 +80,12 @@ export class SpareSpace {
   async #ask(nodeId: NodeId): Promise<number> {
     const { transport, config, freeBytes } = this.#ports;
     const { stepTimeoutMs } = config.placement;
-    if (nodeId === this.#ports.nodeId) return this.#spareOf(freeBytes());
+    if (nodeId === this.#ports.nodeId) return spareBytesOf(config, freeBytes());
     if (!transport.connected(nodeId)) return Infinity;
     const bytes = await tryCall(transport, nodeId, spareRpc, null, stepTimeoutMs / 2);
     if (bytes !== undefined) return bytes;
     // Version 0.4 reports only its free space, and is assumed to have this node's settings.
     const stats = await tryCall(transport, nodeId, statsRpc, null, stepTimeoutMs / 2);
-    return this.#spareOf(stats?.disk?.freeBytes);
-  }
-
-  #spareOf(freeBytes = Infinity): number {
-    const { diskFreeBytesMin, diskFreeBytesMargin, writeBufferBytes } = this.#ports.config.storage;
-    return freeBytes - diskFreeBytesMin - Math.max(diskFreeBytesMargin, memtablesAtOnce * writeBufferBytes);
+    return spareBytesOf(config, stats?.disk?.freeBytes);
   }
 }

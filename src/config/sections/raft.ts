@@ -120,8 +120,8 @@ export const raft = section(description, {
     default: 64 * MiB,
     range: [64 * KiB, 64 * GiB],
     description:
-      'Log retained for a lagging follower, snapshot transfer or watch; 64 times this per node. At least ' +
-      '`raft.logKeepBytes`.',
+      'Log retained for a watch or a follower. A node retains 64 times this, all of which a replica that is ' +
+      'catching up may use. At least `raft.logKeepBytes`.',
   }),
   compactEntriesMin: integer({
     // Each step costs a write.

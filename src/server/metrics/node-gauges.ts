@@ -58,6 +58,16 @@ export class NodeGauges {
         ({ writesStalled }) => writesStalled,
       ),
       gauge(
+        'catch_up_delaying_partitions',
+        'partitions: led here, and delaying writes so that a replica can catch up.',
+        ({ catchUps }) => catchUps.delayingPartitions,
+      ),
+      total(
+        'catch_up_delayed_writes',
+        'writes: delayed so that a replica can catch up.',
+        ({ catchUps }) => catchUps.delayedWrites,
+      ),
+      gauge(
         'reads_waiting',
         'reads: waiting for local leaders to confirm their leadership, or for a prefetch.',
         ({ queues }) => queues.reads,

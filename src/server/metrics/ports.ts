@@ -107,6 +107,8 @@ export interface NodeReadings {
   readonly writesUnderWayMax: number;
   /** Writes that wait for admission because the log's disk has stalled. */
   readonly writesStalled: number;
+  /** The writes that have waited for a follower to catch up, and the partitions in which some do now. */
+  readonly catchUps: { readonly delayedWrites: number; readonly delayingPartitions: number };
   readonly snapshots: SnapshotReadings;
   readonly watchers: number;
   readonly watchQueuedBytes: number;

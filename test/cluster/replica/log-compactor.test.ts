@@ -1,5 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { LogCompactor } from '../../../src/cluster/replica/log-compactor.ts';
+import { LogSizes } from '../../../src/cluster/replica/log-sizes.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { MiB } from '../../../src/config/declaration.ts';
 import type { LogIndex, RaftStatus } from '../../../src/core/raft/types.ts';
@@ -13,8 +14,9 @@ test.each([
   const compact = vi.fn<() => void>();
   new LogCompactor({
     partition: p1,
-    logBytes: 100 * MiB,
-    raft: { compact, status: () => ({ firstIndex: 1, lastIndex: 100, progress }) as unknown as RaftStatus },
+    log: new LogSizes({ firstIndex: 1 as LogIndex, lastIndex: 100 as LogIndex, bytes: 100 * MiB }),
+    catchUp: { heldIndex: undefined },
+    raft: { compact, status: () => ({ progress }) as unknown as RaftStatus },
     storage: { durableAppliedIndex: () => 100 as LogIndex, reclaimLog: () => undefined },
     pinnedIndex: () => undefined,
     limits: { ...defaults.raft, logKeepBytes: 192 * MiB, logBytesMax: 256 * MiB },

@@ -141,6 +141,12 @@ export class World {
         snapshots.sender.send(due, () => this.replicas.get(nodeId)?.snapshotEnded(due.to.replicaId));
       },
       watchedBy: () => undefined,
+      catchUps: {
+        space: () => ({ budgetBytes: Infinity, lagBytesMax: Infinity, diskBytesMax: Infinity }),
+        transferTo: (id, to) => snapshots.sender.progress(id, to),
+        onDelayed: () => undefined,
+        onOutrun: () => undefined,
+      },
       pinnedIndex: () => snapshots.sender.pinnedIndex(partition),
       lowDisks: this.lowDisks,
       observer: undefined,

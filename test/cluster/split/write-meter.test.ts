@@ -1,8 +1,8 @@
 /** Which writes a copy slows, and for how long. */
 import { expect, test } from 'vitest';
+import { copyMeter } from '../../../src/cluster/split/copy-meter.ts';
 import type { Parent } from '../../../src/cluster/split/parent.ts';
 import { SplitProgress } from '../../../src/cluster/split/progress.ts';
-import { WriteMeter } from '../../../src/cluster/split/write-meter.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import type { Dedup, Trial } from '../../../src/core/kv/types.ts';
@@ -20,10 +20,7 @@ function closedMeter() {
   const warnings: string[] = [];
   const status = new SplitProgress(clock, (cause) => warnings.push(cause));
   const leadership = { replica: { split: { valueBytes: () => storedValue.length } } };
-  const meter = new WriteMeter(
-    { status, leadership, ports: { clock, limits: { entryBytes } } } as unknown as Parent,
-    upper,
-  );
+  const meter = copyMeter({ status, leadership, ports: { clock, limits: { entryBytes } } } as unknown as Parent, upper);
   const passed: string[] = [];
   const write = (name: string, command: Command, timeoutMs = 5000, dedup?: Dedup): void => {
     const proceed = (): void => void passed.push(name);

@@ -234,6 +234,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     writesUnderWay: 8,
     writesUnderWayMax: Infinity,
     writesStalled: 3,
+    catchUps: { delayedWrites: 7, delayingPartitions: 1 },
     snapshots: { sending: 0, receiving: 0, failing: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
     restoredKeys: 0,
     revokedCertificates: 0,

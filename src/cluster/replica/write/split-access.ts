@@ -7,6 +7,7 @@ import type { MachineState, StateReader, StateWrite } from '../../../core/kv/typ
 import type { LeaseTimers } from '../expiry/lease-timers.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { Proposals } from './proposals.ts';
+import type { GatedWrite } from './write-meter.ts';
 
 export interface SplitAccessOptions {
   readonly state: Pick<StateReader, 'transactions' | 'header'>;
@@ -16,12 +17,6 @@ export interface SplitAccessOptions {
   readonly proposals: Pick<Proposals, 'defers' | 'admitFirst'>;
   readonly leases: Pick<LeaseTimers, 'ended'>;
   readonly wake: () => void;
-}
-
-export interface GatedWrite {
-  readonly body: Buffer;
-  readonly deadlineAt: number;
-  readonly proceed: () => void;
 }
 
 export interface SplitFollower {

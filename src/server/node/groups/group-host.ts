@@ -17,12 +17,14 @@ import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { HistoryLeases } from '../../service/watch/history-leases.ts';
 import { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
+import { spareBytesOf } from '../../../cluster/split/space.ts';
 import type { DiskWatch } from '../admission/disk-watch.ts';
 import { StalledWrites } from '../admission/stalled-writes.ts';
 import type { WriteAdmission } from '../admission/write-admission.ts';
 import { handOver } from '../lifecycle/hand-over.ts';
 import { QuarantinePolicy } from '../quarantine/policy.ts';
 import { QuarantinedReplicas, type QuarantinedReplicasOptions } from '../quarantine/quarantined-replicas.ts';
+import { CatchUpReports } from './catch-up-reports.ts';
 import { DriveLoop } from './drive-loop.ts';
 import { HostedReplicas } from './hosted-replicas.ts';
 import { LedGroups } from './local-groups.ts';
@@ -61,7 +63,7 @@ export interface GroupHostOptions {
   readonly quarantineStore: QuarantineStore;
   /** Called for each replica that is quarantined from now on. */
   readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
-  readonly disks: Pick<DiskWatch, 'low' | 'refusal'>;
+  readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'freeBytes'>;
   readonly admission: WriteAdmission;
   /** Observes the state of the metadata replica, if this node hosts one. */
   readonly metadata: StateObserver & { dropped(): void };
@@ -69,7 +71,7 @@ export interface GroupHostOptions {
 
 type GroupReadings = Pick<
   NodeReadings,
-  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'lockWaits' | 'snapshots'
+  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'lockWaits' | 'snapshots' | 'catchUps'
 >;
 
 export class GroupHost {
@@ -85,6 +87,7 @@ export class GroupHost {
   readonly #ticker: Ticker;
   readonly #termStamps: TermStamps;
   readonly #snapshots: SnapshotHost;
+  readonly #catchUps: CatchUpReports;
   readonly #digests: DigestHost;
   readonly #removed: RemovedReplicas;
   readonly #factory: ReplicaFactory;
@@ -139,7 +142,8 @@ export class GroupHost {
     });
     this.#termStamps = termStamps;
     const shouldFreeSpace = (): boolean => disks.low.has(nodeId) && peers.areAllConnected();
-    const logBudget = new LogBudget({ limits: config.raft, logs: replicas, shouldFreeSpace });
+    const spareBytes = (): number => spareBytesOf(config, disks.freeBytes);
+    const logBudget = new LogBudget({ limits: config.raft, logs: replicas, shouldFreeSpace, spareBytes });
     const spentLoads = new SpentLoads(replicas);
     this.#ticker = new Ticker({
       clock,
@@ -176,6 +180,7 @@ export class GroupHost {
     });
 
     // Creating and ending replicas.
+    this.#catchUps = new CatchUpReports(clock, logger);
     this.#factory = new ReplicaFactory({
       nodeId,
       limits: options.replicaLimits,
@@ -189,6 +194,12 @@ export class GroupHost {
         wake,
         stamps: termStamps,
         lowDisks: disks.low,
+        catchUps: {
+          space: () => logBudget.space(),
+          transferTo: (partition, to) => this.#snapshots.progressOf(partition, to),
+          onDelayed: (partition, follower) => this.#catchUps.delayed(partition, follower),
+          onOutrun: (partition, follower, lagBytes) => this.#catchUps.outrun(partition, follower, lagBytes),
+        },
         quotas: options.quotas,
         onLeasesDue,
         onTransactionOverdue,
@@ -350,6 +361,7 @@ export class GroupHost {
       electionsWon: this.#factory.elections.won,
       lockWaits: this.lockWaits,
       snapshots: this.#snapshots.readings(),
+      catchUps: this.#catchUps,
     };
   }
 }

@@ -307,14 +307,22 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       replica.split.follower?.charge(body);
       return replica.propose(body, deadlineAt, respond, { guard: write.guard });
     }
-    const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) });
-    if (isHeld !== true) this.#admit(replica, write);
+    const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#pace(replica, write) });
+    if (isHeld !== true) this.#pace(replica, write);
+  }
+
+  /** Delays the write if a follower could not catch up otherwise. */
+  #pace(replica: Replica, write: Write): void {
+    const { catchUp } = replica;
+    const { body, deadlineAt } = write;
+    if (catchUp.isMetering && catchUp.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) })) return;
+    this.#admit(replica, write);
   }
 
   #admit(replica: Replica, write: Write): void {
     const { admission, stalled } = this.#options;
     const { body, deadlineAt, respond } = write;
-    // A split may have held the write for a while.
+    // A split or a catch-up may have held the write for a while.
     if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
     if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
     const refuse = (detail: string): void => respond({ type: 'overloaded', detail });

@@ -18,6 +18,7 @@ type SharedOptions = Pick<
   | 'wake'
   | 'stamps'
   | 'lowDisks'
+  | 'catchUps'
   | 'quotas'
   | 'onLeasesDue'
   | 'onTransactionOverdue'
@@ -80,6 +81,7 @@ export class ReplicaFactory {
         const snapshot = snapshots.pinnedIndex(id);
         return history?.pinnedIndex(id, snapshot) ?? snapshot;
       },
+      catchUps: shared.catchUps,
       watchedBy: (host) => (isMetadata ? undefined : history?.watchedBy(host)),
       onSnapshotDue: (due) => snapshots.due(due),
       onRole: (role) => {

@@ -92,7 +92,7 @@ class World {
       onFailure: (error) => {
         throw error;
       },
-      disks: { low: new Map(), refusal: () => undefined },
+      disks: { low: new Map(), refusal: () => undefined, freeBytes: undefined },
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
       quarantineStore: new SimQuarantineStore(),
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },

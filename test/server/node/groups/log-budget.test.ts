@@ -10,7 +10,7 @@ function trimmed(sizes: readonly number[], { rounds = 1, isLow = false, isNeeded
     },
   }));
   const limits = { logKeepBytes: 100, logBytesMax: 400 };
-  const budget = new LogBudget({ limits, logs: () => logs, shouldFreeSpace: () => isLow });
+  const budget = new LogBudget({ limits, logs: () => logs, shouldFreeSpace: () => isLow, spareBytes: () => Infinity });
   for (let tick = 0; tick < 20 * rounds; tick += 1) budget.tick();
   return logs.map(({ logBytes }) => logBytes);
 }
