@@ -122,6 +122,25 @@ export interface OperationStatus {
   readonly blockedBy: string | undefined;
 }
 
+export type WaitCause =
+  | 'node_down'
+  | 'disk_space'
+  | 'no_node'
+  | 'no_leader'
+  | 'no_link'
+  | 'snapshot'
+  | 'too_slow'
+  | 'other';
+
+/** Why a cluster change does not advance, for the operator. */
+export interface Obstacle {
+  readonly cause: WaitCause;
+  /** A clause, like "n4 is low on disk space". */
+  readonly detail: string;
+  /** One or more sentences. */
+  readonly remedy: string;
+}
+
 export interface SplitOperation {
   readonly partition: PartitionId;
   readonly child: PartitionId;

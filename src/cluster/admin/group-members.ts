@@ -46,6 +46,8 @@ export interface GroupView {
   readonly progress: readonly MemberProgress[];
   /** The size of the keys and values. */
   readonly bytes: number;
+  /** False for a leader of an earlier version, whose `progress` never has a `snapshot`. */
+  readonly reportsSnapshots?: boolean;
 }
 
 /** Both methods return undefined if this node does not lead the partition. */
@@ -174,6 +176,7 @@ function decodeView(fields: Fields): GroupView | undefined {
       };
     }),
     bytes,
+    ...(fields['reportsSnapshots'] === true && { reportsSnapshots: true }),
   };
 }
 

@@ -15,14 +15,15 @@ import { isSameAddress } from '../../base/url-scheme.ts';
 import type { PlacementConfig } from '../../config/config.ts';
 import { sleep, type Clock } from '../../base/clock.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
-import type { NodeId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { NodeAddition } from '../admin/change-types.ts';
+import { BackgroundSteps } from './background-steps.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
-import { allPartitions, placementOf, placementWithout } from './placements.ts';
+import { allPartitions, groupsOn, placementOf, placementWithout } from './placements.ts';
 import { memberNodes, onlyCopiesOn } from '../map/partition-map.ts';
 import { incarnationOf, levelKey, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
@@ -43,7 +44,7 @@ export interface AdmissionPorts {
   readonly transport: Pick<Transport, 'request' | 'connected'>;
   /** Connects to a node that is not in the map yet. `undefined` drops that connection. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
-  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'contactTimeoutMs' | 'stepMs' | 'movesMax'>;
+  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'contactTimeoutMs' | 'stepMs'>;
   readonly cluster: { readonly clusterId: () => string; readonly clusterName: string; readonly founding: string };
   readonly logger: Logger;
 }
@@ -70,6 +71,7 @@ const concurrentViewsMax = 16;
 
 export class Admission {
   readonly #ports: AdmissionPorts;
+  readonly #steps = new BackgroundSteps<NodeId>();
 
   constructor(ports: AdmissionPorts) {
     this.#ports = ports;
@@ -174,10 +176,28 @@ export class Admission {
     return (await writer.write([put], deadlineAt, [{ key: levelKey, revision: levelRevision }])) === 'written';
   }
 
-  /** Takes one step for each joining node. */
+  /** Starts up to `slots` moves that remove rejoining nodes from their groups. It waits for no other group. */
+  async startPurges(slots: number, deadlineAt: number): Promise<void> {
+    const { map, state } = this.#ports;
+    let left = slots;
+    for (const { record } of this.#joining().filter((node) => node.record.stay > 0)) {
+      for (const id of allPartitions({ map })) {
+        if (left <= 0) return;
+        const placement = placementOf({ map, moves: state.moves }, id);
+        if (state.moves.has(id) || !placement.includes(record.nodeId)) continue;
+        if (await this.#purge(id, { target: placementWithout(record.nodeId, placement), revision: 0 }, deadlineAt))
+          left -= 1;
+      }
+    }
+  }
+
+  /** Starts a step for each joining node whose last one has ended, and resolves when those have. */
   async step(): Promise<void> {
-    const joining = [...this.#ports.state.nodes.values()].filter(({ record }) => record.standing === 'joining');
-    for (const node of joining) await this.#stepOf(node);
+    await Promise.all(this.#joining().map((node) => this.#steps.run(node.record.nodeId, () => this.#stepOf(node))));
+  }
+
+  #joining(): readonly Revised<NodeRecord>[] {
+    return [...this.#ports.state.nodes.values()].filter(({ record }) => record.standing === 'joining');
   }
 
   async #stepOf(node: Revised<NodeRecord>): Promise<void> {
@@ -187,7 +207,6 @@ export class Admission {
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const wasHere = stay > 0;
     if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return;
-    // Do not wait for a connection: that would delay the moves, which are stepped after this.
     if (!transport.connected(nodeId)) return;
     const state = await this.#stateOf(nodeId, deadlineAt);
     if (state === undefined) return;
@@ -206,32 +225,37 @@ export class Admission {
     await this.#recordAsUp(node, deadlineAt);
   }
 
-  /** Starts moves that remove the node from its groups. Returns true once it is in none. */
+  /**
+   * Takes the node out of the targets of moves in flight. Returns true once neither a target nor the directory lists it.
+   * Any other group may still have it in its configuration, which `#tombstones` checks.
+   */
   async #purged(nodeId: NodeId, deadlineAt: number): Promise<boolean> {
-    const { map, state, writer, clock, limits, members } = this.#ports;
-    const holding = allPartitions({ map }).filter((id) => {
-      const isHolder = map.partition(id)?.replicas.some((replica) => replica.nodeId === nodeId) ?? false;
-      return isHolder || state.moves.has(id);
-    });
-    for (const id of holding) {
-      const move = state.moves.get(id);
-      const placement = placementOf({ map, moves: state.moves }, id);
-      if (!placement.includes(nodeId)) continue;
-      // These moves count towards `movesMax` too. The rest wait for a later step.
-      if (move === undefined && state.moves.size >= limits.movesMax) continue;
-      const view = move === undefined ? undefined : await members.view(id, deadlineAt);
-      if (view !== undefined && isUnanswered(view)) continue;
-      const target = placementWithout(nodeId, placement, view?.configuration);
-      // The node held the only replica, so the group cannot continue without it.
-      if (target.length === 0) return false;
-      const record: MoveRecord = { partition: id, target, reason: 'purge', sinceMs: Math.floor(clock.wallMs()) };
-      await writer.write(
-        [{ type: 'put', record: { type: 'move', record }, revision: move?.revision ?? 0 }],
+    const { map, state, members } = this.#ports;
+    const including = [...state.moves].filter(([, { record }]) => record.target.includes(nodeId));
+    const redirects = including.map(async ([id, { record, revision }]) => {
+      const view = await members.view(id, deadlineAt);
+      if (isUnanswered(view)) return;
+      await this.#purge(
+        id,
+        { target: placementWithout(nodeId, record.target, view.configuration), revision },
         deadlineAt,
       );
-    }
-    // Any move in flight may have the node in its configuration, whatever its target.
-    return holding.length === 0;
+    });
+    await Promise.all(redirects);
+    return including.length === 0 && groupsOn({ map }, nodeId).length === 0;
+  }
+
+  /** Returns false without a target: the node held the only replica, so the group cannot continue without it. */
+  async #purge(
+    partition: PartitionId,
+    { target, revision }: { readonly target: readonly NodeId[]; readonly revision: number },
+    deadlineAt: number,
+  ): Promise<boolean> {
+    const { writer, clock } = this.#ports;
+    if (target.length === 0) return false;
+    const record: MoveRecord = { partition, target, reason: 'purge', sinceMs: Math.floor(clock.wallMs()) };
+    await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
+    return true;
   }
 
   /** Reads every group's committed configuration. Undefined if one is unavailable or still includes the node. */

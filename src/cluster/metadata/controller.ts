@@ -23,10 +23,10 @@ import type {
   ClusterChangeOutcome,
   NodeAddition,
   Operations,
-  PlanSummary,
 } from '../admin/change-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
+import { BackgroundSteps } from './background-steps.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
 import { MoveStarter } from './move-starter.ts';
 import { PartitioningGoal } from './partitioning-goal.ts';
@@ -34,25 +34,22 @@ import { Partitioning, type PartitioningPorts } from './partitioning.ts';
 import { removeFromGroup, type LeaveResponse, type LeaveRequest } from './replica-removal.ts';
 import { Moves, type MovesPorts } from './moves.ts';
 import {
-  allPartitions,
-  planFor,
+  isRequired,
   planForFactor,
-  refusalToRemove,
   refusalToSetFactor,
   singleCopyRisks,
-  summaryOf,
   type Cluster,
-  type PlanOptions,
+  type Target,
 } from './placements.ts';
-import { withSurvival } from './plan-survival.ts';
+import { describePlan, withSurvival } from './plan-survival.ts';
 import { Plans } from './plans.ts';
-import { notWritten, withoutMoves } from './outcomes.ts';
+import { notWritten } from './outcomes.ts';
+import { Removals } from './removals.ts';
 import type { Revocations } from './revocations.ts';
-import { anyStart, mayReturn, metadataPartition, type NodeRecord, type Revised } from '../map/records.ts';
+import { metadataPartition } from '../map/records.ts';
 import { cancelSplits } from './split-cancel.ts';
 import { Splits, type SplitsPorts } from './splits.ts';
 import { TeamsGoal, type TeamsGoalPorts } from './teams-goal.ts';
-import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { RecordChange } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
@@ -78,9 +75,6 @@ export interface ControllerPorts
 /** An arbitrary key. Reading it confirms leadership, and that all earlier commits have been applied. */
 const confirmingKey = Buffer.from('?');
 
-/** Long enough for a restart. A drained node has no replica to wait for, so it does not get `replaceDownAfterMs`. */
-const drainedDownMsMax = 30_000;
-
 export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
@@ -90,6 +84,8 @@ export class Controller {
   readonly #splits: Splits;
   readonly #partitioning: Partitioning;
   readonly #admission: Admission;
+  readonly #removals: Removals;
+  readonly #background = new BackgroundSteps<'removals' | 'level'>();
   readonly #labels: LabelRecorder;
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
@@ -101,7 +97,7 @@ export class Controller {
   #bytes: ReadonlyMap<PartitionId, number> = new Map();
   /** The last attempt to balance leaders failed, so the next one waits for the idle interval. */
   #leadersStuck = false;
-  /** While splits keep a rebalance open, leaders are not checked again before this monotonic time. */
+  /** While splits or stalled moves keep a rebalance open, leaders are not checked again before this monotonic time. */
   #leadersCheckAt = 0;
   #lastChange: Promise<unknown> = Promise.resolve();
   #cancel: () => void = () => undefined;
@@ -123,6 +119,14 @@ export class Controller {
     this.#teams = new TeamsGoal(ports, this.#goal);
     this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
+    this.#removals = new Removals({
+      ...ports,
+      moves: this.#moves,
+      admission: this.#admission,
+      cluster: () => this.#cluster(),
+      downMs: (nodeId) => ports.clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity),
+      deadline: () => this.#deadline(),
+    });
     this.#labels = new LabelRecorder(ports);
     this.#levelRaiser = new LevelRaiser({ ...ports, confirm: (deadlineAt) => this.#confirm(deadlineAt) });
     this.#partitioning = new Partitioning({
@@ -132,7 +136,7 @@ export class Controller {
       splits: this.#splits,
     });
     this.#plans = new Plans(ports);
-    this.#moveStarter = new MoveStarter({ ...ports, plans: this.#plans, splits: this.#splits });
+    this.#moveStarter = new MoveStarter({ ...ports, plans: this.#plans, moves: this.#moves, splits: this.#splits });
     this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.isAuto() });
   }
 
@@ -215,9 +219,9 @@ export class Controller {
       case 'add_node':
         return this.#add(change.node, options);
       case 'remove_node':
-        return this.#serialized(options, () => this.#remove(change.nodeId, options));
+        return this.#serialized(options, () => this.#removals.remove(change.nodeId, options));
       case 'readmit_node':
-        return this.#serialized(options, () => this.#readmit(change.nodeId, options));
+        return this.#serialized(options, () => this.#removals.readmit(change.nodeId, options));
       case 'revoke_certificate':
         return this.#serialized(options, () => this.#ports.revocations.revoke(change, options));
       case 'set_replicas':
@@ -250,7 +254,7 @@ export class Controller {
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
     const joining = { ...node, standing: 'up' as const };
-    const moves = this.#plan({ balance: true, joining });
+    const moves = describePlan(this.#cluster(), { balance: true, joining });
     const plan = {
       ...moves,
       risks: [
@@ -262,52 +266,6 @@ export class Controller {
     if (dryRun) return { type: 'accepted', plan };
     const begun = await this.#admission.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;
-  }
-
-  async #remove(nodeId: NodeId, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { map, state, writer } = this.#ports;
-    const [node, known] = [map.node(nodeId), state.nodes.get(nodeId)];
-    if (known !== undefined && mayReturn(known.record)) return this.#setNonce(known, '', { dryRun, deadlineAt });
-    if (node === undefined || node.standing === 'removed') {
-      return { type: 'not_found', detail: `There is no node named ${nodeId} in this cluster.` };
-    }
-    const refused = node.standing === 'joining' ? undefined : refusalToRemove(this.#cluster(), nodeId);
-    if (refused !== undefined) return { type: 'refused', detail: refused };
-    const plan = this.#plan({ balance: false, leaving: nodeId });
-    if (dryRun || node.standing === 'draining') return { type: 'accepted', plan };
-    const { http, peer, labels, weight } = node;
-    const standing = node.standing === 'joining' ? 'removed' : 'draining';
-    const record: NodeRecord = {
-      nodeId,
-      http,
-      peer,
-      labels,
-      weight,
-      standing,
-      stay: map.membershipOf(nodeId),
-      nonce: '',
-    };
-    const put = { type: 'put', record: { type: 'node', record }, revision: known?.revision ?? 0 } as const;
-    return (await writer.write([put], deadlineAt)) === 'written' ? { type: 'accepted', plan } : notWritten;
-  }
-
-  /** Only lifts the ban. The node then joins like a wiped member, and `#remove` restores the ban until it has. */
-  async #readmit(nodeId: NodeId, options: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { map, state } = this.#ports;
-    const known = state.nodes.get(nodeId);
-    if (known?.record.standing === 'removed') return this.#setNonce(known, anyStart, options);
-    return map.node(nodeId) === undefined
-      ? { type: 'not_found', detail: `There is no removed node named ${nodeId}. A new node needs no readmission.` }
-      : { type: 'refused', detail: `${nodeId} is still a member: only a removed node can be readmitted` };
-  }
-
-  async #setNonce(
-    { record, revision }: Revised<NodeRecord>,
-    nonce: string,
-    { dryRun, deadlineAt }: ChangeOptions,
-  ): Promise<ClusterChangeOutcome> {
-    const put = { type: 'put', record: { type: 'node', record: { ...record, nonce } }, revision } as const;
-    return dryRun || (await this.#ports.writer.write([put], deadlineAt)) === 'written' ? withoutMoves() : notWritten;
   }
 
   /** Only records the target. The planner and the moves do the rest, starting with the metadata group. */
@@ -333,16 +291,12 @@ export class Controller {
 
   async #rebalance({ dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
     const { state } = this.#ports;
-    const plan = this.#plan({ balance: true }, { ...this.#cluster(), teams: true });
+    const plan = describePlan({ ...this.#cluster(), teams: true }, { balance: true });
     const changes = [...this.#teams.adoption(), ...(state.balance === undefined ? [this.#rebalanceStart()] : [])];
     if (dryRun || changes.length === 0) return { type: 'accepted', plan };
     return (await this.#ports.writer.write(changes, deadlineAt)) === 'written'
       ? { type: 'accepted', plan }
       : notWritten;
-  }
-
-  #plan(options: PlanOptions, cluster = this.#cluster()): PlanSummary {
-    return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
   }
 
   #rebalanceStart(): RecordChange {
@@ -381,29 +335,37 @@ export class Controller {
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
     const movesLeaders = (state.balance !== undefined && !this.#leadersStuck) || this.#leaders.isGathering;
-    return state.moves.size > 0 || this.#splits.advancing().length > 0 || movesLeaders || hasNodeInTransition;
+    const advancing = this.#moves.advancing().length + this.#splits.advancing().length;
+    return advancing > 0 || movesLeaders || hasNodeInTransition;
   }
 
-  /** Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. */
+  /**
+   * Each phase has its own deadline, so a phase that times out in every pass cannot starve the later ones. The steps
+   * that wait for other groups or nodes run in the background.
+   */
   async #pass(): Promise<void> {
+    const { state, config, onFailure } = this.#ports;
     if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     this.#observeNodes();
     await this.#teams.step(this.#deadline());
-    await this.#admission.step();
+    await this.#admission.startPurges(config.placement.movesMax - this.#moves.advancing().length, this.#deadline());
+    this.#admission.step().catch(onFailure);
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#labels.step(this.#deadline());
-    await this.#removeDrained();
-    await this.#levelRaiser.step(this.#deadline());
+    this.#background.run('removals', () => this.#removals.step()).catch(onFailure);
+    this.#background.run('level', () => this.#levelRaiser.step(this.#deadline())).catch(onFailure);
     this.#splits.step(this.#deadline());
     // Repairs come before splits, and splits before balancing, because smaller partitions balance with less copying.
     const requiredMove = await this.#moveStarter.startRequired(this.#cluster(), this.#deadline());
-    await this.#partitioning.grow(this.#cluster(), { requiredMove, deadlineAt: this.#deadline() });
+    const hasStalledMove = (id: PartitionId): boolean => this.#moves.isStalled(id);
+    await this.#partitioning.grow(this.#cluster(), { requiredMove, hasStalledMove, deadlineAt: this.#deadline() });
     await this.#moveStarter.startBalancing(this.#cluster(), this.#deadline());
     this.#leadersStuck = false;
-    await this.#moves.step();
-    if (this.#ports.state.moves.size > 0) return;
-    // Moves that wait for a split do not hold up the leaders.
-    if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#cluster()).length > 0) return;
+    this.#moves.step().catch(onFailure);
+    if (this.#moves.advancing().length > 0) return;
+    // Moves that wait for a split or for a stalled move do not hold up the leaders.
+    const isAboutToStart = ({ partition }: Target): boolean => !state.moves.has(partition);
+    if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#cluster()).some(isAboutToStart)) return;
     if (this.#plans.needsRebalance(this.#cluster()))
       await this.#ports.writer.write([this.#rebalanceStart()], this.#deadline());
     else await this.#balanceLeaders();
@@ -422,6 +384,7 @@ export class Controller {
       this.#confirmedTerm = term;
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
+      this.#moves.reset();
       this.#labels.reset();
       this.#partitioning.reset();
       this.#leaders.postpone();
@@ -448,51 +411,18 @@ export class Controller {
     if (!down.every(isLost)) this.#leaders.postpone();
   }
 
-  /**
-   * Removes draining nodes that hold no replica, according to the directory and their own report. Peers do not talk
-   * to a removed node, so it must learn first that its replicas were removed. A dead or wiped node sends no report.
-   */
-  async #removeDrained(): Promise<void> {
-    const { map, state, writer, logger, clock } = this.#ports;
-    const draining = [...state.nodes.values()].filter(({ record }) => record.standing === 'draining');
-    const empty = draining.filter(({ record: { nodeId } }) =>
-      allPartitions({ map }).every((id) => {
-        return (
-          !state.moves.has(id) && map.partition(id)?.replicas.every((replica) => replica.nodeId !== nodeId) !== false
-        );
-      }),
-    );
-    if (empty.length === 0) return;
-    const reports = await this.#ports.reports();
-    const cluster = this.#cluster();
-    for (const { record, revision } of empty) {
-      const { nodeId } = record;
-      const downMs = clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
-      const isDead = cluster.isLost(nodeId) || (!cluster.isUp(nodeId) && downMs >= drainedDownMsMax);
-      const isWiped = !reports.has(nodeId) && (await this.#admission.isWaiting(nodeId, this.#deadline()));
-      const isDone = reports.get(nodeId)?.length === 0 || isDead || isWiped;
-      if (!isDone) {
-        const partition = reports.get(nodeId)?.[0]?.partition;
-        if (partition !== undefined) await removeUnlistedMember(this.#ports, { partition, nodeId }, this.#deadline());
-        continue;
-      }
-      const removed = { type: 'node', record: { ...record, standing: 'removed' } } as const;
-      const written = await writer.write([{ type: 'put', record: removed, revision }], this.#deadline());
-      if (written === 'written') logger.info({ peer: nodeId }, 'node drained and removed');
-    }
-  }
-
-  /** A rebalance ends when the leaders are balanced too, and no split is in flight. */
+  /** A rebalance ends when the leaders are balanced too, and no split or move is left. */
   async #balanceLeaders(): Promise<void> {
     const { state, writer, clock, config } = this.#ports;
     const { balance } = state;
     if (balance === undefined && !this.#leaders.isDue()) return;
-    const isSplitting = this.#splits.areInFlight;
-    if (isSplitting && clock.monotonicMs() < this.#leadersCheckAt) return;
+    const hasMovesLeft = state.moves.size > 0 || !this.#plans.targets(this.#cluster()).every(isRequired);
+    const staysOpen = this.#splits.areInFlight || hasMovesLeft;
+    if (staysOpen && clock.monotonicMs() < this.#leadersCheckAt) return;
     const step = await this.#leaders.step(this.#cluster().isUp);
     this.#leadersStuck = step === 'blocked';
     if (step !== 'transferred') this.#leadersCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
-    if (step !== 'balanced' || balance === undefined || isSplitting) return;
+    if (step !== 'balanced' || balance === undefined || staysOpen) return;
     const { record, revision } = balance;
     await writer.write([{ type: 'delete', record: { type: 'balance', record }, revision }], this.#deadline());
   }

@@ -14,12 +14,14 @@ import { partitionStatuses, type StatusReports } from '../admin/status.ts';
 import { catchUpMsMax, chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
 import { hasCaughtUp, surveyOf } from './leader-return-plan.ts';
 import { preferredNodes } from './leader-zones.ts';
+import type { MetadataState } from './state.ts';
 
 export interface LeaderBalancerPorts extends LeaderHostPorts {
   readonly transfers: LeaderTransfers;
   readonly config: Pick<Config, 'placement'>;
   /** Whether the cluster chooses its own partition count. */
   readonly isAuto: () => boolean;
+  readonly state: Pick<MetadataState, 'moves'>;
 }
 
 /** `blocked`: a status report or the transfer failed, or no node is fit to lead all partitions. */
@@ -100,8 +102,8 @@ export class LeaderBalancer {
       const holders = replicas.map(({ nodeId }) => nodeId);
       const wanted = holders.filter((nodeId) => preferred.includes(nodeId));
       const awaitsReturn = wanted.length > 0 && !wanted.some((nodeId) => nodeId === leader);
-      // A copy starts again whenever its parent's leader changes.
-      if (awaitsReturn || map.forming.some(({ parent }) => parent === id)) {
+      // The copy of a split or a move starts again whenever the leader changes.
+      if (awaitsReturn || this.#ports.state.moves.has(id) || map.forming.some(({ parent }) => parent === id)) {
         return { id, replicas: leader === null ? [] : [leader], leader: leader ?? undefined };
       }
       return { id, replicas: wanted.length > 0 ? wanted : holders, leader: leader ?? undefined };

@@ -1,13 +1,18 @@
 /**
  * Records the moves that the plan calls for, up to `placement.movesMax`. Required moves, such as repairs and drains,
- * wait for no split. Moves that only improve the balance give way to splits, but not to stalled ones.
+ * wait for no split. Moves that only improve the balance give way to splits. Nothing gives way to a stalled split or
+ * move.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Obstacle } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
+import { Detours } from './detours.ts';
 import { firstHop } from './first-hop.ts';
+import type { Moves } from './moves.ts';
+import { lowOnSpace } from './obstacles.ts';
 import {
   allPartitions,
   destinationsOf,
@@ -20,10 +25,11 @@ import {
 import type { Plans } from './plans.ts';
 import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
 import type { Splits } from './splits.ts';
-import type { MetadataWriter } from './writer.ts';
+import type { MetadataWriter, Written } from './writer.ts';
 
 export interface MoveStarterPorts extends SurveyPorts {
   readonly plans: Plans;
+  readonly moves: Pick<Moves, 'advancing' | 'stalled' | 'reset'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly writer: MetadataWriter;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
@@ -41,35 +47,47 @@ export class MoveStarter {
   readonly #ports: MoveStarterPorts;
   /** After a move did not fit beside a split, the disks are not measured again before this monotonic time. */
   #surveyAt = 0;
-  /** The partitions whose separation did not fit on a disk, and the monotonic time of the next attempt. */
-  readonly #postponedUntil = new Map<PartitionId, number>();
+  /** The partitions whose separation did not fit on these nodes' disks, and the monotonic time of the next attempt. */
+  readonly #lackingSpace = new Map<PartitionId, { readonly nodes: readonly NodeId[]; readonly until: number }>();
+  readonly #detours: Detours;
 
   constructor(ports: MoveStarterPorts) {
     this.#ports = ports;
+    this.#detours = new Detours(ports.clock);
   }
 
-  /** The planned moves, except repairs that wait for disk space. Those may wait for ever, so they hold up nothing. */
+  /** The planned moves, except postponed ones. Those may wait for ever, so they hold up nothing. */
   pending(cluster: Cluster): readonly Target[] {
-    const { plans, clock } = this.#ports;
-    return plans.targets(cluster).filter((target) => {
-      const isPostponed = clock.monotonicMs() < (this.#postponedUntil.get(target.partition) ?? -Infinity);
-      return !(isPostponed && isSeparation(cluster, target));
-    });
+    return this.#ports.plans.targets(cluster).filter((target) => this.postponement(cluster, target) === undefined);
   }
 
-  /** Also redirects moves in flight. Returns a required move that is waiting or in flight, if there is one. */
+  /** Why a planned move is put off: it does not fit on a disk, or its destination has just failed. */
+  postponement(cluster: Cluster, target: Target): Obstacle | undefined {
+    const { state, clock } = this.#ports;
+    const lacking = this.#lackingSpace.get(target.partition);
+    const separates = isSeparation(cluster, target);
+    if (separates && lacking !== undefined && clock.monotonicMs() < lacking.until) return lowOnSpace(lacking.nodes);
+    const isUrgent = isRequired(target) && !separates && !state.moves.has(target.partition);
+    return isUrgent ? undefined : this.#detours.obstacleTo(cluster, target);
+  }
+
+  /** Also redirects moves in flight. Returns a required move that is waiting or advancing, if there is one. */
   async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
-    const { state } = this.#ports;
+    const { state, moves } = this.#ports;
+    await this.#takeDetour(cluster, deadlineAt);
     const targets = this.pending(cluster);
+    const inFlight = new Map(state.moves);
     const changed = targets.filter(
       (target) =>
-        state.moves.has(target.partition) && mayRedirect(cluster, target) && firstHop(cluster, target) === undefined,
+        inFlight.has(target.partition) && mayRedirect(cluster, target) && firstHop(cluster, target) === undefined,
     );
-    const fresh = targets.filter((target) => !state.moves.has(target.partition) && isRequired(target));
+    const fresh = targets.filter((target) => !inFlight.has(target.partition) && isRequired(target));
     const urgent = fresh.filter((target) => !isSeparation(cluster, target));
-    for (const target of [...changed, ...urgent.slice(0, this.#freeSlots())]) await this.#begin(target, deadlineAt);
+    for (const target of [...changed, ...this.#promisingFirst(cluster, urgent).slice(0, this.#freeSlots())]) {
+      await this.#begin(target, deadlineAt, inFlight.get(target.partition)?.revision);
+    }
     if (urgent.length < fresh.length) await this.#startSeparations(cluster);
-    return fresh[0] ?? [...state.moves.values()].map(({ record }) => record).find(isRequired);
+    return fresh[0] ?? moves.advancing().find(isRequired);
   }
 
   async startBalancing(cluster: Cluster, deadlineAt: number): Promise<void> {
@@ -89,6 +107,31 @@ export class MoveStarter {
     }
   }
 
+  async #takeDetour(cluster: Cluster, deadlineAt: number): Promise<void> {
+    const { state, moves, logger } = this.#ports;
+    for (const { partition } of moves.advancing()) this.#detours.prolong(partition);
+    const stalled = moves.stalled();
+    const detour = this.#detours.next(cluster, stalled);
+    if (detour === undefined) return;
+    const { partition } = detour;
+    const cause = stalled.find(({ record }) => record.partition === partition)?.obstacle.detail;
+    logger.warn({ partition, cause }, 'giving up the destination of a stalled replica move');
+    const written = await this.#begin(detour, deadlineAt, state.moves.get(partition)?.revision);
+    if (written === 'written') moves.reset(partition);
+  }
+
+  /** Each move that stalls holds a slot for a while, so those that will probably stall too come last. */
+  #promisingFirst(cluster: Cluster, targets: readonly Target[]): readonly Target[] {
+    if (targets.length === 0) return targets;
+    const suspects = this.#ports.moves.stalled().flatMap(({ obstacle }) => obstacle.destination ?? []);
+    const isDoubtful = (target: Target): boolean => {
+      const holders = placementOf(cluster, target.partition);
+      const lacksMajority = 2 * holders.filter(cluster.isUp).length <= holders.length;
+      return lacksMajority || destinationsOf(cluster, target).some((nodeId) => suspects.includes(nodeId));
+    };
+    return [...targets.filter((target) => !isDoubtful(target)), ...targets.filter(isDoubtful)];
+  }
+
   /** These ignore quotas, so they could fill the only node of a zone, which would then block its groups' writes. */
   async #startSeparations(cluster: Cluster): Promise<void> {
     const { state, clock, config, logger } = this.#ports;
@@ -103,25 +146,26 @@ export class MoveStarter {
       if (state.moves.has(partition) || !isSeparation(cluster, target)) continue;
       const nodes = survey.overfilledBy(target);
       if (nodes.length === 0) {
-        this.#postponedUntil.delete(partition);
+        this.#lackingSpace.delete(partition);
         slots -= 1;
         await this.#begin(target, deadlineAt);
         continue;
       }
-      if (!this.#postponedUntil.has(partition)) {
+      if (!this.#lackingSpace.has(partition)) {
         logger.warn(
           { partition, nodes },
           'a partition depends on one zone or host until these nodes have more disk space',
         );
       }
-      this.#postponedUntil.set(partition, clock.monotonicMs() + spaceRecheckMs);
+      this.#lackingSpace.set(partition, { nodes, until: clock.monotonicMs() + spaceRecheckMs });
     }
   }
 
   /** The balancing moves that need not wait for a split. */
   #balancing(cluster: Cluster): readonly Target[] {
-    const { plans, splits, state } = this.#ports;
-    const fresh = plans.targets(cluster).filter((target) => !state.moves.has(target.partition) && !isRequired(target));
+    const { splits, state } = this.#ports;
+    const planned = this.pending(cluster).filter((target) => !state.moves.has(target.partition) && !isRequired(target));
+    const fresh = this.#promisingFirst(cluster, planned);
     const advancing = splits.advancing();
     if (fresh.length === 0 || advancing.length === 0) return fresh;
     // A move could restart the copy, and would carry rows that the parent is about to delete.
@@ -133,16 +177,16 @@ export class MoveStarter {
   }
 
   #freeSlots(): number {
-    const { config, state } = this.#ports;
-    return Math.max(0, config.placement.movesMax - state.moves.size);
+    const { config, moves } = this.#ports;
+    return Math.max(0, config.placement.movesMax - moves.advancing().length);
   }
 
-  async #begin({ partition, target, reason }: Target, deadlineAt: number): Promise<void> {
-    const { state, writer, clock, logger } = this.#ports;
+  /** `revision` is that of the move that the plan took to be in flight. It may end or change at any time. */
+  async #begin({ partition, target, reason }: Target, deadlineAt: number, revision = 0): Promise<Written> {
+    const { writer, clock, logger } = this.#ports;
     const record: MoveRecord = { partition, target, reason, sinceMs: Math.floor(clock.wallMs()) };
-    const revision = state.moves.get(partition)?.revision ?? 0;
     logger.info({ partition, target, reason }, 'starting a replica move');
-    await writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
+    return writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
   }
 }
 

@@ -15,8 +15,12 @@ import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
+import { BackgroundSteps } from './background-steps.ts';
+import { Headway, type Marks } from './headway.ts';
 import { preferredNodes } from './leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
+import { awaitsSnapshot, learnersOf, marksOf, obstacleOf, type MoveObstacle } from './move-progress.ts';
+import { noLeader } from './obstacles.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
@@ -28,7 +32,8 @@ export interface MovesPorts {
   readonly members: GroupMembers;
   readonly transfers: LeaderTransfers;
   readonly clock: Clock;
-  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'leaderZones'> & Pick<RaftConfig, 'promotionLagMax'>;
+  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'idleStepMs' | 'leaderZones' | 'moveBytesPerSecondMax'> &
+    Pick<RaftConfig, 'promotionLagMax'>;
   /** Resolves with whether this node leads the metadata group, confirmed after the call. */
   readonly confirm: () => Promise<boolean>;
   readonly isLow: (nodeId: NodeId) => boolean;
@@ -43,25 +48,101 @@ interface MoveProgress {
   readonly blockedBy: string | undefined;
 }
 
+/** What this controller has seen of a move. It outlasts a redirect, so that changing plans do not look like progress. */
+interface TrackedMove {
+  /** The partition's epoch, which the end of the move raises. */
+  readonly epoch: number | undefined;
+  /** On the monotonic clock, like `steppedAt`. */
+  readonly startedAt: number;
+  readonly headway: Headway;
+  steppedAt: number;
+  /** As of the last step. */
+  progress?: MoveProgress;
+  /** The last view that a leader gave, and the revision of the move at that time. */
+  seen?: { readonly view: GroupView; readonly revision: number };
+  isLeaderless?: boolean;
+}
+
+export interface StalledMove {
+  readonly record: MoveRecord;
+  readonly obstacle: MoveObstacle;
+  readonly idleMs: number;
+  /** A leader of an earlier release is sending a snapshot, and does not report how far it has come. */
+  readonly mayBeCopying: boolean;
+}
+
+/** A snapshot whose bytes are not reported is taken to advance for this multiple of its time at the full move rate. */
+const unreportedCopySlack = 4;
+
 export class Moves {
   readonly #ports: MovesPorts;
-  /** The progress of each move as of its last step. */
-  readonly #progress = new Map<PartitionId, MoveProgress>();
+  readonly #moves = new Map<PartitionId, TrackedMove>();
+  readonly #steps = new BackgroundSteps<PartitionId>();
 
   constructor(ports: MovesPorts) {
     this.#ports = ports;
   }
 
+  /** Starts a step of each move whose last one has ended, and resolves when those have. Stalled moves step less often. */
   async step(): Promise<void> {
-    const { moves } = this.#ports.state;
-    for (const id of this.#progress.keys()) if (!moves.has(id)) this.#progress.delete(id);
-    await Promise.all([...moves].map(([id, move]) => this.#stepOf(id, move)));
+    const { state, clock, limits } = this.#ports;
+    for (const id of this.#moves.keys()) if (!state.moves.has(id)) this.#moves.delete(id);
+    const steps = [...state.moves].map(async ([id, move]) => {
+      const tracked = this.#tracked(id) ?? this.#track(id);
+      if (tracked.headway.isStalled && clock.monotonicMs() < tracked.steppedAt + limits.idleStepMs) return;
+      tracked.steppedAt = clock.monotonicMs();
+      await this.#steps.run(id, () => this.#stepOf(move, tracked));
+    });
+    await Promise.all(steps);
+  }
+
+  /** Forgets what was seen of one move, which then has the full time to advance, or in a new term of all. */
+  reset(id?: PartitionId): void {
+    if (id === undefined) this.#moves.clear();
+    else this.#moves.delete(id);
+  }
+
+  isStalled(id: PartitionId): boolean {
+    return this.#ports.state.moves.has(id) && this.#tracked(id)?.headway.isStalled === true;
+  }
+
+  /** The moves in flight that are not stalled. Only these count against `placement.movesMax`. */
+  advancing(): readonly MoveRecord[] {
+    return [...this.#ports.state.moves].flatMap(([id, { record }]) => (this.isStalled(id) ? [] : [record]));
+  }
+
+  stalled(): readonly StalledMove[] {
+    const { state, limits, isLow, isUp } = this.#ports;
+    return [...state.moves].flatMap(([id, { record }]): StalledMove[] => {
+      const { headway, seen, progress, isLeaderless } = this.#tracked(id) ?? {};
+      if (headway?.isStalled !== true) return [];
+      const { idleMs } = headway;
+      if (seen === undefined || isLeaderless === true) {
+        return [{ record, idleMs, obstacle: noLeader(this.#ports, id), mayBeCopying: false }];
+      }
+      const { view } = seen;
+      const obstacle = obstacleOf(view, { ...record, blockedBy: progress?.blockedBy }, { ...limits, isLow, isUp });
+      const mayBeCopying = view.reportsSnapshots !== true && learnersOf(view).some(awaitsSnapshot);
+      return [{ record, idleMs, obstacle, mayBeCopying }];
+    });
+  }
+
+  /**
+   * The moving groups that have, or may get, a member on the node. A move that was redirected may have left one that
+   * neither the directory nor its target lists, so a group counts until its committed members have been seen.
+   */
+  involving(nodeId: NodeId): readonly PartitionId[] {
+    return [...this.#ports.state.moves].flatMap(([id, { record, revision }]) => {
+      const seen = this.#tracked(id)?.seen;
+      const isKnown = seen?.revision === revision && seen.view.committed;
+      return isKnown && ![...record.target, ...seen.view.configuration.hosts.values()].includes(nodeId) ? [] : [id];
+    });
   }
 
   status(): readonly OperationStatus[] {
     const { map, state } = this.#ports;
     return [...state.moves.values()].map(({ record }) => {
-      const seen = this.#progress.get(record.partition);
+      const seen = this.#tracked(record.partition)?.progress;
       return {
         partition: record.partition,
         reason: record.reason,
@@ -76,9 +157,41 @@ export class Moves {
     });
   }
 
-  async #stepOf(id: PartitionId, move: Revised<MoveRecord>): Promise<void> {
+  #tracked(id: PartitionId): TrackedMove | undefined {
+    const tracked = this.#moves.get(id);
+    return tracked?.epoch === this.#ports.map.partition(id)?.epoch ? tracked : undefined;
+  }
+
+  #track(id: PartitionId): TrackedMove {
+    const { map, clock } = this.#ports;
+    const now = clock.monotonicMs();
+    const tracked = { epoch: map.partition(id)?.epoch, startedAt: now, steppedAt: now, headway: new Headway(clock) };
+    this.#moves.set(id, tracked);
+    return tracked;
+  }
+
+  /** A snapshot counts as advancing while it waits for its turn, and for a while if its leader reports no bytes. */
+  #presumedMarks({ startedAt }: TrackedMove, view: GroupView): Marks {
+    const { clock, limits } = this.#ports;
+    const waiting = learnersOf(view).filter((learner) => awaitsSnapshot(learner) && !learner.snapshot?.sentBytes);
+    if (waiting.length === 0) return {};
+    const elapsedMs = clock.monotonicMs() - startedAt;
+    if (view.reportsSnapshots !== true) {
+      return { time: Math.min(elapsedMs, (1000 * unreportedCopySlack * view.bytes) / limits.moveBytesPerSecondMax) };
+    }
+    const ends = [view.configuration.hosts.get(view.leader), ...waiting.map(({ nodeId }) => nodeId)];
+    const isQueued = [...this.#moves.values()].some(({ headway, seen }) => {
+      if (seen === undefined || headway.isStalled) return false;
+      const sender = seen.view.configuration.hosts.get(seen.view.leader);
+      const receivers = learnersOf(seen.view).filter(({ snapshot }) => (snapshot?.sentBytes ?? 0) > 0);
+      return receivers.some(({ nodeId }) => ends.includes(nodeId) || ends.includes(sender));
+    });
+    return isQueued ? { time: elapsedMs } : {};
+  }
+
+  async #stepOf(move: Revised<MoveRecord>, tracked: TrackedMove): Promise<void> {
     const { state, writer, members, limits, clock, isLow, isUp } = this.#ports;
-    const { target } = move.record;
+    const { partition: id, target } = move.record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     // The move was decided before the split was abandoned, and recorded afterwards.
     if (state.splits.get(id)?.record.phase === 'abandoned') {
@@ -89,7 +202,10 @@ export class Moves {
       return;
     }
     const view = await members.view(id, deadlineAt);
+    tracked.isLeaderless = isUnanswered(view);
     if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
+    tracked.seen = { view, revision: move.revision };
+    tracked.headway.observe({ ...marksOf(view, target), ...this.#presumedMarks(tracked, view) });
     const next = nextStep(view, target, { ...limits, isLow, isUp });
     if (next.type === 'wait') return this.#setProgress(id, next);
     if (next.type === 'done') {
@@ -110,7 +226,7 @@ export class Moves {
     }: { readonly view: GroupView; readonly target: readonly NodeId[]; readonly deadlineAt: number },
   ): Promise<void> {
     const { map, members, transfers, limits, logger } = this.#ports;
-    const last = this.#progress.get(id);
+    const last = this.#tracked(id)?.progress;
     // A preferred node that cannot take over must not block the move.
     const hasFailed = last?.step === step && last.blockedBy !== undefined;
     const preferred = hasFailed ? undefined : preferredNodes(map, limits.leaderZones);
@@ -165,7 +281,8 @@ export class Moves {
     seen: Omit<MoveProgress, 'blockedBy'> & { readonly blockedBy?: string | undefined; readonly why?: string },
   ): void {
     const { step, progress, lag } = seen;
-    this.#progress.set(id, { step, progress, lag, blockedBy: seen.blockedBy ?? seen.why });
+    const tracked = this.#tracked(id);
+    if (tracked !== undefined) tracked.progress = { step, progress, lag, blockedBy: seen.blockedBy ?? seen.why };
   }
 }
 

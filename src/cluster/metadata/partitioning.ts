@@ -50,8 +50,9 @@ export interface PartitioningPorts extends Omit<SplitsPorts, 'splitHost'>, Omit<
 }
 
 export interface GrowOptions {
-  /** A repair or a drain that is not finished. It comes before any split. */
+  /** A repair or a drain that is neither finished nor stalled. It comes before any split. */
   readonly requiredMove: Target | undefined;
+  readonly hasStalledMove: (partition: PartitionId) => boolean;
   readonly deadlineAt: number;
 }
 
@@ -169,7 +170,7 @@ export class Partitioning {
     return withSplits(planned);
   }
 
-  /** Starts one split if one is due. They count against `placement.movesMax`, apart from the moves. */
+  /** Starts one split if one is due. Those that advance count against `placement.movesMax`, apart from the moves. */
   async grow(cluster: Cluster, options: GrowOptions): Promise<void> {
     const { goal, clock, logger } = this.#ports;
     const autoCount = this.#autoCount.review(cluster);
@@ -193,7 +194,7 @@ export class Partitioning {
   /** The reason for which a split may start now. Check it again after a survey: an operator may have intervened. */
   #due(cluster: Cluster): 'count' | 'size' | undefined {
     const { goal, splits, config } = this.#ports;
-    const inFlight = splits.unfinished().length;
+    const inFlight = splits.advancing().length;
     if (goal.pause !== undefined || inFlight >= config.placement.movesMax) return undefined;
     if (partitionCount(cluster) < this.#target(cluster) && this.#awaitedNode(cluster) === undefined) return 'count';
     return goal.record.auto && inFlight === 0 ? 'size' : undefined;
@@ -212,15 +213,26 @@ export class Partitioning {
     const { splits, clock, config } = this.#ports;
     // The widest partitions may only be waiting for their own splits, or for the space that those will return.
     const unlessSplitting = (holdup: Holdup): Holdup => (splits.areInFlight ? {} : holdup);
-    const obstacles = widestPartitions(cluster).map((widest) => this.#obstacle(widest, cluster, options));
+    const obstacles = this.#nextToSplit(cluster, options).map((next) => this.#obstacle(next, cluster, options));
     if (!obstacles.includes(undefined)) return unlessSplitting({ blockedBy: obstacles[0] });
     const survey = await SplitSurvey.take(this.#ports);
     if (this.#due(cluster) !== 'count') return {};
-    const widest = widestPartitions(cluster);
-    const notice = widest[0] && this.copyDelay(survey.bytesOf(widest[0].id));
-    const blockedBy = notice === undefined ? await this.#splitOneOf(widest, cluster, survey, options) : undefined;
+    const next = this.#nextToSplit(cluster, options);
+    const notice = next[0] && this.copyDelay(survey.bytesOf(next[0].id));
+    const blockedBy = notice === undefined ? await this.#splitOneOf(next, cluster, survey, options) : undefined;
     if ((notice ?? blockedBy) !== undefined) this.#countCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
     return unlessSplitting({ blockedBy, notice });
+  }
+
+  /** The widest partitions. If a stalled move holds up each of them, the later splits that the count needs follow. */
+  #nextToSplit(cluster: Cluster, { hasStalledMove }: GrowOptions): readonly PartitionDescriptor[] {
+    const { map, clock, config } = this.#ports;
+    const widest = widestPartitions(cluster);
+    if (!widest.every(({ id }) => hasStalledMove(id))) return widest;
+    // The plan is too expensive for every pass.
+    this.#countCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
+    const planned = new Set(planSplits({ ...cluster, map }, this.#target(cluster)).map(({ partition }) => partition));
+    return [...widest, ...map.partitions.filter(({ id }) => planned.has(id) && !hasStalledMove(id))];
   }
 
   async #growBySize(cluster: Cluster, options: GrowOptions): Promise<Holdup> {

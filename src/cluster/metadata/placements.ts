@@ -9,7 +9,7 @@ import type { MoveReason, PlanSummary } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
 
 export interface Cluster {
-  readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'forming' | 'metadata' | 'partition'>;
+  readonly map: Pick<PartitionMap, 'nodes' | 'node' | 'partitions' | 'forming' | 'metadata' | 'partition'>;
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
   /** Reachable from the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
@@ -106,9 +106,20 @@ function standingOf(cluster: Cluster, node: MapNode, leaving: NodeId | undefined
   return standing === 'up' && cluster.isUp(nodeId) && !cluster.isLow(nodeId) ? 'takes' : 'keeps';
 }
 
+/** Whether the node must give up its replicas. The directory still lists a wiped node that was removed while joining. */
+export function isLeaving({ map, isLost }: Pick<Cluster, 'map' | 'isLost'>, nodeId: NodeId): boolean {
+  const standing = map.node(nodeId)?.standing;
+  return isLost(nodeId) || standing === 'draining' || standing === 'removed';
+}
+
 /** The metadata group is placed like any other. */
 export function allPartitions({ map }: Pick<Cluster, 'map'>): readonly PartitionId[] {
   return allGroups(map).map(({ id }) => id);
+}
+
+/** The groups for which the directory lists a replica on the node. */
+export function groupsOn({ map }: Pick<Cluster, 'map'>, nodeId: NodeId): readonly PartitionId[] {
+  return allGroups(map).flatMap(({ id, replicas }) => (replicas.some((one) => one.nodeId === nodeId) ? [id] : []));
 }
 
 /** The nodes that hold the partition once its move in flight, if any, has finished. */

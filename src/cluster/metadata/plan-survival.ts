@@ -13,9 +13,14 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { PlanSummary } from '../admin/change-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { memberNodes } from '../map/partition-map.ts';
-import { allPartitions, placementOf, type Cluster, type PlanOptions } from './placements.ts';
+import { allPartitions, placementOf, planFor, summaryOf, type Cluster, type PlanOptions } from './placements.ts';
 
 type MemberChange = Pick<PlanOptions, 'leaving' | 'joining'>;
+
+/** The plan for a change of the members, or for a rebalance, as the operator sees it. */
+export function describePlan(cluster: Cluster, options: PlanOptions): PlanSummary {
+  return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
+}
 
 export function withSurvival(cluster: Cluster, plan: PlanSummary, change: MemberChange = {}): PlanSummary {
   const { map, replicationFactor } = cluster;

@@ -6,6 +6,7 @@ import {
   allPartitions,
   hasCrowdedHost,
   hasCrowdedZone,
+  isLeaving,
   isRequired,
   placementOf,
   planFor,
@@ -42,8 +43,8 @@ export class Plans {
 
   /** Whether a rebalance should start: replicas are unbalanced, and the nodes available now can improve that. */
   needsRebalance(cluster: Cluster): boolean {
-    const { balance, moves, nodes, partitions } = this.#state;
-    if (balance !== undefined || moves.size > 0) return false;
+    const { balance, nodes, partitions } = this.#state;
+    if (balance !== undefined) return false;
     // The bootstrap placement is balanced by its own rule, which does not count the metadata group.
     if (nodes.size + partitions.size === 0 && !formsTeams(cluster)) return false;
     // Quotas shift while a node restarts or is low on disk space. That alone must not move replicas back and forth.
@@ -54,14 +55,9 @@ export class Plans {
   }
 
   #needsRepair(cluster: Cluster): boolean {
-    const isLeaving = (nodeId: NodeId): boolean => {
-      const standing = this.#map.node(nodeId)?.standing;
-      // The directory still lists a wiped node that was removed before it had rejoined.
-      return cluster.isLost(nodeId) || standing === 'draining' || standing === 'removed';
-    };
     const hasGap = allPartitions(cluster).some((id) => {
       const placement = placementOf(cluster, id);
-      return placement.length !== cluster.replicationFactor || placement.some(isLeaving);
+      return placement.length !== cluster.replicationFactor || placement.some((nodeId) => isLeaving(cluster, nodeId));
     });
     return hasGap || hasCrowdedHost(cluster) || hasCrowdedZone(cluster);
   }

@@ -14,6 +14,8 @@ import { moveKey, nodeKey, partitionKey } from '../map/records.ts';
 import { partitioningKey, splitPhases, type SplitRecord } from '../map/split-records.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import type { SplitHost, SplitStatus } from '../split/split-host.ts';
+import { BackgroundSteps } from './background-steps.ts';
+import { Headway } from './headway.ts';
 import { notWritten, withSplits } from './outcomes.ts';
 import type { PartitioningGoal } from './partitioning-goal.ts';
 import type { Cluster } from './placements.ts';
@@ -34,12 +36,9 @@ export interface SplitsPorts {
 }
 
 interface SplitProgress extends SplitStatus {
-  /** The furthest that the phase has come, and the monotonic time at which it did. A copy may start again. */
-  readonly peak: { readonly progress: number; readonly atMs: number };
+  readonly headway: Headway;
 }
 
-/** A split that has come no further for this long is stalled, and other work stops giving way to it. */
-const stalledAfterMs = 30_000;
 /** How long the status lists an abandoned split. */
 const abandonedListedMs = 60 * 60_000;
 
@@ -47,8 +46,8 @@ export class Splits {
   readonly #ports: SplitsPorts;
   /** By child, as of the last step. */
   readonly #progress = new Map<PartitionId, SplitProgress>();
-  /** The children whose step is in flight. */
-  readonly #stepping = new Set<PartitionId>();
+  /** By child. */
+  readonly #steps = new BackgroundSteps<PartitionId>();
 
   constructor(ports: SplitsPorts) {
     this.#ports = ports;
@@ -65,10 +64,7 @@ export class Splits {
 
   /** The unfinished splits that are not stalled. */
   advancing(): readonly SplitRecord[] {
-    const now = this.#ports.clock.monotonicMs();
-    return this.unfinished().filter(
-      ({ child }) => now - (this.#progress.get(child)?.peak.atMs ?? now) < stalledAfterMs,
-    );
+    return this.unfinished().filter(({ child }) => this.#progress.get(child)?.headway.isStalled !== true);
   }
 
   /** The unfinished split in which the partition takes part. */
@@ -144,11 +140,7 @@ export class Splits {
   step(deadlineAt: number): void {
     for (const child of this.#progress.keys()) if (this.of(child)?.child !== child) this.#progress.delete(child);
     for (const record of this.unfinished()) {
-      if (this.#stepping.has(record.child)) continue;
-      this.#stepping.add(record.child);
-      this.#stepOf(record, deadlineAt)
-        .finally(() => this.#stepping.delete(record.child))
-        .catch(this.#ports.onFailure);
+      this.#steps.run(record.child, () => this.#stepOf(record, deadlineAt)).catch(this.#ports.onFailure);
     }
   }
 
@@ -170,10 +162,9 @@ export class Splits {
     const response = await splitHost.status(record, deadlineAt);
     const unanswered = { phase: record.phase, progress: 0, blockedBy: 'no leader of the partition responds' };
     const status = isUnanswered(response) ? unanswered : response;
-    const last = this.#progress.get(record.child);
-    const isNoFurther = last?.phase === status.phase && status.progress <= last.peak.progress;
-    const peak = isNoFurther ? last.peak : { progress: status.progress, atMs: clock.monotonicMs() };
-    this.#progress.set(record.child, { ...status, peak });
+    const headway = this.#progress.get(record.child)?.headway ?? new Headway(clock);
+    headway.observe({ [status.phase]: status.progress });
+    this.#progress.set(record.child, { ...status, headway });
     await this.#recordPhase(record.child, status, deadlineAt);
   }
 

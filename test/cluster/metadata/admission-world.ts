@@ -42,6 +42,8 @@ export class AdmissionWorld extends MetadataWorld {
   }
 
   async step(): Promise<void> {
+    const slots = this.placement.movesMax - this.state.moves.size;
+    await this.clock.until(this.admission.startPurges(slots, Infinity), 60_000);
     await this.clock.until(this.admission.step(), 60_000);
   }
 

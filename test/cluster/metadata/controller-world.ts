@@ -4,11 +4,14 @@ import { Controller } from '../../../src/cluster/metadata/controller.ts';
 import { memberNodes } from '../../../src/cluster/map/partition-map.ts';
 import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
+import type { MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
 import type { SplitStatus } from '../../../src/cluster/split/split-host.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';
 import { addition } from './admission-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
+import { partitionRecord } from './samples.ts';
 
 export class ControllerWorld extends MetadataWorld {
   /** Nodes that send no status report. */
@@ -133,4 +136,26 @@ export async function fourNodes(): Promise<ControllerWorld> {
   world.written.length = 0;
   world.contacts.length = 0;
   return world;
+}
+
+/** Takes the node's replica from each of these partitions, so that they need a repair. */
+export async function dropReplicas(world: ControllerWorld, name: string, partitions: readonly number[]): Promise<void> {
+  const records = partitions.map((partition) => {
+    const group = world.group(partition);
+    group.apply({
+      type: 'changeVoters',
+      voters: [...group.voters].flatMap(([replicaId, host]) => (host === name ? [] : [replicaId as ReplicaId])),
+    });
+    return { type: 'partition', record: partitionRecord(partition, 9, [...group.voters]) } as const;
+  });
+  await world.record(...records);
+}
+
+/** What a leader knows of a learner that does not respond. */
+export const unresponsive = { matchIndex: 0 as LogIndex, state: 'probe', recentlyActive: false } as const;
+
+/** What a leader knows of a learner that receives a snapshot, after it has installed one at `matchIndex`. */
+export function receiving(sentBytes: number | undefined, matchIndex = 0): Partial<MemberProgress> {
+  const snapshot = sentBytes === undefined ? undefined : { index: 900 as LogIndex, sentBytes, totalBytes: 1e9 };
+  return { matchIndex: matchIndex as LogIndex, state: 'snapshot', ...(snapshot && { snapshot }) };
 }

@@ -65,6 +65,10 @@ export class FakeGroup {
   committed = true;
   /** Learners catch up immediately. */
   quick = false;
+  /** Keeps the learner on a node from catching up, by returning what the leader knows of it. */
+  hinder: (host: string) => Partial<MemberProgress> | undefined = () => undefined;
+  /** Overrides parts of the view. */
+  viewed: Partial<GroupView> = { reportsSnapshots: true };
   fewestVoters: number;
   #idMax = 0;
 
@@ -75,11 +79,14 @@ export class FakeGroup {
 
   view(): GroupView {
     const progress = Object.fromEntries(
-      [...this.learners.keys()].map((id) => [id, this.caughtUp.has(id) ? {} : { matchIndex: 0 as LogIndex }]),
+      [...this.learners].map(([id, host]) => [
+        id,
+        this.hinder(host) ?? (this.caughtUp.has(id) ? {} : { matchIndex: 0 as LogIndex }),
+      ]),
     );
     const { committed, leader } = this;
     const members = { voters: Object.fromEntries(this.voters), learners: Object.fromEntries(this.learners) };
-    return { ...viewOf({ ...members, progress, committed, leader }), index: this.index as LogIndex };
+    return { ...viewOf({ ...members, progress, committed, leader }), index: this.index as LogIndex, ...this.viewed };
   }
 
   /** Fails the test on a change that the Raft core would refuse. */

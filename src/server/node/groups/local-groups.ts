@@ -36,7 +36,8 @@ export class LedGroups implements LocalGroups {
           ...(snapshot !== undefined && { snapshot }),
         };
       });
-    return { ...replica.configuration(), leader, lastIndex, progress: others, bytes: replica.machineState().bytes };
+    const { bytes } = replica.machineState();
+    return { ...replica.configuration(), leader, lastIndex, progress: others, bytes, reportsSnapshots: true };
   }
 
   changeMembers(partition: PartitionId, ifIndex: LogIndex, change: ConfigurationChange): ChangeResult | undefined {

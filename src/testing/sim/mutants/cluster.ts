@@ -20,6 +20,7 @@ export const clusterMutants = {
       'of their earlier votes.',
     edits: [
       { file: 'cluster/metadata/admission', find: 'const wasHere = stay > 0;', replace: 'const wasHere = false;' },
+      { file: 'cluster/metadata/admission', find: 'node.record.stay > 0', replace: 'false' },
     ],
   },
   'emptied-not-buried': {
@@ -58,7 +59,7 @@ export const clusterMutants = {
     description:
       'A drained node is removed from the cluster before it learns that its replicas were removed, so its data is ' +
       'never deleted.',
-    edits: [{ file: 'cluster/metadata/controller', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
+    edits: [{ file: 'cluster/metadata/removals', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
   },
   'shrink-to-dead': {
     description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
