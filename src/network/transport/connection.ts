@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import type { Clock } from '../../base/clock.ts';
 import type { TransportConfig } from '../../config/config.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
+import { encryptedBytesRead } from '../sockets/read-progress.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Hello, PeerMessage } from '../../core/ports/transport.ts';
 import { decodeFrame, type Frame } from './frames.ts';
@@ -17,11 +18,13 @@ import { FrameOutbox } from './outbox.ts';
 import { decodeInPlace, decodePayload } from './payloads.ts';
 import type { EncodedRequest } from './requests.ts';
 import { Silence } from './silence.ts';
-import { frameOverheadBytes, FrameType, WireError } from './wire.ts';
+import { frameOverheadBytes, FrameType, receiptId, WireError } from './wire.ts';
 
 export interface ConnectionHandlers {
   /** Before `establish`, only a hello or a refusal is delivered. `body` is the raw frame: see `lendPayloads`. */
   onFrame(frame: Frame, body: Buffer): void;
+  /** Bytes have arrived, which need not complete a frame. Called after `onFrame` for those that they complete. */
+  onProgress?(): void;
   /** Called exactly once. */
   onClosed(end: ConnectionEnd): void;
 }
@@ -63,6 +66,8 @@ export class Connection {
   readonly #silence: Silence;
   #decodeRequest = decodePayload;
   #phase: 'handshake' | 'established' | 'draining' | 'closed' = 'handshake';
+  #encryptedBytesSeen = 0;
+  #bytesFlushed = 0;
 
   /** `open` creates or adopts the socket, and passes its input to `onBytes`: see `../sockets/read-in-place.ts`. */
   constructor(open: (onBytes: OnBytes) => Socket, context: ConnectionContext, handlers: ConnectionHandlers) {
@@ -110,6 +115,11 @@ export class Connection {
     return this.#silence.isOverdue;
   }
 
+  /** The bytes passed to the socket so far. */
+  get bytesFlushed(): number {
+    return this.#bytesFlushed;
+  }
+
   /** Bytes queued here and in the socket. */
   get queuedBytes(): number {
     return this.#outbox.bytes + this.socket.writableLength;
@@ -126,9 +136,8 @@ export class Connection {
     return result;
   }
 
-  sendHello(hello: Hello): void {
+  queueHello(hello: Hello): void {
     this.#outbox.addFrame(FrameType.hello, helloBytes(hello), (page, at) => encodeHello(page, at, hello));
-    this.flush();
   }
 
   sendPing(): SendResult {
@@ -168,11 +177,18 @@ export class Connection {
     return this.#sendFrame(FrameType.failure, 4 + text.length, write, { isControl: true });
   }
 
+  /** See `receiptId`. The frames that are already queued show as much, so it is dropped if they fill the queue. */
+  queueReceipt(): void {
+    if (this.#checkCapacity(4, true) !== 'queued') return;
+    this.#outbox.addFrame(FrameType.failure, 4, (page, at) => page.writeUInt32BE(receiptId, at));
+  }
+
   /** Passes all queued frames to the socket in one write. Returns whether there were any. */
   flush(): boolean {
     if (this.#outbox.bytes === 0 || this.#phase === 'closed') return false;
     this.#sent.writes++;
     this.#sent.bytes += this.#outbox.bytes;
+    this.#bytesFlushed += this.#outbox.bytes;
     const chunks = this.#outbox.take();
     if (chunks.length === 1) {
       this.#write(chunks[0] as Buffer);
@@ -184,10 +200,15 @@ export class Connection {
     return true;
   }
 
-  /** Called every `pingIntervalMs`. */
-  beat(): void {
-    const { silenceTimeoutMs } = this.#config;
-    if (this.#silence.beat() >= silenceTimeoutMs) this.close(`nothing received for ${silenceTimeoutMs} ms`);
+  /** Called every `pingIntervalMs`. `graceMs` extends the silence timeout. */
+  beat(graceMs = 0): void {
+    // On a very thin link, one TLS record takes longer than the timeout.
+    if (this.#phase === 'established' && encryptedBytesRead(this.socket) > this.#encryptedBytesSeen) {
+      this.#endSilence();
+      this.#handlers.onProgress?.();
+    }
+    const timeoutMs = this.#config.silenceTimeoutMs + graceMs;
+    if (this.#silence.beat() >= timeoutMs) this.close(`nothing received for ${timeoutMs} ms`);
   }
 
   /** Stops reading. Frames can still be sent until `endAfterWrites`. */
@@ -253,14 +274,19 @@ export class Connection {
     return this.queuedBytes + frameOverheadBytes + length > queueBytesMax ? 'queue_full' : 'queued';
   }
 
+  #endSilence(): void {
+    this.#silence.end();
+    this.#encryptedBytesSeen = encryptedBytesRead(this.socket);
+  }
+
   #receive(chunk: Buffer): void {
     if (this.#phase === 'closed' || this.#phase === 'draining') return;
-    this.#silence.end();
+    this.#endSilence();
     this.#inbox.push(chunk);
     for (;;) {
       // Only decoding errors are caught. An exception from a handler is a local bug and must propagate.
       const next = this.#nextFrame();
-      if (next === undefined) return;
+      if (next === undefined) return this.#handlers.onProgress?.();
       this.#handlers.onFrame(next.frame, next.body);
       // Only requests keep references to their body.
       if (next.frame.type !== 'request') this.giveBack(next.body);

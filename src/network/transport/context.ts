@@ -27,6 +27,8 @@ export interface TransportContext extends ConnectionContext {
   readonly verifyHello: (hello: Hello) => string | undefined;
   /** The IP address from which `peer` is connected to this node, if it is. */
   readonly inboundAddress: (peer: NodeId) => string | undefined;
+  /** See `Listener.hears`. */
+  readonly hears: (peer: NodeId) => boolean;
   readonly exclusions?: Exclusions | undefined;
   readonly clock: Clock;
   /** Uniform in [0, 1). */

@@ -46,6 +46,8 @@ interface Inbound {
   /** At the handshake, the peer named no cluster and was unknown here. */
   readonly isStranger: boolean;
   requestsRunning: number;
+  /** When the last pong or receipt was sent. */
+  confirmedAtMs: number;
   /** The connection predates the cluster id, and closes once no request is running. */
   draining: boolean;
 }
@@ -160,6 +162,7 @@ export class Listener {
         this.#pending.delete(connection);
         inbound = this.#finishHandshake(connection, frame, remote);
       },
+      onProgress: () => inbound && this.#maybeSendReceipt(inbound),
       onClosed: ({ kind, reason }) => {
         cancelTimeout();
         this.#pending.delete(connection);
@@ -221,7 +224,10 @@ export class Listener {
     const self = this.#context.self();
     connection.establish();
     if (lane === 'bulk') connection.lendPayloads();
-    connection.sendHello(helloTo(self, { to: peer, lane }));
+    connection.queueHello(helloTo(self, { to: peer, lane }));
+    // The first receipt tells the dialer that it can rely on them.
+    connection.queueReceipt();
+    connection.flush();
     const inbound: Inbound = {
       peer,
       lane,
@@ -231,6 +237,7 @@ export class Listener {
       carriesRaft: carriesRaft(self, hello),
       isStranger: this.#isStranger(hello),
       requestsRunning: 0,
+      confirmedAtMs: this.#context.clock.monotonicMs(),
       draining: false,
     };
     this.#established.add(inbound);
@@ -264,6 +271,7 @@ export class Listener {
       case 'request':
         return this.#onRequest(inbound, frame, body);
       case 'ping':
+        inbound.confirmedAtMs = this.#context.clock.monotonicMs();
         connection.sendPong();
         connection.flush();
         return;
@@ -274,6 +282,16 @@ export class Listener {
       case 'failure':
         return this.#closeForBadFrame(inbound, `unexpected ${frame.type} frame`);
     }
+  }
+
+  /** The dialer's pings wait behind its other frames, so on a thin link it would hear nothing and close. */
+  #maybeSendReceipt(inbound: Inbound): void {
+    const { clock, config } = this.#context;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - inbound.confirmedAtMs < config.pingIntervalMs) return;
+    inbound.confirmedAtMs = nowMs;
+    inbound.connection.queueReceipt();
+    inbound.connection.flush();
   }
 
   #closeForBadFrame({ peer, lane, connection }: Inbound, reason: string): void {

@@ -1,7 +1,6 @@
 /** The lifecycle of one outbound connection to a peer, on either lane. */
 import type { Socket } from 'node:net';
 import { hostNames } from '../../base/host-names.ts';
-import { RoundTrip } from '../../base/round-trips.ts';
 import { dialTls, type Address } from '../sockets/dial.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -10,7 +9,9 @@ import { Connection, type ConnectionEnd, type SendResult } from './connection.ts
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { dialsTls, revocation } from './peer-tls.ts';
+import { Pings } from './pings.ts';
 import { requestFailure, RequestTable, type EncodedRequest } from './requests.ts';
+import { receiptId } from './wire.ts';
 
 export interface PeerAddress {
   readonly nodeId: NodeId;
@@ -44,13 +45,16 @@ interface OutboundOptions {
 
 const resets: readonly string[] = ['ECONNRESET', 'EPIPE', 'closed by the peer'];
 
+/** The thinnest link that is expected to a peer that sends no receipts, and the longest extra wait for such a peer. */
+const graceBytesPerSecond = 16_000;
+const graceSecondsMax = 60;
+
 export class Outbound {
   readonly #options: OutboundOptions;
   readonly #connection: Connection;
   readonly #requests: RequestTable;
-  readonly #roundTrip = new RoundTrip();
-  /** When the hello, or the oldest ping since the last pong, was sent. */
-  #probedAt: number | undefined;
+  readonly #pings: Pings;
+  #getsReceipts = false;
   #phase: 'connecting' | 'securing' | 'shaking_hands' | 'up' | 'ended' = 'connecting';
   #carriesRaft = false;
   #connectedTo: string | undefined;
@@ -62,6 +66,7 @@ export class Outbound {
     const { address, lane, context } = options;
     const { config, clock, sockets, tls } = context;
     this.#requests = new RequestTable(clock);
+    this.#pings = new Pings(clock);
     // A node that restarts while DNS is down knows no addresses, but its peers still know its own and connect to it.
     const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
     const open = (onBytes: OnBytes): Socket =>
@@ -81,8 +86,9 @@ export class Outbound {
       this.#phase = 'shaking_hands';
       const revoked = revocation(socket, context.exclusions);
       if (revoked !== undefined) return this.#refused(revoked);
-      this.#probedAt = clock.monotonicMs();
-      this.#connection.sendHello(helloTo(context.self(), { to: address.nodeId, lane }));
+      this.#connection.queueHello(helloTo(context.self(), { to: address.nodeId, lane }));
+      this.#connection.flush();
+      this.#pings.sent(this.#connection.bytesFlushed);
     };
     socket.once('connect', () => {
       cancelTimeout();
@@ -116,7 +122,7 @@ export class Outbound {
   }
 
   get roundTripMs(): number | undefined {
-    return this.#roundTrip.ms;
+    return this.#pings.roundTripMs;
   }
 
   get requestsWaiting(): number {
@@ -152,10 +158,10 @@ export class Outbound {
   /** Once every `pingIntervalMs`. */
   beat(): void {
     if (!this.up) return;
-    this.#probedAt ??= this.#options.context.clock.monotonicMs();
-    this.#connection.sendPing();
+    const result = this.#connection.sendPing();
     this.flush();
-    this.#connection.beat();
+    if (result === 'queued') this.#pings.sent(this.#connection.bytesFlushed);
+    this.#connection.beat(this.#graceMs());
   }
 
   dropRevoked(): void {
@@ -180,10 +186,11 @@ export class Outbound {
     if (!this.up) return;
     switch (frame.type) {
       case 'pong':
-        return this.#sampleRoundTrip();
+        return this.#pings.answered();
       case 'response':
         return this.#requests.settle(frame.id, frame.payload);
       case 'failure':
+        this.#getsReceipts ||= frame.id === receiptId;
         return this.#requests.refuse(frame.id, frame.reason);
       case 'hello':
       case 'refusal':
@@ -198,15 +205,20 @@ export class Outbound {
     }
   }
 
-  /** Pongs have no number, so a round trip above `pingIntervalMs` may be measured too short. */
-  #sampleRoundTrip(): void {
-    if (this.#probedAt === undefined) return;
-    this.#roundTrip.add(this.#options.context.clock.monotonicMs() - this.#probedAt);
-    this.#probedAt = undefined;
+  /**
+   * An older version is silent until the frames before a ping have arrived. It gets the time that they take on a thin
+   * link, but only while its own connection to this node shows that it is alive. The socket's write progress would not
+   * do, because the kernel and proxies accept megabytes at once.
+   */
+  #graceMs(): number {
+    const { address, context } = this.#options;
+    if (this.#getsReceipts || !context.hears(address.nodeId)) return 0;
+    const unconfirmedBytes = this.#connection.bytesFlushed - this.#pings.confirmedPosition;
+    return 1000 * Math.min(graceSecondsMax, Math.floor(unconfirmedBytes / graceBytesPerSecond));
   }
 
   #finishHandshake(hello: Hello): void {
-    this.#sampleRoundTrip();
+    this.#pings.answered();
     const { address, lane, context, handlers } = this.#options;
     const refusal = this.#helloMismatch(hello) ?? refusalOf(hello, context);
     if (refusal !== undefined) return this.#refused(refusal);

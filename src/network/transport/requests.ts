@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { Lane, RequestFailure } from '../../core/ports/transport.ts';
 import { remoteFailureKind } from '../../core/ports/failure-reasons.ts';
 import { encodeInPlace, encodePayload, type EncodedPayload } from './payloads.ts';
+import { receiptId } from './wire.ts';
 
 /** The length of a request's kind is one byte. */
 const kindBytesMax = 255;
@@ -69,7 +70,7 @@ export class RequestTable {
   nextId(): number {
     do {
       this.#lastId = (this.#lastId + 1) >>> 0;
-    } while (this.#waiting.has(this.#lastId));
+    } while (this.#lastId === receiptId || this.#waiting.has(this.#lastId));
     return this.#lastId;
   }
 

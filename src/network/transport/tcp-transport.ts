@@ -105,6 +105,7 @@ class TcpNodeTransport implements TcpTransport {
       verifyHello,
       exclusions,
       inboundAddress,
+      hears: (peer) => this.#listener.hears(peer),
       ...ports,
     };
     // A peer that connects to this node is probably listening too, so dial it without waiting for the backoff.

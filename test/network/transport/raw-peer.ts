@@ -14,6 +14,7 @@ import { group, heartbeat, helloFrom, until } from './world.ts';
 /** One socket's other end: everything that arrives, as bytes and as frames. */
 export class RawPeer {
   readonly socket: Socket;
+  /** Without the receipts, which may come at any time. */
   readonly frames: Frame[] = [];
   received = Buffer.alloc(0);
   closed = false;
@@ -24,7 +25,10 @@ export class RawPeer {
     socket.on('data', (chunk) => {
       this.received = Buffer.concat([this.received, chunk]);
       inbox.push(chunk);
-      for (let body = inbox.next(); body !== undefined; body = inbox.next()) this.frames.push(decodeFrame(body));
+      for (let body = inbox.next(); body !== undefined; body = inbox.next()) {
+        const frame = decodeFrame(body);
+        if (frame.type !== 'failure' || frame.id !== 0) this.frames.push(frame);
+      }
     });
     socket.on('error', () => undefined);
     socket.on('close', () => (this.closed = true));
@@ -63,6 +67,10 @@ export class RawPeer {
 
   sendPong(): void {
     this.send(FrameType.pong);
+  }
+
+  sendReceipt(): void {
+    this.send(FrameType.failure, Buffer.alloc(4));
   }
 
   /** Responds with null. */
