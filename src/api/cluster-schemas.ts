@@ -4,6 +4,15 @@ import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, flag, hash, list, name, nodeIdOrNull, object, text, time } from './schema-parts.ts';
 
+const quorum = object(
+  {
+    voters: { ...list(name), description: 'The leader’s voters. During a move, they can differ from `replicas`.' },
+    inSync: { ...list(name), description: 'The voters that run and, if there is a leader, keep up with it.' },
+    cuts: { ...list(list(name)), description: 'Pairs of running voters whose link does not work in both directions.' },
+  },
+  { outgoingVoters: { ...list(name), description: 'While the voters change, a majority of these is needed too.' } },
+);
+
 const partition = object(
   {
     id: count,
@@ -28,7 +37,15 @@ const partition = object(
       }),
     ),
   },
-  { keys: count, bytes: count, restoring: flag },
+  {
+    keys: count,
+    bytes: count,
+    restoring: flag,
+    quorum: {
+      ...quorum,
+      description: 'Absent while `replicas` lists the voters, and all in the state `ok` are in sync and linked.',
+    },
+  },
 );
 
 const member = object(

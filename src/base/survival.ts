@@ -1,4 +1,5 @@
 /** Which failures a cluster survives, that is, after which of them every Raft group still has a quorum. */
+import { spareVoters, survives, type Voters } from './group-survival.ts';
 
 export interface Layout {
   /** The members. The `zone` label is the only one that counts. */
@@ -12,13 +13,6 @@ export interface LayoutNode {
   readonly labels: Readonly<Record<string, string>>;
   readonly isDown?: boolean;
   readonly isDraining?: boolean;
-}
-
-/** The node ids of one Raft group. */
-export interface Voters {
-  readonly voters: readonly string[];
-  /** The voters that count towards a quorum now. By default, all do. */
-  readonly healthy?: readonly string[];
 }
 
 /** The groups that have no quorum. */
@@ -72,15 +66,9 @@ export function nodesWithoutZone({ nodes }: Layout): string[] {
   return nodes.filter(({ labels }) => labels['zone'] === undefined).map(({ nodeId }) => nodeId);
 }
 
-/** The number of healthy voters beyond a majority. Negative without a quorum. */
-export function spareVoters({ voters, healthy = voters }: Voters): number {
-  return healthy.length - Math.floor(voters.length / 2) - 1;
-}
-
 /** The groups that have no quorum once these nodes have failed too. */
 export function outageWithout({ partitions, metadata }: Layout, lost: ReadonlySet<string>): Outage {
-  const stops = ({ voters, healthy = voters }: Voters): boolean =>
-    spareVoters({ voters, healthy: healthy.filter((nodeId) => !lost.has(nodeId)) }) < 0;
+  const stops = (group: Voters): boolean => !survives(group, lost);
   return { partitions: partitions.filter(stops).length, metadata: metadata !== undefined && stops(metadata) };
 }
 

@@ -395,6 +395,17 @@ export interface PartitionStatus {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly replicas: readonly ReplicaStatus[];
+  /** Absent while `replicas` lists the voters, and all in the state `ok` are in sync and linked. */
+  readonly quorum?: {
+    /** The leader's voters. During a move, they can differ from `replicas`. */
+    readonly voters: readonly string[];
+    /** While the voters change, a majority of these is needed too. */
+    readonly outgoingVoters?: readonly string[];
+    /** The voters that run and, if there is a leader, keep up with it. */
+    readonly inSync: readonly string[];
+    /** Pairs of running voters whose link does not work in both directions. */
+    readonly cuts: readonly (readonly string[])[];
+  };
   readonly keys?: number;
   readonly bytes?: number;
   /** Closed to clients by a restore that is running or was interrupted. */

@@ -20,6 +20,6 @@ export function describeGroups(
 }
 
 export function lacksVoter(group: PartitionStatus): boolean {
-  const { voters, healthy } = votersOf(group);
-  return healthy.length < voters.length;
+  const { voters, outgoing = [], healthy } = votersOf(group);
+  return [...voters, ...outgoing].some((nodeId) => !healthy.includes(nodeId));
 }

@@ -1,6 +1,6 @@
 /** The checks on the cluster as a whole. Except for versions, they work with every release and any token. */
+import { spareVoters } from '../../base/group-survival.ts';
 import { votersOf } from '../../base/status-layout.ts';
-import { spareVoters } from '../../base/survival.ts';
 import { FlotillaError, type NodeStatus } from '../../client/connect.ts';
 import { describeGroups, groupsOf, lacksVoter } from '../cluster/groups.ts';
 import { missingNodes } from '../cluster/status-lines.ts';

@@ -1,7 +1,7 @@
 /** Whether the cluster survives the loss of a whole machine. */
+import { lossesTolerated } from '../../base/group-survival.ts';
 import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
 import { votersOf } from '../../base/status-layout.ts';
-import { spareVoters } from '../../base/survival.ts';
 import type { PartitionStatus } from '../../client/connect.ts';
 import { isLoopback } from '../../client/http/addresses.ts';
 import { describeGroups, groupsOf } from '../cluster/groups.ts';
@@ -35,8 +35,10 @@ export const hosts: Check = ({ status }) => {
   }
   const hostsTolerated = (group: PartitionStatus): number => {
     const voters = votersOf(group);
-    let spare = spareVoters(voters);
-    return perHost(voters.healthy).filter((count) => (spare -= count) >= 0).length;
+    const host = (nodeId: string): string => hostOf.get(nodeId) ?? nodeId;
+    const names = [...new Set(voters.healthy.map(host))];
+    const domains = names.map((name) => voters.healthy.filter((nodeId) => host(nodeId) === name));
+    return Math.max(0, lossesTolerated(voters, domains));
   };
   const atRisk = describeGroups(status, (group) => hostsTolerated(group) === 0);
   if (atRisk !== undefined) {

@@ -1,7 +1,8 @@
 /** The lines in which `flotilla init` and `flotilla cert issue` say which failures a layout survives. */
 import { minority } from '../../base/hosts.ts';
 import { isLoopback } from '../../base/loopback.ts';
-import { describeSurvival, survivalOf, type Voters } from '../../base/survival.ts';
+import type { Voters } from '../../base/group-survival.ts';
+import { describeSurvival, survivalOf } from '../../base/survival.ts';
 import { similarZones } from '../../base/zone-advice.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { BootstrapConfig } from '../../config/config.ts';

@@ -1,22 +1,31 @@
-/** What a node knows of the cluster from its own map and connections. It sends nothing, and wakes no Raft group. */
-import { survivalOf, type Survival, type Voters } from '../../base/survival.ts';
+/** What a node knows of the cluster from its map, its links and its peers' notices. It sends nothing. */
+import type { Voters } from '../../base/group-survival.ts';
+import { survivalOf, type Survival } from '../../base/survival.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
+import type { Trouble } from './trouble-notices.ts';
 
 export interface LocalView {
   readonly nodeId: NodeId;
   readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata'>;
-  readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
+  readonly transport: Pick<Transport, 'linked' | 'roundTripMs'>;
 }
 
-/** Every replica on a connected node counts as healthy. */
-export function localSurvival({ nodeId: self, map, transport }: LocalView): Survival {
-  const isUp = (nodeId: NodeId): boolean => nodeId === self || transport.connected(nodeId);
-  const votersOf = ({ replicas }: PartitionDescriptor): Voters => {
+/** A replica counts as healthy if this node is linked to its node, and no node reports that it lags. */
+export function localSurvival(view: LocalView, troubles: ReadonlyMap<NodeId, Trouble>): Survival {
+  const { nodeId: self, map, transport } = view;
+  const isUp = (nodeId: NodeId): boolean => nodeId === self || transport.linked(nodeId);
+  const reported = [...troubles.values()].flatMap(({ lagging }) => lagging);
+  const lagging = new Set(reported.flatMap(({ nodeId, partitions }) => partitions.map((id) => `${id} ${nodeId}`)));
+  const votersOf = ({ id, replicas }: PartitionDescriptor): Voters => {
     const voters = replicas.map(({ nodeId }) => nodeId);
-    return { voters, healthy: voters.filter(isUp) };
+    const healthy = voters.filter((nodeId) => isUp(nodeId) && !lagging.has(`${id} ${nodeId}`));
+    const cuts = healthy.flatMap((one) =>
+      healthy.filter((other) => troubles.get(one)?.unlinked.includes(other)).map((other) => [one, other]),
+    );
+    return { voters, healthy, ...(cuts.length > 0 && { cuts }) };
   };
   return survivalOf({
     nodes: memberNodes(map).map(({ nodeId, labels }) => ({ nodeId, labels, isDown: !isUp(nodeId) })),

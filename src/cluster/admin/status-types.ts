@@ -18,6 +18,17 @@ export interface ReplicaStatus {
   /** The replica is closed to clients for a restore. */
   readonly restoring?: true;
   readonly followers: readonly FollowerStatus[];
+  /** A leader's configuration. Earlier releases report none of the fields from here on. */
+  readonly voters?: readonly NodeId[];
+  readonly outgoingVoters?: readonly NodeId[];
+  /** The voters that do not keep up with this leader, do not respond to it, or are shutting down. */
+  readonly lagging?: readonly NodeId[];
+  /** The voters that have not caught up with this leader since its election or their restart, as far as it knows. */
+  readonly unconfirmed?: readonly NodeId[];
+  /** The voters to which this node's link does not work in both directions. */
+  readonly unlinked?: readonly NodeId[];
+  /** The leader has not matched this follower's log yet. */
+  readonly unverified?: true;
 }
 
 export interface FollowerStatus {
@@ -26,6 +37,8 @@ export interface FollowerStatus {
   /** Set for a voter that has not responded to this leader: the entries that it certainly lacks. */
   readonly lagMin?: number;
 }
+
+export type QuorumStatus = NonNullable<ResponseBody<'partition'>['quorum']>;
 
 export type NodeState = ResponseBody<'cluster'>['nodes'][number]['state'];
 
@@ -51,6 +64,7 @@ export interface PartitionStatus {
     readonly lag: number;
     readonly state: ReplicaStatus['state'] | 'unreachable';
   }[];
+  readonly quorum?: QuorumStatus;
   readonly keys?: number;
   readonly bytes?: number;
   /** The partition is closed to clients for a restore, which is running or was interrupted. */

@@ -17,6 +17,7 @@ import type {
   ReplicationStatus,
 } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
+import { quorumStatus } from './group-quorum.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 
 /** Each node's report on its replicas. Unreachable nodes are absent. */
@@ -66,6 +67,7 @@ export function encodeStatus(replicas: readonly ReportedReplica[]): unknown {
 const roles: readonly unknown[] = ['leader', 'follower', 'learner'];
 const states: readonly unknown[] = ['ok', 'snapshot', 'in_doubt', 'stopped'];
 const counts = ['term', 'lastIndex', 'commitIndex', 'appliedIndex', 'keys', 'bytes'] as const;
+const nodeLists = ['voters', 'outgoingVoters', 'lagging', 'unconfirmed', 'unlinked'] as const;
 
 function decodeReplica(fields: unknown): ReportedReplica | undefined {
   if (!isFields(fields)) return undefined;
@@ -75,6 +77,11 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
   if (!isCount(term) || !isCount(lastIndex) || !isCount(commitIndex) || !isCount(appliedIndex)) return undefined;
   if (!isCount(keys) || !isCount(bytes) || !(leader === null || isNodeId(leader))) return undefined;
   if (!isListOf(followers, isFollower)) return undefined;
+  const lists: { [Name in (typeof nodeLists)[number]]?: readonly NodeId[] } = {};
+  for (const name of nodeLists) {
+    const list = fields[name];
+    if (isListOf(list, isNodeId)) lists[name] = list;
+  }
   return {
     partition,
     role: role as ReplicaStatus['role'],
@@ -87,6 +94,8 @@ function decodeReplica(fields: unknown): ReportedReplica | undefined {
     keys,
     bytes,
     followers,
+    ...lists,
+    ...(fields['unverified'] === true ? { unverified: true } : {}),
     ...(fields['restoring'] === true ? { restoring: true } : {}),
   };
 }
@@ -124,6 +133,7 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
       state: report?.state ?? ('unreachable' as const),
     };
   });
+  const quorum = quorumStatus({ listed: replicas.map(({ nodeId }) => nodeId), reports, leader });
   return {
     id: partition.id,
     range: [partition.from, partition.to],
@@ -134,6 +144,7 @@ function partitionStatus(partition: PartitionDescriptor, reports: readonly Repli
     commitIndex,
     appliedIndex: newest('appliedIndex'),
     replicas,
+    ...(quorum && { quorum }),
     ...(leader === undefined ? {} : { keys: leader.keys, bytes: leader.bytes }),
     ...((leader === undefined ? reports : [leader]).some(({ restoring }) => restoring) ? { restoring: true } : {}),
   };

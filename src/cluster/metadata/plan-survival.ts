@@ -1,13 +1,7 @@
 /** Adds to a plan what the cluster will survive once its moves have finished. Pure, and used only for display. */
+import type { Voters } from '../../base/group-survival.ts';
 import { decodeAll, fieldsOf, isCount } from '../../base/shapes.ts';
-import {
-  nameZones,
-  reportSurvival,
-  type Layout,
-  type SurvivalReport,
-  type Voters,
-  type ZoneSurvival,
-} from '../../base/survival.ts';
+import { nameZones, reportSurvival, type Layout, type SurvivalReport, type ZoneSurvival } from '../../base/survival.ts';
 import { criticalZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { PlanSummary } from '../admin/change-types.ts';

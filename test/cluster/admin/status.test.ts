@@ -1,6 +1,6 @@
 /** The cluster's status, merged from the reports of its nodes. */
 import { decode, encode } from '@msgpack/msgpack';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import {
@@ -177,4 +177,40 @@ test('a key is located without a network call', () => {
   expect(located.replicas.toSorted()).toEqual(['n1', 'n2', 'n3']);
   expect(keyHash(key)).toBe(0x888d766e);
   expect(locateKey(map, key, () => undefined).leader).toBeNull();
+});
+
+describe('the nodes that may fail', () => {
+  const [n1, n2, n3, n4] = ['n1', 'n2', 'n3', 'n4'].map(id) as [NodeId, NodeId, NodeId, NodeId];
+  type Changes = Readonly<Record<string, Partial<ReplicaStatus>>>;
+
+  /** n1 leads every group, and the changes apply to the metadata group. n4 runs a replica only if it has changes. */
+  function tolerated(changes: Changes): number | undefined {
+    const groups = [n1, n2, n3].map((nodeId) =>
+      [0, 1, 2].map((group) => (nodeId === n1 ? leader : replica)(nodeId, group, group === 0 ? changes[nodeId] : {})),
+    );
+    const all = changes[n4] === undefined ? groups : [...groups, [replica(n4, 0, changes[n4])]];
+    return clusterStatus({ clusterId: 'c', name: 'dev' }, map, reports(...all)).survival?.nodes;
+  }
+
+  test.each<[string, number, Changes]>([
+    ['nodes of an earlier release report no findings', 1, {}],
+    ['the leader says that a follower lags', 0, { n1: { lagging: [n3] } }],
+    ['only the follower has noticed that its link to the leader is down', 0, { n3: { unlinked: [n1] } }],
+    ['two followers cannot reach each other', 0, { n2: { unlinked: [n3] } }],
+    ['a follower knows no leader', 0, { n3: { leader: undefined } }],
+    ['a follower’s log is not verified', 0, { n3: { unverified: true } }],
+    ['there is no leader', 0, { n1: { role: 'follower' } }],
+    ['a new leader has not heard from a follower that is behind', 0, { n1: { unconfirmed: [n3] } }],
+    ['a new leader has not heard from one that is not', 1, { n1: { unconfirmed: [n3] }, n3: { commitIndex: 29 } }],
+    ['a learner is being filled', 1, { n1: { voters: [n1, n2, n3] }, n4: { role: 'learner', state: 'snapshot' } }],
+    ['a new voter that the directory lacks is down', 0, { n1: { voters: [n1, n2, n4] } }],
+    ['it has replaced a listed one', 1, { n1: { voters: [n1, n2, n4] }, n3: { state: 'stopped' }, n4: {} }],
+    [
+      'it is still replacing that one',
+      0,
+      { n1: { voters: [n1, n2, n4], outgoingVoters: [n1, n2, n3] }, n3: { state: 'stopped' }, n4: {} },
+    ],
+  ])('when %s: %i', (_case, expected, changes) => {
+    expect(tolerated(changes)).toBe(expected);
+  });
 });

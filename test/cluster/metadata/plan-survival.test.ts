@@ -59,9 +59,9 @@ test('the metrics follow the connections, and drop the series that have ended', 
   const take = zoneGauges(registry);
   async function scrape({ map, isUp }: Cluster): Promise<string[]> {
     const connected = (peer: NodeId) => peer !== 'n1' && isUp(peer);
-    const transport = { connected, roundTripMs: (peer: NodeId) => (connected(peer) ? 80 : undefined) };
+    const transport = { linked: connected, roundTripMs: (peer: NodeId) => (connected(peer) ? 80 : undefined) };
     const view = { nodeId: 'n1' as NodeId, map, transport };
-    take({ survival: localSurvival(view), roundTripsMs: peerRoundTrips(view) });
+    take({ survival: localSurvival(view, new Map()), roundTripsMs: peerRoundTrips(view) });
     return (await registry.metrics()).split('\n').filter((line) => line.startsWith('flotilla'));
   }
   expect(await scrape(clusterIn('ab"'))).toContain('flotilla_zone_loss_tolerated{lost_zone="\\""} 1');

@@ -34,6 +34,7 @@ import type { GroupReadiness } from './readiness.ts';
 import { RemovedReplicas } from './removed-replicas.ts';
 import { ReplicaFactory } from './replica-factory.ts';
 import { ReplicaLifecycle } from './replica-lifecycle.ts';
+import { ReplicationWatch } from './replication-watch.ts';
 import { SpentLoads } from './spent-loads.ts';
 import { TermStamps } from './term-stamps.ts';
 import { Ticker } from './ticker.ts';
@@ -79,6 +80,7 @@ export class GroupHost {
   readonly groups: LedGroups;
   readonly peers: PeerLiveness;
   readonly readiness: GroupReadiness;
+  readonly replication: ReplicationWatch;
   readonly lifecycle: ReplicaLifecycle;
   readonly quarantined: QuarantinedReplicas;
   readonly #options: GroupHostOptions;
@@ -209,6 +211,13 @@ export class GroupHost {
       history,
       metadata,
     });
+    this.replication = new ReplicationWatch({
+      ...options,
+      replicas: this.replicas,
+      quarantined: () => this.quarantined.statuses().map(({ partition }) => partition),
+      peers,
+      electionMs: config.raft.electionTicksMax * config.raft.tickMs,
+    });
     this.lifecycle = new ReplicaLifecycle({
       nodeId,
       map,
@@ -223,6 +232,7 @@ export class GroupHost {
       onLeaderChanged: (partition) => this.#onLeaderChanged(partition),
       onSplitStep: (partition) => this.#onSplitStep(partition),
       onQuarantined: options.onReplicaQuarantined,
+      replication: this.replication,
       logger,
     });
     this.readiness = this.lifecycle.readiness;
@@ -246,12 +256,14 @@ export class GroupHost {
   register(server: RpcRegistry): void {
     this.#snapshots.register(server);
     this.#digests.register(server);
+    this.replication.notices.register(server);
   }
 
   /** Starts Raft in all groups. The cluster must have completed bootstrap. */
   start(): void {
     this.lifecycle.start();
     this.#ticker.start();
+    this.replication.start();
     this.#digests.start();
   }
 
@@ -283,6 +295,7 @@ export class GroupHost {
     this.#halted = true;
     this.lifecycle.stop();
     this.#ticker.stop();
+    this.replication.stop();
     this.#loop.stop();
     // Untrusted state must not reach a follower. `stop` waits for the transfers to end.
     void this.#snapshots.stop();
@@ -292,6 +305,7 @@ export class GroupHost {
   async stop(): Promise<void> {
     this.lifecycle.stop();
     this.#ticker.stop();
+    this.replication.stop();
     this.#loop.stop();
     this.#removed.stop();
     this.quarantined.stop();
@@ -322,6 +336,7 @@ export class GroupHost {
   /** Local leaders stop relying on what the peer's previous process acknowledged. */
   peerRestarted(peer: NodeId): void {
     this.peers.markRestarted(peer);
+    this.replication.notices.peerRestarted(peer);
     for (const replica of this.replicas.all()) replica.peerRestarted(peer);
   }
 
@@ -335,12 +350,13 @@ export class GroupHost {
   peerChanged(peer: NodeId): void {
     this.peers.connectionChanged(peer);
     this.#termStamps.peerChanged(peer);
+    this.replication.peerChanged(peer);
     for (const replica of this.replicas.all()) replica.peerChanged(peer);
   }
 
   /** Includes replicas whose data is still being deleted, because a drain ends when the node reports none. */
   statuses(): ReplicaStatus[] {
-    const running = this.replicas.statuses(this.#snapshots.receiving());
+    const running = this.replication.annotate(this.replicas.statuses(this.#snapshots.receiving()));
     return [...running, ...this.quarantined.statuses(), ...this.#removed.statuses(this.#options.nodeId)];
   }
 

@@ -20,7 +20,7 @@ import type { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
 import type { QuarantinedReplicas } from '../quarantine/quarantined-replicas.ts';
 import type { HostedReplicas } from './hosted-replicas.ts';
-import { GroupReadiness } from './readiness.ts';
+import { GroupReadiness, type GroupReadinessOptions } from './readiness.ts';
 import { tombstoneOf, type RemovedReplicas } from './removed-replicas.ts';
 import type { ReplicaFactory } from './replica-factory.ts';
 
@@ -40,6 +40,7 @@ export interface ReplicaLifecycleOptions {
   readonly onLeaderChanged: (partition: PartitionId) => void;
   readonly onSplitStep: (partition: PartitionId) => void;
   readonly onQuarantined: ((partition: PartitionId, reason: string) => void) | undefined;
+  readonly replication: GroupReadinessOptions['replication'];
   readonly logger: Logger;
 }
 
@@ -61,6 +62,7 @@ export class ReplicaLifecycle {
     this.readiness = new GroupReadiness({
       expected: [...this.#initial.map(({ id }) => id), ...addedLater],
       replicas: () => replicas.all(),
+      replication: options.replication,
       isStarted: () => this.#started,
     });
   }

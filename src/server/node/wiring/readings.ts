@@ -40,7 +40,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     },
     featureLevels: levels.report(),
     replication: replicationStatus(map),
-    survival: localSurvival(subsystems),
+    survival: localSurvival(subsystems, host.replication.troubles()),
     roundTripsMs: peerRoundTrips(subsystems),
     restoredKeys: services.restores.importedKeys,
     revokedCertificates: map.revoked.length,
