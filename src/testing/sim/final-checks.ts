@@ -15,7 +15,6 @@ import {
   checkAbandonedChildrenVanish,
   checkSplitOutrunsWriters,
   checkSplitsFinish,
-  checkSplitsFinishUnderLoad,
   checkSplitYieldsDisk,
 } from './split-checks.ts';
 import { Violation } from './violation.ts';
@@ -26,10 +25,9 @@ import type { SimNode } from './world/sim-node.ts';
 export type Checks = readonly ((simulation: Simulation) => Promise<void> | void)[];
 
 /** These run first. The clients may continue meanwhile if a split is unfinished. */
-export const recoveryChecks: Checks = [checkLiveness, checkSplitsFinishUnderLoad];
+export const recoveryChecks: Checks = [checkLiveness, checkSplitsFinish];
 
 export const finalChecks: Checks = [
-  checkSplitsFinish,
   checkClusterSettles,
   checkLeasesEnd,
   checkTransactionsResolve,

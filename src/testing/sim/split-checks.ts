@@ -3,7 +3,6 @@ import { removalAdvice } from '../../base/removal-notice.ts';
 import type { SplitRecord } from '../../cluster/map/split-records.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Simulation } from './build-world.ts';
-import { leaderStatus } from './checkers/settled-check.ts';
 import type { SplitChecker } from './checkers/split-checker.ts';
 import { splitsMax } from './faults/cluster/partition-splits.ts';
 import { fillDiskOf } from './faults/disk/split-disks.ts';
@@ -32,30 +31,14 @@ const outrunsWithinMs = 30_000;
 const noticesWithinMs = 2000;
 /** The controller records the outcome, and a node that misses the change of the map has to ask for it. */
 const vanishesWithinMs = 60_000;
-/** A learner that has not caught up in this time is taken to need one snapshot after another. */
-const moveOutrunAfterMs = 30_000;
 
-/**
- * The splits that the faults have left unfinished end, on most seeds while all clients continue. A split waits for the
- * moves of its partition, and a move repeats its snapshot while the writes outrun the retained log. Such a move ends this
- * check, and leaves the rest to `checkSplitsFinish`.
- */
-export async function checkSplitsFinishUnderLoad(simulation: Simulation): Promise<void> {
-  const { world, nodes } = simulation;
-  const movingSince = new Map<PartitionId, number>();
-  const isOutrun = ({ id }: { readonly id: PartitionId }): boolean => {
-    const nowMs = world.scheduler.now();
-    const isMoving = (leaderStatus(nodes, id)?.configuration.learners.length ?? 0) > 0;
-    const sinceMs = isMoving ? (movingSince.get(id) ?? nowMs) : nowMs;
-    movingSince.set(id, sinceMs);
-    return nowMs - sinceMs > moveOutrunAfterMs;
-  };
-  const pending = () => (world.map.partitions.some(isOutrun) ? undefined : unfinishedSplit(simulation));
-  await expectWithin(simulation, allSplitsMs(simulation), 'a split does not finish under load', pending);
-}
-
+/** The splits that the faults have left unfinished end, on most seeds while all clients continue. */
 export async function checkSplitsFinish(simulation: Simulation): Promise<void> {
-  await expectWithin(simulation, allSplitsMs(simulation), 'a split does not finish', () => unfinishedSplit(simulation));
+  const { splits } = simulation.world;
+  if (splits === undefined) return;
+  // A quarantined node stays a voter of the child for good, so the parent keeps the moved rows.
+  const pending = () => splits.unfinished({ isPruned: !hasQuarantinedNode(simulation) });
+  await expectWithin(simulation, allSplitsMs(simulation), 'a split does not finish', pending);
 }
 
 /** One more split ends although its partition is written as fast as it accepts writes. */
@@ -181,11 +164,6 @@ async function expectWithin(
     if (waitedMs > boundMs) throw new Violation('progress', `${failure} within ${Math.round(boundMs)} ms: ${what}`);
     await run(pollMs);
   }
-}
-
-/** A quarantined node stays a voter of the child for good, so the parent keeps the moved rows. */
-function unfinishedSplit(simulation: Simulation): string | undefined {
-  return simulation.world.splits?.unfinished({ isPruned: !hasQuarantinedNode(simulation) });
 }
 
 function allSplitsMs(simulation: Simulation): number {
