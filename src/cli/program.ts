@@ -180,6 +180,7 @@ function addSim(program: Command): void {
     .option('--zoned', 'put nodes in distant zones, and lose zones, in every seed (default: in a quarter of them)')
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')
+    .option('--liveness [fault]', 'require progress while one fault stays and the clients keep writing')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions, command: Command) => {
       if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
@@ -242,6 +243,7 @@ interface ChaosOptions {
 }
 
 interface SimOptions {
+  readonly liveness?: string | true;
   readonly seed?: number;
   readonly seeds?: number;
   readonly from?: number;

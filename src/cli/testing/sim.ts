@@ -9,6 +9,7 @@ import {
   type Failure,
 } from '../../testing/sim/campaign.ts';
 import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
+import { lastingKinds, type LastingKind } from '../../testing/sim/liveness/lasting-faults.ts';
 import { minimize } from '../../testing/sim/minimize.ts';
 import { loadSimulate } from '../../testing/sim/mutants/load.ts';
 import { seededBugs, simulatedBugs, type SeededBug } from '../../testing/sim/mutants/mutants.ts';
@@ -37,15 +38,21 @@ export interface SimFlags {
   readonly zoned?: boolean;
   readonly increments?: boolean;
   readonly splits?: boolean;
+  readonly liveness?: LastingKind | 'any';
   readonly workers?: number;
 }
 
 /** The flags as typed, before the names of bugs and faults are validated. */
-export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults'> & { readonly bug?: string; readonly faults?: string };
+export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults' | 'liveness'> & {
+  readonly bug?: string;
+  readonly faults?: string;
+  readonly liveness?: string | true;
+};
 
 export function parseSimFlags({
   bug,
   faults,
+  liveness,
   ...others
 }: RawSimFlags): { type: 'ok'; flags: SimFlags } | { type: 'bad'; problem: string } {
   const knownBug = seededBugs.find((name) => name === bug);
@@ -57,12 +64,17 @@ export function parseSimFlags({
   if (names !== undefined && knownFaults?.length !== names.length) {
     return { type: 'bad', problem: `unknown fault in --faults; choose from ${faultKinds.join(', ')}` };
   }
+  const lasting = liveness === true ? 'any' : lastingKinds.find((kind) => kind === liveness);
+  if (liveness !== undefined && lasting === undefined) {
+    return { type: 'bad', problem: `unknown fault in --liveness; choose from ${lastingKinds.join(', ')}` };
+  }
   return {
     type: 'ok',
     flags: {
       ...others,
       ...(knownBug === undefined ? {} : { bug: knownBug }),
       ...(knownFaults === undefined ? {} : { faults: knownFaults }),
+      ...(lasting === undefined ? {} : { liveness: lasting }),
     },
   };
 }
@@ -195,6 +207,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.coldReads === true ? { coldReads: true } : {}),
     ...(flags.zoned === true ? { zoned: true } : {}),
     ...(flags.splits === undefined ? {} : { splits: flags.splits }),
+    ...(flags.liveness === undefined ? {} : { liveness: flags.liveness }),
   };
 }
 
@@ -212,6 +225,8 @@ function commandFor(seed: number, flags: SimFlags): string {
   if (flags.coldReads === true) options.push('--cold-reads');
   if (flags.zoned === true) options.push('--zoned');
   if (flags.splits !== undefined) options.push(flags.splits ? '--splits' : '--no-splits');
+  if (flags.liveness !== undefined)
+    options.push(flags.liveness === 'any' ? '--liveness' : `--liveness ${flags.liveness}`);
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 
@@ -231,6 +246,7 @@ function printReport(report: SimulationReport, realMs: number): void {
   );
   say(happenedList(report.happened));
   say(`faults: ${faultList(report.faults)}`);
+  if (swarm.plan !== undefined) say(`lasting fault: ${swarm.plan.lasting}`);
   say(`trace ${report.traceHash}`);
 }
 

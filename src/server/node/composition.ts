@@ -17,7 +17,7 @@ import { encodeBootstrapList, parseBootstrapList } from '../../cluster/bootstrap
 import { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { Announced } from '../../cluster/map/descriptors.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
-import { buildPartitionMap } from '../../cluster/map/partition-map.ts';
+import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import { decodeMapChange } from '../../cluster/map/records.ts';
 import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import type { Replica } from '../../cluster/replica/replica.ts';
@@ -149,6 +149,7 @@ export interface ComposedNode {
   readonly kv: KvService;
   readonly admin: Admin;
   readonly servicePorts: ServicePorts;
+  readonly map: PartitionMap;
   readonly reaper: WiredServices['reaper'];
   readonly backups: Subsystems['backups'];
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
@@ -204,6 +205,7 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
     kv: services.kv,
     admin,
     servicePorts,
+    map: base.map,
     reaper: wired.reaper,
     backups: subsystems.backups,
     ready: cache.required ? cache.confirmed.then(() => firstReady) : firstReady,

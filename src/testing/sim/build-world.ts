@@ -35,6 +35,7 @@ import { SimDisk } from './world/disk.ts';
 import { Network } from './world/network.ts';
 import { Scheduler } from './world/scheduler.ts';
 import { SimNode } from './world/sim-node.ts';
+import { SocketNetwork } from './world/sockets/socket-network.ts';
 import type { World } from './world/world.ts';
 import { distanceMs, longestRoundTripMs } from './zones.ts';
 
@@ -87,6 +88,15 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const splits = swarm.splits ? new SplitChecker(initial, [watches, ranges.tagged, ranges.spread]) : undefined;
   const map = splits?.map ?? initial;
   const isDisturbed = (): boolean => injector.disturbedWithin(0);
+  const network = new Network({
+    scheduler,
+    trace,
+    random: (stream) => new Random(seed, stream),
+    config: config.transport,
+    quality: swarm.quality,
+    distanceMs: (from, to) => distanceMs(swarm, from, to),
+    encoded: swarm.encoded,
+  });
   const world: World = {
     seed,
     config,
@@ -94,17 +104,10 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     keepsBootstrapPlacement: swarm.clusterChangeEveryMs === 0,
     scheduler,
     trace,
-    network: new Network({
-      scheduler,
-      trace,
-      random: (stream) => new Random(seed, stream),
-      config: config.transport,
-      quality: swarm.quality,
-      distanceMs: (from, to) => distanceMs(swarm, from, to),
-      encoded: swarm.encoded,
-    }),
+    network,
+    ...(swarm.plan && { sockets: new SocketNetwork(network) }),
     raftChecker: buildRaftChecker(map, swarm),
-    digests: new DigestChecker(violated),
+    digests: new DigestChecker(violated, () => scheduler.now()),
     watches,
     ...(splits && { splits }),
     ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),

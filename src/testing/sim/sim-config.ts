@@ -51,6 +51,7 @@ export function simConfig(swarm: Swarm): SimConfig {
       moveBytesPerSecondMax: swarm.snapshotBytesPerSecondMax,
       // Short where the run waits for balance or gathers leaders. Automatic transfers then also happen between faults.
       ...((swarm.clusterChangeEveryMs > 0 || swarm.leaders === 'together') && { evenLeadersAfterMs: 2000 }),
+      ...(swarm.plan && { replaceDownAfterMs: 15_000 }),
       // Shorter than most losses of a zone.
       ...(swarm.zoned && swarm.clusterChangeEveryMs > 0 && { replaceDownAfterMs: 3000 }),
     },

@@ -1,6 +1,8 @@
 /** One run of a simulated cluster under load and faults. The seed determines everything. */
 import { buildWorld, type Simulation, type SimulationOptions } from './build-world.ts';
 import { epilogues, finalChecks, recoveryChecks, type Checks } from './final-checks.ts';
+import { runUnderLastingFault } from './liveness/liveness.ts';
+import { SteadyWriters } from './liveness/steady-writers.ts';
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
@@ -68,7 +70,11 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   if (swarm.transactional) baton.run().catch(world.violated);
   if (swarm.transactional) metadata.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
+  const writers = swarm.plan && new SteadyWriters(simulation, swarm.plan);
+  writers?.start();
   await run(durationMs);
+  if (swarm.plan !== undefined) await runUnderLastingFault(simulation, swarm.plan);
+  writers?.stop();
   const clients = [
     sessions,
     groups,
@@ -92,7 +98,7 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   const clientsContinue = isSplitting && bytesPerSecond >= keepsUpBytesPerSecondMin;
   if (!clientsContinue) stopClients();
   watchers.settle();
-  injector.heal();
+  if (swarm.plan === undefined) injector.heal();
   await runChecks(simulation, recoveryChecks);
   if (clientsContinue) stopClients();
 }

@@ -6,6 +6,8 @@
 import type { PlacementConfig } from '../../config/config.ts';
 import { bucketBytes } from '../../storage/state/header-cache.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
+import type { LastingKind } from './liveness/lasting-faults.ts';
+import { drawLiveness, type LivenessPlan } from './liveness/plan.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
 import { Random } from './random.ts';
@@ -100,6 +102,10 @@ export interface Swarm extends ZoneLayout {
   readonly outlivesSession: boolean;
   readonly data: DataShares;
   readonly seconds: number;
+  /** Selects liveness mode, with this lasting fault or the one that the seed draws. */
+  readonly liveness?: LastingKind | 'any';
+  /** Only in liveness mode. */
+  readonly plan?: LivenessPlan;
 }
 
 /** The mix of operations. Shares are between 0 and 1. */
@@ -120,7 +126,8 @@ export interface DataShares {
 /** With the simulator's small limits, one request can take this many round trips. */
 const tripsPerRequestMax = 20;
 
-export function drawSwarm(seed: number, overrides: Partial<Swarm> = {}): Swarm {
+export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
+  const overrides = given.liveness === undefined ? given : { ...drawLiveness(seed, given.liveness), ...given };
   const random = new Random(seed, 'swarm');
   const nodes = random.pick([3, 3, 3, 5, 5, 5, 7]);
   const lossy = random.chance(0.6);

@@ -1,4 +1,5 @@
 /** Keeps a running hash of all events, and prints them on request. */
+import { silentLogger, type Logger } from '../../base/logger.ts';
 import type { Message } from '../../core/raft/types.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
 
@@ -23,6 +24,14 @@ export class Trace {
   /** Prints a line without affecting the hash. `line` is called only if printing is on. */
   note(line: () => string): void {
     this.#print?.(`${this.#now().toFixed(3).padStart(11)} ${line()}`);
+  }
+
+  /** Prints a node's log lines among the events. */
+  logger(nodeId: string): Logger {
+    if (this.#print === undefined) return silentLogger;
+    const log = (fields: object | string, message?: string): void =>
+      this.note(() => `${nodeId} logs: ${message ?? ''} ${JSON.stringify(fields)}`);
+    return { debug: log, info: log, warn: log, error: log, fatal: log };
   }
 
   text(text: string): void {

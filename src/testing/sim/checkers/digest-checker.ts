@@ -21,8 +21,17 @@ export class DigestChecker {
   /** Replicas with a corrupt value that has not been detected yet. */
   readonly #corrupt = new Set<string>();
 
-  constructor(violated: (violation: unknown) => void) {
+  readonly #now: () => number;
+  readonly #comparedAt = new Map<PartitionId, number>();
+
+  constructor(violated: (violation: unknown) => void, now: () => number = () => 0) {
     this.#violated = violated;
+    this.#now = now;
+  }
+
+  /** When a second node last finished a digest of this partition at the same index as another. -1 if none has. */
+  comparedAt(partition: PartitionId): number {
+    return this.#comparedAt.get(partition) ?? -1;
   }
 
   /** Records that a value of this replica is now permanently corrupt on disk. */
@@ -37,6 +46,7 @@ export class DigestChecker {
     const sum = Buffer.from(digest.sum).toString('hex');
     const place = `${partition}/${index}`;
     const known = this.#digests.get(place);
+    if (known !== undefined && known.nodeId !== nodeId) this.#comparedAt.set(partition, this.#now());
     if (known === undefined) this.#digests.set(place, { nodeId, sum });
     else if (known.sum !== sum) {
       const what = `the digest at index ${index} is ${known.sum} on ${known.nodeId}, but ${sum} on ${nodeId}`;

@@ -109,6 +109,10 @@ export class FaultInjector {
     return [...this.#hooks.values()].some((hooks) => hooks.hasCorrupted?.(nodeId));
   }
 
+  wipe(node: SimNode): void {
+    for (const hooks of this.#hooks.values()) hooks.wipe?.(node);
+  }
+
   absentNodes(): readonly NodeId[] {
     return [...this.#hooks.values()].flatMap((hooks) => hooks.absentNodes?.() ?? []);
   }

@@ -42,6 +42,8 @@ export interface FaultHooks {
   onInstalling?(node: SimNode): void;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
   hasCorrupted?(nodeId: NodeId): boolean;
+  /** Wipes this node's disk, also after the faults have ended. It rejoins by itself. */
+  wipe?(node: SimNode): void;
   /** Nodes that the fault took out of the cluster and that have not rejoined yet. */
   absentNodes?(): readonly NodeId[];
 }

@@ -4,13 +4,10 @@
  */
 import type { SplitRecord } from '../../../cluster/map/split-records.ts';
 import { containsKey, type HashRange } from '../../../core/kv/range-record.ts';
-import { unconditional } from '../../../core/kv/types.ts';
-import type { KvService } from '../../../server/service/kv-service.ts';
 import type { Random } from '../random.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
-import { call, outcomeOf, pickReady, sleep } from './client.ts';
-import { clientContext } from './context.ts';
+import { pickReady, putBytes, sleep } from './client.ts';
 
 export interface HeavyWritersOptions {
   readonly world: World;
@@ -27,7 +24,6 @@ const overwrittenBytes = 3000;
 /** Smaller, because the parent reads all that was imported during the copy when it deletes the moved rows. */
 const importedBytes = 500;
 
-const timeoutMs = 5000;
 const retryMs = 20;
 
 export class HeavyWriters {
@@ -58,15 +54,9 @@ export class HeavyWriters {
     return keyIn(range, `~import/${String(this.#imported).padStart(8, '0')}`);
   }
 
-  async #put(key: Buffer): Promise<boolean> {
+  #put(key: Buffer): Promise<boolean> {
     const { world, random, nodes, imports } = this.#options;
-    const node = pickReady(random, nodes);
-    const value = Buffer.alloc(imports ? importedBytes : overwrittenBytes, random.hex(8));
-    const put = { type: 'put', key, value, contentType: '', ttlMs: 0, conditions: unconditional } as const;
-    const run = (kv: KvService) => outcomeOf((caller) => kv.write(put, clientContext(timeoutMs), caller));
-    const { scheduler, violated } = world;
-    const outcome = await call({ scheduler, random, violated }, { node, waitMs: 2 * timeoutMs, run });
-    return outcome?.type === 'done';
+    return putBytes({ ...world, random }, pickReady(random, nodes), key, imports ? importedBytes : overwrittenBytes);
   }
 }
 

@@ -186,6 +186,11 @@ export class Network {
     return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`) + 2 * this.#distanceMs(from, to);
   }
 
+  /** The delay in one direction, beyond that of `quality`. */
+  addedDelayMs(from: NodeId, to: NodeId): number {
+    return this.#distanceMs(from, to) + (this.#clogs.get(`${from}>${to}`) ?? 0);
+  }
+
   /** What the real transport would measure with its pings. */
   leastRoundTripMs(from: NodeId, to: NodeId): number {
     return 2 * (this.quality.delayMsMin + this.#distanceMs(from, to));

@@ -1,8 +1,8 @@
 /** A simulated machine: a disk and clocks that outlive restarts, and the production node from `composeNode`. */
 import { supportedLevel } from '../../../base/feature-levels.ts';
-import { silentLogger } from '../../../base/logger.ts';
 import { assert } from '../../../base/assert.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../../cluster/routing/requests.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { RequestName } from '../../../core/kv/types.ts';
@@ -137,6 +137,10 @@ export class SimNode {
   /** Each start has its own. */
   servicePorts(): ServicePorts | undefined {
     return this.#state === 'up' ? this.#start.node?.servicePorts : undefined;
+  }
+
+  map(): PartitionMap | undefined {
+    return this.#state === 'up' ? this.#start.node?.map : undefined;
   }
 
   identity(): IdentityStore | undefined {
@@ -309,18 +313,13 @@ export class SimNode {
     if (ended()) return;
     const isUnformed = identity.identity().formation.phase === 'unformed';
     this.#keys = new Map();
-    const startTransport = (binding: TransportBinding): Promise<NodeTransport> =>
-      Promise.resolve(
-        this.#observed(
-          network.attach({
-            nodeId,
-            number,
-            clock,
-            deliver: guarded,
-            binding: { ...binding, handlers: this.#countedHandlers(start, binding.handlers) },
-          }),
-        ),
-      );
+    const logger = world.trace.logger(nodeId);
+    const startTransport = (given: TransportBinding): Promise<NodeTransport> => {
+      const binding = { ...given, handlers: this.#countedHandlers(start, given.handlers) };
+      const endpoint = { nodeId, number, clock, deliver: guarded, binding };
+      if (world.sockets === undefined) return Promise.resolve(this.#observed(network.attach(endpoint)));
+      return world.sockets.attach(endpoint, logger).then((transport) => this.#observed(transport));
+    };
     if (joins && isUnformed) {
       const onListening = (): Promise<void> => Promise.resolve(this.#note('waits to be let in'));
       await awaitAdmission({
@@ -330,7 +329,7 @@ export class SimNode {
         storage,
         startTransport,
         clock,
-        logger: silentLogger,
+        logger,
         onListening,
       });
       if (ended()) return;
@@ -339,7 +338,7 @@ export class SimNode {
     if (!this.#wiped || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
     const node = await composeNode({
       config: { ...config, nodeId },
-      logger: silentLogger,
+      logger,
       clock,
       random: random.next,
       schedule,
@@ -391,22 +390,22 @@ export class SimNode {
   #observed(transport: NodeTransport): NodeTransport {
     const { raftChecker } = this.#options.world;
     const stamps = new StampChecker(this.nodeId);
-    return {
-      ...transport,
+    const send = transport.send.bind(transport);
+    return Object.assign<NodeTransport, Pick<NodeTransport, 'send'>>(transport, {
       send: (to, partition, message) => {
         if (message.type === 'TermStampRequest' || message.type === 'TermStampResponse') {
           if (message.type === 'TermStampResponse') {
             stamps.confirmed(message.termStamp, (id) => this.replica(id)?.status().term);
           }
-          return transport.send(to, partition, message);
+          return send(to, partition, message);
         }
         if (message.type === 'HeartbeatResponse') stamps.reported(partition, message.term, message.termStamp);
         const key = this.#keys.get(partition);
         if (key?.replicaId === message.from) raftChecker.sent(key, message);
         else raftChecker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
-        transport.send(to, partition, message);
+        send(to, partition, message);
       },
-    };
+    });
   }
 
   /** Sends a request straight to the router, for tests of the layers below the service. */
@@ -524,6 +523,7 @@ export class SimNode {
     this.#backlog = [];
     world.network.thaw(this.nodeId);
     world.network.detach(this.nodeId);
+    world.sockets?.detach(this.nodeId);
     for (const key of this.#keys.values()) world.raftChecker.crashed(key);
     const listeners = this.#endListeners;
     this.#endListeners = new Set();

@@ -10,6 +10,7 @@ import type { SplitChecker } from '../checkers/split-checker.ts';
 import type { Network } from './network.ts';
 import type { RaftChecker } from '../checkers/raft-checker.ts';
 import type { Scheduler } from './scheduler.ts';
+import type { SocketNetwork } from './sockets/socket-network.ts';
 import type { Trace } from '../trace.ts';
 import type { WatchChecker } from '../checkers/watch-checker.ts';
 
@@ -24,6 +25,8 @@ export interface World {
   readonly keepsBootstrapPlacement?: boolean;
   readonly scheduler: Scheduler;
   readonly network: Network;
+  /** If it is set, nodes run the production transport on it, instead of attaching to `network`. */
+  readonly sockets?: SocketNetwork;
   readonly raftChecker: RaftChecker;
   readonly trace: Trace;
   /** A key of this partition. */

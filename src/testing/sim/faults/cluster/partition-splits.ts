@@ -47,7 +47,7 @@ function attempt(context: FaultContext): void {
   });
 }
 
-function isWideEnough(map: PartitionMap, { id, from, to }: PartitionDescriptor): boolean {
+export function isWideEnough(map: PartitionMap, { id, from, to }: PartitionDescriptor): boolean {
   const family = map.partitions.filter((other) => rootOf(map, other.id) === rootOf(map, id));
   const width = family.reduce((sum, one) => sum + one.to - one.from + 1, 0);
   return (to - from + 1) / 2 >= width * narrowestShare;

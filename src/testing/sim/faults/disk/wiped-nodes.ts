@@ -37,6 +37,10 @@ class WipedNodes implements FaultHooks {
     return { emptied: this.#wiped };
   }
 
+  wipe(node: SimNode): void {
+    this.#wipe(node, this.#context.random.magnitude(50, 5000));
+  }
+
   absentNodes(): readonly NodeId[] {
     return [...this.#absent].map(({ nodeId }) => nodeId);
   }
@@ -63,7 +67,7 @@ class WipedNodes implements FaultHooks {
   #attempt(): void {
     const { world, random, nodes } = this.#context;
     const node = random.pick(nodes);
-    if (node.starts > 0 && world.raftChecker.toleratesLossOf(node.nodeId)) this.#wipe(node, random.magnitude(50, 5000));
+    if (node.starts > 0 && world.raftChecker.toleratesLossOf(node.nodeId)) this.wipe(node);
   }
 
   #wipe(node: SimNode, downMs: number): void {

@@ -25,7 +25,7 @@ export function isolateLeaderOf(context: FaultContext, partitions: readonly Part
   context.onCutOff(leader);
 }
 
-export function isQuiesced({ nodes }: FaultContext, { id }: PartitionDescriptor): boolean {
+export function isQuiesced({ nodes }: Pick<FaultContext, 'nodes'>, { id }: PartitionDescriptor): boolean {
   return nodes.some((node) => {
     const status = node.replica(id)?.status();
     return status?.role === 'leader' && status.quiesced;
