@@ -3,7 +3,7 @@ import type { ReplicaId } from '../../core/raft/types.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { SnapshotTarget } from './snapshot-transfer.ts';
+import type { SnapshotTarget } from './transfer-link.ts';
 
 /** Identifies a replica across all groups. */
 interface Receiver {

@@ -12,6 +12,7 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SnapshotId, SnapshotProgress, SnapshotWanted } from '../../core/ports/snapshot.ts';
+import type { TransferLimits } from './send-window.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { TransferFailures } from './transfer-failures.ts';
@@ -47,12 +48,19 @@ export class SnapshotHost {
 
   constructor(options: SnapshotHostOptions) {
     const { config, map, storage, transport, clock } = options;
-    const { frameBytesMax } = config.transport;
+    const { frameBytesMax, peerQueueBytesMax } = config.transport;
+    const limits: TransferLimits = {
+      ...config.snapshots,
+      bytesPerSecondMax: config.placement.moveBytesPerSecondMax,
+      // The transfers to one peer share its queue, where a failed attempt may have left a window of its own.
+      windowBytesMax: Math.floor(peerQueueBytesMax / 2 / config.snapshots.transfersMax),
+      frameBytesMax,
+    };
     this.#options = options;
     this.#failures = new TransferFailures(clock, options.logger);
     this.#sender = new SnapshotSender({
       clock,
-      limits: { ...config.snapshots, bytesPerSecondMax: config.placement.moveBytesPerSecondMax, frameBytesMax },
+      limits,
       request: (...request) => transport.request(...request),
       roundTripMs: (to) => transport.roundTripMs(to),
       openSnapshot: (partition) => storage.openSnapshot(partition),
@@ -62,7 +70,7 @@ export class SnapshotHost {
     this.#receiver = new SnapshotReceiver({
       clock,
       // Not the limits on keys and values, which may have been higher when a record was written.
-      limits: { ...config.snapshots, nameBytesMax, recordsBytesMax: frameBytesMax },
+      limits: { ...limits, nameBytesMax, recordsBytesMax: frameBytesMax },
       storage,
       spaceRefusal: (bytes) => options.disks.refusal(bytes),
       wants: (snapshot) => this.#wants(snapshot),

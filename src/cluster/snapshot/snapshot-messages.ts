@@ -20,9 +20,11 @@ export interface SnapshotBegin extends SnapshotId {
   readonly configurationIndex: LogIndex;
   readonly configuration: Uint8Array;
   readonly machineState: MachineState;
+  /** The sender can have several messages in flight. Nodes of an earlier version neither send nor read it. */
+  readonly pipelined?: boolean;
 }
 
-/** 'snapshot.chunk'. The next chunk is sent only after the response to this one. */
+/** 'snapshot.chunk'. Unless the `go` response has a window, the next message follows the response to this one. */
 export interface SnapshotChunk extends SnapshotId {
   /** Numbers the chunks of a snapshot from 0. A resumed transfer continues at the number in the `go` response. */
   readonly sequence: number;
@@ -37,12 +39,15 @@ export interface SnapshotChunk extends SnapshotId {
 }
 
 /**
- * 'snapshot.fragment': leading bytes of a chunk that exceeds a frame, because one record does. The chunk follows with
- * the rest. Nodes of an earlier version fail this call, and could not receive such a chunk either.
+ * 'snapshot.fragment': leading bytes of a chunk whose only record is too large for one message. The chunk follows with
+ * the rest. A receiver that has no window gets fragments only if the chunk exceeds a frame, because the earliest
+ * versions fail this call.
  */
 export interface SnapshotFragment extends SnapshotId {
   /** The chunk's sequence number. */
   readonly sequence: number;
+  /** As in the chunk. Nodes of an earlier version omit it. */
+  readonly after?: Uint8Array | null;
   readonly offset: number;
   /** Last, so that the bulk lane does not copy it. */
   readonly records: Uint8Array;
@@ -59,17 +64,37 @@ export interface SnapshotEnd extends SnapshotId {
   readonly total?: number;
 }
 
+/** Continue with chunk `sequence` and the records after the key `after`. Null means from the start. */
+export interface Go {
+  readonly type: 'go';
+  readonly after: Uint8Array | null;
+  readonly sequence: number;
+  /** The bytes that may be in flight. This and the following fields are only for a pipelined transfer. */
+  readonly windowBytes?: number;
+  /** The bytes of that chunk which have arrived in fragments. */
+  readonly offset?: number;
+  /** The bytes of the snapshot that have arrived. */
+  readonly stagedBytes?: number;
+}
+
 export type BeginResponse =
-  /** Continue with chunk `sequence` and the records after the key `after`. Null means from the start. */
-  | { readonly type: 'go'; readonly after: Uint8Array | null; readonly sequence: number }
+  | Go
   /** The receiving replica has caught up by itself. */
   | { readonly type: 'not_needed' }
   /** The receiver is at its limit of concurrent transfers. Retry later. */
   | { readonly type: 'busy' }
   | Refused;
 
-/** `staged`: a chunk is durable at the receiver, or a fragment is in its memory. */
-export type ChunkResponse = { readonly type: 'staged' } | Refused;
+/** A chunk is durable at the receiver, or a fragment is in its memory. The times are for a pipelined transfer. */
+export interface Staged {
+  readonly type: 'staged';
+  /** From the message's arrival until this response. */
+  readonly heldMs?: number;
+  /** The part of that in which it did not wait for earlier messages. */
+  readonly stagingMs?: number;
+}
+
+export type ChunkResponse = Staged | Refused;
 
 export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not_needed' } | Refused;
 
@@ -77,8 +102,8 @@ export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not
 const configurationBytesMax = 64 * 1024;
 
 export const snapshotBeginRpc = snapshotRpc('snapshot.begin', decodeBegin, decodeBeginResponse);
-export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, typeOrRefusal(['staged']));
-export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, typeOrRefusal(['staged']));
+export const snapshotChunkRpc = snapshotRpc('snapshot.chunk', decodeChunk, decodeChunkResponse);
+export const snapshotFragmentRpc = snapshotRpc('snapshot.fragment', decodeFragment, decodeChunkResponse);
 export const snapshotEndRpc = snapshotRpc('snapshot.end', decodeEnd, typeOrRefusal(['installed', 'not_needed']));
 
 function snapshotRpc<Request, Response>(
@@ -110,6 +135,7 @@ function decodeBegin(payload: unknown): SnapshotBegin | undefined {
     configurationIndex: configurationIndex as LogIndex,
     configuration,
     machineState: { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered },
+    ...(payload['pipelined'] === true && { pipelined: true }),
   };
 }
 
@@ -137,9 +163,10 @@ function decodeChunk(payload: unknown): SnapshotChunk | undefined {
 
 function decodeFragment(payload: unknown): SnapshotFragment | undefined {
   if (!isBetweenReplicas(payload)) return undefined;
-  const { sequence, offset, records } = payload;
+  const { sequence, after, offset, records } = payload;
   if (!isCount(sequence) || !isCount(offset) || !isBytes(records)) return undefined;
-  return { ...idOf(payload), sequence, offset, records };
+  if (after !== undefined && after !== null && !isBytes(after)) return undefined;
+  return { ...idOf(payload), sequence, ...(after !== undefined && { after }), offset, records };
 }
 
 function decodeEnd(payload: unknown): SnapshotEnd | undefined {
@@ -152,10 +179,19 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
 
 function decodeBeginResponse(response: unknown): BeginResponse | undefined {
   if (!isFields(response)) return undefined;
-  const { type, after, sequence } = response;
+  const { type, after, sequence, windowBytes, offset, stagedBytes } = response;
   if (type !== 'go') return typeOrRefusal(['not_needed', 'busy'])(response);
   if (!isCount(sequence) || (after !== null && !(after instanceof Uint8Array))) return undefined;
-  return { type, after, sequence };
+  if (windowBytes === undefined) return { type, after, sequence };
+  if (!isCount(windowBytes) || !isCount(offset) || !isCount(stagedBytes)) return undefined;
+  return { type, after, sequence, windowBytes, offset, stagedBytes };
+}
+
+function decodeChunkResponse(response: unknown): ChunkResponse | undefined {
+  if (!isFields(response)) return undefined;
+  const { type, heldMs, stagingMs } = response;
+  if (type === 'staged' && isCount(heldMs) && isCount(stagingMs)) return { type, heldMs, stagingMs };
+  return typeOrRefusal(['staged'])(response);
 }
 
 export function malformed(name: string): Refused {

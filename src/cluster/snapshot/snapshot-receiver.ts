@@ -6,10 +6,11 @@
  * a slow chunk could land in the staging area of the next transfer.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { SnapshotConfig } from '../../config/config.ts';
 import type { Configuration } from '../../core/raft/types.ts';
 import { idOf } from '../../network/rpc/shapes.ts';
 import { OneAtATime } from './one-at-a-time.ts';
+import type { TransferLimits } from './send-window.ts';
+import { hasFreeSlot } from './transfer-slots.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -29,13 +30,14 @@ import {
   type SnapshotBegin,
   type SnapshotChunk,
   type SnapshotEnd,
+  type SnapshotFragment,
 } from './snapshot-messages.ts';
 import { refused, type Refused } from '../../network/rpc/refusal.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface SnapshotReceiverOptions {
   readonly clock: Clock;
-  readonly limits: SnapshotConfig & ChunkLimits;
+  readonly limits: TransferLimits & ChunkLimits;
   readonly storage: SnapshotStaging;
   /** Why the disk cannot take this many more bytes, or undefined if it can. */
   readonly spaceRefusal: (bytes: number) => string | undefined;
@@ -64,12 +66,12 @@ export class SnapshotReceiver {
     server.register(snapshotBeginRpc, (begin, from) => (this.#stopped ? shuttingDown() : this.#begin(from, begin)));
     server.register(snapshotChunkRpc, (chunk, from) => {
       if (this.#stopped) return shuttingDown();
-      return isWithin(limits, chunk) ? this.#chunk(from, chunk) : malformed(snapshotChunkRpc.name);
+      if (!isWithin(limits, chunk)) return malformed(snapshotChunkRpc.name);
+      return this.#inTurn(from, chunk, (reception) => this.#chunk(reception, chunk));
     });
     server.register(snapshotFragmentRpc, (fragment, from) => {
       if (this.#stopped) return shuttingDown();
-      const reception = this.#receptions.get(fragment.partition);
-      return reception?.is(from, fragment) === true ? reception.addFragment(fragment) : noSuchTransfer();
+      return this.#inTurn(from, fragment, (reception) => reception.addFragment(fragment));
     });
     server.register(snapshotEndRpc, (end, from) => {
       if (this.#stopped) return shuttingDown();
@@ -92,7 +94,7 @@ export class SnapshotReceiver {
 
   stop(): void {
     this.#stopped = true;
-    for (const reception of this.#receptions.values()) reception.cancelExpiry();
+    for (const reception of this.#receptions.values()) reception.close();
     this.#receptions.clear();
   }
 
@@ -110,7 +112,8 @@ export class SnapshotReceiver {
         await busy;
         continue;
       }
-      if (this.#isFull(partition)) return { type: 'busy' };
+      // An interrupted transfer would lose its progress if it had to wait for a slot.
+      if (older?.is(node, begin) !== true && !this.#hasSlot(node, partition)) return { type: 'busy' };
       const noSpace = this.#options.spaceRefusal(this.#outstandingBytes(node, begin));
       if (noSpace !== undefined) return refused(noSpace);
       if (older?.is(node, begin)) return older.touched().go();
@@ -141,8 +144,8 @@ export class SnapshotReceiver {
   async #startReception(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginResponse> {
     const { clock, limits, storage } = this.#options;
     const { partition } = begin;
-    this.#receptions.get(partition)?.cancelExpiry();
-    const reception = new SnapshotReception(clock, { node, begin, configuration });
+    this.#receptions.get(partition)?.close();
+    const reception = new SnapshotReception(clock, { node, begin, configuration, limits });
     this.#receptions.set(partition, reception);
     reception.expireAfter(limits.resumeMs, () => this.#expired(reception));
     const started = async (): Promise<BeginResponse> => {
@@ -152,22 +155,41 @@ export class SnapshotReceiver {
     return this.#busy.run(partition, started, (reason) => this.#fail(reception, reason));
   }
 
-  /** Not async, so that a duplicate chunk can be freed while the original is being staged. */
-  #chunk(node: NodeId, chunk: SnapshotChunk): Promise<ChunkResponse> {
-    const { partition, sequence, after, last } = chunk;
+  /** Handles the messages of a pipelined transfer in their order, in whatever order they arrive. */
+  async #inTurn(
+    node: NodeId,
+    message: SnapshotChunk | SnapshotFragment,
+    handle: (reception: SnapshotReception) => ChunkResponse | Promise<ChunkResponse>,
+  ): Promise<ChunkResponse> {
+    const { clock } = this.#options;
+    const { partition } = message;
     const reception = this.#receptions.get(partition);
-    if (!reception?.is(node, chunk)) return Promise.resolve(noSuchTransfer());
+    if (!reception?.is(node, message)) return noSuchTransfer();
+    if (reception.begin.pipelined !== true) return handle(reception);
+    const arrivedAt = clock.monotonicMs();
+    while (reception.isEarly(message) || this.#busy.has(partition)) {
+      if (!reception.isEarly(message)) await this.#busy.settled(partition);
+      else if (!(await reception.early.wait(message.records.length))) return outOfOrder();
+      if (this.#receptions.get(partition) !== reception) return noSuchTransfer();
+    }
+    const turnAt = clock.monotonicMs();
+    const response = await handle(reception);
+    if (response.type !== 'staged') return response;
+    reception.early.advance();
+    const now = clock.monotonicMs();
+    return { type: 'staged', heldMs: Math.round(now - arrivedAt), stagingMs: Math.round(now - turnAt) };
+  }
+
+  #chunk(reception: SnapshotReception, chunk: SnapshotChunk): ChunkResponse | Promise<ChunkResponse> {
+    const { partition, sequence, after, last } = chunk;
     const known = reception.known(sequence, last);
     if (known !== undefined) return known;
-    if (this.#busy.has(partition)) return Promise.resolve(refused('the previous chunk is not staged yet'));
-    if (!reception.continuesAt(sequence, after))
-      return Promise.resolve(refused('the chunk is out of order: restart the transfer'));
-    if (this.#isFull(partition))
-      return Promise.resolve(refused('too many other snapshots are being received: restart the transfer'));
+    if (this.#busy.has(partition)) return refused('the previous chunk is not staged yet');
+    if (!reception.continuesAt(sequence, after)) return outOfOrder();
     const noSpace = this.#options.spaceRefusal(0);
-    if (noSpace !== undefined) return Promise.resolve(refused(noSpace));
+    if (noSpace !== undefined) return refused(noSpace);
     const records = reception.recordsOf(chunk);
-    if (records === undefined) return Promise.resolve(refused('fragments are missing: restart the transfer'));
+    if (records === undefined) return refused('fragments are missing: restart the transfer');
     const staged = this.#stage(reception, chunk, records);
     reception.staging(chunk, staged);
     return staged;
@@ -220,7 +242,7 @@ export class SnapshotReceiver {
   }
 
   #forget(reception: SnapshotReception): void {
-    reception.cancelExpiry();
+    reception.close();
     const { partition } = reception.begin;
     if (this.#receptions.get(partition) === reception) this.#receptions.delete(partition);
   }
@@ -252,18 +274,18 @@ export class SnapshotReceiver {
     return [...this.#receptions.values()].filter(isOther).reduce((sum, one) => sum + one.outstandingBytes, own);
   }
 
-  /**
-   * Whether other partitions use all transfer slots. A transfer that has been idle for longer than the sender's chunk
-   * timeout is interrupted: it can be resumed, but holds no slot.
-   */
-  #isFull(partition: PartitionId): boolean {
+  /** A transfer that has been idle for longer than the sender's chunk timeout is interrupted, and holds no slot. */
+  #hasSlot(node: NodeId, partition: PartitionId): boolean {
     const { chunkTimeoutMs, transfersMax } = this.#options.limits;
-    let taken = 0;
-    for (const [other, reception] of this.#receptions) {
-      if (other !== partition && (this.#busy.has(other) || reception.idleMs() < chunkTimeoutMs)) taken += 1;
-    }
-    return taken >= transfersMax;
+    const holders = [...this.#receptions]
+      .filter(([other, one]) => other !== partition && (this.#busy.has(other) || one.idleMs() < chunkTimeoutMs))
+      .map(([, one]) => ({ peer: one.node, isCrawling: one.throughput.isCrawling }));
+    return hasFreeSlot(holders, node, transfersMax);
   }
+}
+
+function outOfOrder(): Refused {
+  return refused('the chunk is out of order: restart the transfer');
 }
 
 function noSuchTransfer(): Refused {

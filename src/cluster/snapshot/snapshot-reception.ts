@@ -8,6 +8,8 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { refused } from '../../network/rpc/refusal.ts';
+import { EarlyMessages } from './early-messages.ts';
+import type { TransferLimits } from './send-window.ts';
 import type {
   BeginResponse,
   ChunkResponse,
@@ -17,6 +19,7 @@ import type {
   SnapshotEnd,
   SnapshotFragment,
 } from './snapshot-messages.ts';
+import { Throughput } from './transfer-slots.ts';
 
 export interface ReceptionOptions {
   /** The sender. */
@@ -24,6 +27,7 @@ export interface ReceptionOptions {
   readonly begin: SnapshotBegin;
   /** `begin.configuration`, decoded. */
   readonly configuration: Configuration;
+  readonly limits: TransferLimits;
 }
 
 export type SnapshotStaging = Pick<Storage, 'beginSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'>;
@@ -34,6 +38,9 @@ const fragmentedBytesMax = 2 ** 31;
 export class SnapshotReception {
   readonly node: NodeId;
   readonly begin: SnapshotBegin;
+  readonly early: EarlyMessages;
+  readonly throughput: Throughput;
+  readonly #windowBytes: number;
   readonly #configuration: Configuration;
   readonly #clock: Clock;
   #nextSequence = 0;
@@ -49,11 +56,14 @@ export class SnapshotReception {
   ending: Promise<EndResponse> | undefined;
   bytesStaged = 0;
 
-  constructor(clock: Clock, { node, begin, configuration }: ReceptionOptions) {
+  constructor(clock: Clock, { node, begin, configuration, limits }: ReceptionOptions) {
     this.#clock = clock;
     this.node = node;
     // Buffers from the bulk lane are borrowed.
     this.begin = { ...begin, configuration: new Uint8Array(begin.configuration) };
+    this.early = new EarlyMessages(limits.windowBytesMax);
+    this.throughput = new Throughput(clock, limits);
+    this.#windowBytes = limits.windowBytesMax;
     this.#configuration = configuration;
     this.#touchedAt = clock.monotonicMs();
   }
@@ -81,8 +91,18 @@ export class SnapshotReception {
     return other.index < index || (other.index === index && !this.is(node, other));
   }
 
+  /** Begins another attempt. */
   go(): BeginResponse {
-    return { type: 'go', after: this.#last, sequence: this.#nextSequence };
+    this.early.dismiss();
+    const go = { type: 'go', after: this.#last, sequence: this.#nextSequence } as const;
+    if (this.begin.pipelined !== true) return go;
+    const offset = this.#fragmentBytes;
+    return { ...go, windowBytes: this.#windowBytes, offset, stagedBytes: this.bytesStaged + offset };
+  }
+
+  /** Whether messages before this one are still to be handled. */
+  isEarly({ sequence, offset = 0 }: SnapshotChunk | SnapshotFragment): boolean {
+    return sequence > this.#nextSequence || (sequence === this.#nextSequence && offset > this.#fragmentBytes);
   }
 
   /** The response to a chunk that is already staged or being staged. Undefined for a new one. */
@@ -99,16 +119,16 @@ export class SnapshotReception {
     return this.ending === undefined && sequence === this.#nextSequence && sameKey(this.#last, after);
   }
 
-  /** A repeated fragment has the same bytes, and is ignored. The chunk's checksum covers all of them. */
-  addFragment({ sequence, offset, records }: SnapshotFragment): ChunkResponse {
-    if (this.ending !== undefined || sequence !== this.#nextSequence || offset > this.#fragmentBytes) {
+  /** Fragments of different attempts may overlap, with the same bytes. The chunk's checksum covers all of them. */
+  addFragment({ sequence, after = this.#last, offset, records }: SnapshotFragment): ChunkResponse {
+    if (!this.continuesAt(sequence, after) || offset > this.#fragmentBytes) {
       return refused('the fragment is out of order: restart the transfer');
     }
     if (offset + records.length > fragmentedBytesMax) return refused(`a record exceeds ${fragmentedBytesMax} bytes`);
-    if (offset === this.#fragmentBytes) {
-      this.#fragments.push(Buffer.from(records));
-      this.#fragmentBytes += records.length;
-    }
+    const added = records.subarray(this.#fragmentBytes - offset);
+    if (added.length > 0) this.#fragments.push(Buffer.from(added));
+    this.#fragmentBytes += added.length;
+    this.throughput.add(added.length);
     this.touched();
     return { type: 'staged' };
   }
@@ -116,7 +136,8 @@ export class SnapshotReception {
   /** The chunk's records, including its fragments. Undefined if some of those are missing. */
   recordsOf({ offset = 0, records }: SnapshotChunk): Buffer | undefined {
     if (offset === 0) return asBuffer(records);
-    return offset === this.#fragmentBytes ? Buffer.concat([...this.#fragments, records]) : undefined;
+    if (offset > this.#fragmentBytes) return undefined;
+    return Buffer.concat([...this.#fragments, records.subarray(this.#fragmentBytes - offset)]);
   }
 
   /** Before `response` settles, either `staged` is called or the reception ends. */
@@ -128,6 +149,7 @@ export class SnapshotReception {
     this.#nextSequence += 1;
     this.#last = new Uint8Array(last);
     this.#inFlight = undefined;
+    this.throughput.add(bytes - this.#fragmentBytes);
     this.#fragments = [];
     this.#fragmentBytes = 0;
     this.bytesStaged += bytes;
@@ -157,12 +179,14 @@ export class SnapshotReception {
   }
 
   expireAfter(delayMs: number, expire: () => void): void {
-    this.cancelExpiry();
+    this.#cancelExpiry();
     this.#cancelExpiry = this.#clock.after(delayMs, expire);
   }
 
-  cancelExpiry(): void {
+  /** The transfer is over, or another has replaced it. */
+  close(): void {
     this.#cancelExpiry();
+    this.early.dismiss();
   }
 }
 

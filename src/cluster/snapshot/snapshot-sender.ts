@@ -7,15 +7,12 @@ import { unreachable } from '../../base/assert.ts';
 import { ByteRate } from '../../base/byte-rate.ts';
 import { HeldSnapshot } from './held-snapshot.ts';
 import { KeptSnapshots, keyOf } from './kept-snapshots.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import type { StateSnapshot } from '../../core/ports/storage.ts';
-import {
-  SnapshotTransfer,
-  type SnapshotOutcome,
-  type SnapshotTarget,
-  type TransferPorts,
-} from './snapshot-transfer.ts';
+import { SnapshotTransfer } from './snapshot-transfer.ts';
+import type { SnapshotOutcome, SnapshotTarget, TransferPorts } from './transfer-link.ts';
+import { crawlMs, hasFreeSlot, type SlotHolder } from './transfer-slots.ts';
 
 export interface SnapshotSenderOptions extends Omit<TransferPorts, 'rate' | 'onStaged'> {
   /** Opens a consistent view of the durable state. The sender closes it. */
@@ -58,6 +55,9 @@ export class SnapshotSender {
   readonly #kept: KeptSnapshots;
   /** Includes released snapshots until storage has closed them. */
   readonly #open = new Set<HeldSnapshot>();
+  /** The nodes whose last transfer failed. Their next ones count as crawling from the start. */
+  readonly #unresponsive = new Set<NodeId>();
+  #cancelReview: (() => void) | undefined;
   #bytesSent = 0;
   #stopped = false;
 
@@ -146,24 +146,41 @@ export class SnapshotSender {
     await Promise.all([...this.#open].map((held) => held.closed));
   }
 
+  /** A resumable transfer has kept its slot. In the queue, it could outlast `resumeMs` and lose its progress. */
   #startNext(): void {
-    let running = 0;
-    for (const { state } of this.#sendings.values()) if (state.type === 'sending') running += 1;
+    const { clock, limits } = this.#options;
+    let holders = this.#slotHolders();
+    let isAnyQueued = false;
     for (const sending of this.#sendings.values()) {
-      if (this.#stopped || running >= this.#options.limits.transfersMax) return;
-      if (sending.state.type !== 'queued') continue;
-      if (this.#start(sending)) running += 1;
+      const { target, state } = sending;
+      if (this.#stopped || state.type !== 'queued') continue;
+      if (this.#kept.peek(target) !== undefined || hasFreeSlot(holders, target.to.nodeId, limits.transfersMax)) {
+        this.#start(sending);
+        holders = this.#slotHolders();
+      } else isAnyQueued = true;
     }
+    // No event says that a transfer has begun to crawl, or can no longer be resumed.
+    this.#cancelReview?.();
+    this.#cancelReview = isAnyQueued ? clock.after(crawlMs / 4, () => this.#startNext()) : undefined;
   }
 
-  #start(sending: Sending): boolean {
+  #slotHolders(): readonly SlotHolder[] {
+    const holders = this.#kept.all().map(({ target }) => ({ peer: target.to.nodeId, isCrawling: true }));
+    for (const { target, state } of this.#sendings.values()) {
+      if (state.type !== 'sending') continue;
+      const peer = target.to.nodeId;
+      holders.push({ peer, isCrawling: state.transfer.isCrawling || this.#unresponsive.has(peer) });
+    }
+    return holders;
+  }
+
+  #start(sending: Sending): void {
     const { target } = sending;
     let held: HeldSnapshot;
     try {
       held = this.#kept.take(target) ?? this.#openSnapshot(target.partition);
     } catch (error) {
-      this.#pause(sending, { type: 'unreadable', error });
-      return false;
+      return this.#pause(sending, { type: 'unreadable', error });
     }
     const transfer = new SnapshotTransfer(this.#ports, target, held);
     sending.state = { type: 'sending', held, transfer };
@@ -171,7 +188,6 @@ export class SnapshotSender {
       // Otherwise it was cancelled, which has been reported already.
       if (this.#sendings.get(keyOf(target)) === sending) this.#ended(sending, held, outcome);
     });
-    return true;
   }
 
   #openSnapshot(partition: PartitionId): HeldSnapshot {
@@ -182,6 +198,8 @@ export class SnapshotSender {
   }
 
   #ended(sending: Sending, held: HeldSnapshot, outcome: SnapshotOutcome): void {
+    if (outcome.type === 'failed') this.#unresponsive.add(sending.target.to.nodeId);
+    else this.#unresponsive.delete(sending.target.to.nodeId);
     switch (outcome.type) {
       case 'installed':
       case 'not_needed':

@@ -2,7 +2,7 @@
 import type { Logger } from '../../base/logger.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { SnapshotOutcome } from './snapshot-transfer.ts';
+import type { SnapshotOutcome } from './transfer-link.ts';
 
 interface Failures {
   readonly partition: PartitionId;

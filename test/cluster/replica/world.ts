@@ -69,6 +69,7 @@ export class World {
       ...defaults.snapshots,
       pauseFactor: 0,
       bytesPerSecondMax: defaults.placement.moveBytesPerSecondMax,
+      windowBytesMax: 8 * 1024 * 1024,
       ...snapshots,
     };
     this.members = names.map((name, i) => ({ replicaId: (i + 1) as ReplicaId, nodeId: name as NodeId }));

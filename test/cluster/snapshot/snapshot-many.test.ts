@@ -32,6 +32,7 @@ describe('the byte rate', () => {
 describe('several transfers', () => {
   it('run a limited number at a time, in order of request', async () => {
     const world = new World();
+    world.isPipelined = false;
     const partitions = [1, 2, 3, 4] as PartitionId[];
     for (const partition of partitions) world.source(partition);
     const nodes = [n2, n3, n2, n3];
@@ -107,7 +108,7 @@ describe('several transfers', () => {
     const world = new World();
     const later = world.newSender(n3);
     const outcomes: unknown[] = [];
-    world.source(p1, 80);
+    world.source(p1, 80).readMs = 3;
     world.send();
     await world.clock.advance(20);
     world.source().index = 120;

@@ -119,6 +119,37 @@ describe('a receiver', () => {
     expect(scene.node.staging.overlaps).toEqual([]);
   });
 
+  it('holds the early chunks of a pipelined transfer within its window, until the next attempt', async () => {
+    const scene = new Scene();
+    const pipelined = { ...begin, pipelined: true };
+    expect(await scene.ask('begin', pipelined)).toMatchObject({ windowBytes: limits.windowBytesMax });
+    const early = scene.start('chunk', second);
+    const excess = { ...id, sequence: 2, offset: 0, records: new Uint8Array(limits.windowBytesMax) };
+    expect(await scene.ask('fragment', excess)).toEqual(refusal);
+    await scene.ask('begin', pipelined);
+    expect(await early).toEqual(refusal);
+    const again = scene.start('chunk', second);
+    expect(await scene.ask('chunk', first)).toMatchObject(staged);
+    expect((await scene.clock.until(again, 100)).outcome).toMatchObject(staged);
+    const abandoned = scene.start('chunk', { ...second, sequence: 5 });
+    scene.node.receiver.stop();
+    expect(await abandoned).toEqual(refusal);
+  });
+
+  it('joins overlapping fragments of two attempts', async () => {
+    const scene = new Scene();
+    const pipelined = { ...begin, pipelined: true };
+    const part = (offset: number, to?: number) => ({ ...first, offset, records: first.records.subarray(offset, to) });
+    await scene.ask('begin', pipelined);
+    await scene.ask('fragment', part(0, 4));
+    expect(await scene.ask('begin', pipelined)).toMatchObject({ after: null, sequence: 0, offset: 4 });
+    expect(await scene.ask('fragment', { ...part(4, 9), after: key('a') })).toEqual(refusal);
+    await scene.ask('fragment', part(4, 6));
+    await scene.ask('fragment', part(4, 9));
+    expect(await scene.ask('chunk', part(7))).toMatchObject(staged);
+    expect([...scene.node.staging.staged.get(p1)!.keys()]).toEqual(['a', 'b']);
+  });
+
   it('is not ended by the late end of an earlier attempt while chunks are missing', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);

@@ -7,39 +7,67 @@ import { founding, limits, p1, target, World, type Fate } from './snapshot-world
 const installed = { type: 'installed', index: 100 };
 
 describe('a snapshot transfer', () => {
-  it('carries the whole state, its machine state and its configuration, in chunks one after the other', async () => {
-    const world = new World();
-    world.source();
-    expect(world.send()).toBe(true);
-    await world.clock.advance(500);
-    expect(world.outcomes).toEqual([installed]);
-    const [received] = world.node().installed;
-    expect(received).toEqual({
-      partition: p1,
-      state: stateOf(40),
-      machineState: machineState(100, stateOf(40)),
-      request: {
-        type: 'InstallSnapshot',
-        from: 1,
-        to: 2,
-        term: 5,
-        index: 100,
-        snapshotTerm: 2,
-        configuration: { index: 0, configuration: decodeConfiguration(founding) },
-      },
-    });
-    expect(world.kinds()).toEqual(['begin', ...Array<string>(5).fill('chunk'), 'end']);
-    expect(world.chunksUnderWayMax).toBe(1);
-    expect(world.openSnapshots()).toBe(0);
-    expect(world.sender.status().transfers).toEqual([]);
-    expect(world.node().receiver.status()).toEqual([]);
-    expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
+  it.each([true, false])(
+    'carries the whole state, its machine state and its configuration, pipelined: %s',
+    async (isPipelined) => {
+      const world = new World();
+      world.isPipelined = isPipelined;
+      world.source();
+      expect(world.send()).toBe(true);
+      await world.clock.advance(500);
+      expect(world.outcomes).toEqual([installed]);
+      const [received] = world.node().installed;
+      expect(received).toEqual({
+        partition: p1,
+        state: stateOf(40),
+        machineState: machineState(100, stateOf(40)),
+        request: {
+          type: 'InstallSnapshot',
+          from: 1,
+          to: 2,
+          term: 5,
+          index: 100,
+          snapshotTerm: 2,
+          configuration: { index: 0, configuration: decodeConfiguration(founding) },
+        },
+      });
+      expect(world.kinds()).toEqual(['begin', ...Array<string>(5).fill('chunk'), 'end']);
+      expect(world.chunksUnderWayMax).toBe(isPipelined ? 5 : 1);
+      expect(world.openSnapshots()).toBe(0);
+      expect(world.sender.status().transfers).toEqual([]);
+      expect(world.node().receiver.status()).toEqual([]);
+      expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
+    },
+  );
+
+  it('pauses between chunks, in proportion to the time of the busier node', async () => {
+    const spacingAt = async (readMs: number, stagingMs: number): Promise<number> => {
+      const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });
+      world.source(p1, 400).readMs = readMs;
+      world.node().staging.delayMs = stagingMs;
+      world.send();
+      await world.clock.advance(3000);
+      const [before, last] = world.sent.slice(-3, -1);
+      return last!.at - before!.at;
+    };
+    expect([await spacingAt(1, 10), await spacingAt(10, 1), await spacingAt(2, 2)]).toEqual([30, 30, 6]);
   });
 
-  it('pauses between chunks, in proportion to the time that a chunk took', async () => {
+  it('stages chunks in their order if they overtake each other', async () => {
+    const world = new World();
+    world.source();
+    world.fate = ({ payload }) => ({ lateMs: 60 - 10 * Number(payload['sequence'] ?? 5) });
+    world.send();
+    await world.clock.advance(500);
+    expect(world.outcomes).toEqual([installed]);
+    expect([...world.node().installed[0]!.state]).toEqual([...stateOf(40)]);
+  });
+
+  it('pauses for an earlier version in proportion to the time that a chunk took', async () => {
     const pausesAt = async (messageMs: number, roundTripMs?: number): Promise<number[]> => {
       const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });
       world.source();
+      world.isPipelined = false;
       world.roundTripMs = roundTripMs;
       world.fate = () => ({ lateMs: messageMs });
       world.send();
@@ -52,7 +80,7 @@ describe('a snapshot transfer', () => {
     // With its pause, each chunk takes three times its own duration, which is 40 ms longer on the slow link.
     for (const [chunk, ms] of slow.entries()) expect(ms - (quick[chunk] ?? 0)).toBe(3 * 40);
     // A link that is slow by its distance adds no pause.
-    expect(await pausesAt(41, 40)).toEqual(quick.map((ms) => ms + 40));
+    expect(await pausesAt(41, 40)).toEqual(quick.map((ms) => ms / 3 + 40));
   });
 
   it('carries an empty state', async () => {
@@ -140,7 +168,7 @@ describe('an interrupted transfer', () => {
     expect(world.outcomes[1]).toEqual(installed);
     expect(world.node().installed[0]?.state).toEqual(stateOf(40));
     expect(world.node().staging.chunks).toBe(5);
-    expect(world.kinds().filter((kind) => kind === 'chunk')).toHaveLength(fate === 'answer_lost' ? 5 : 6);
+    expect(world.kinds().filter((kind) => kind === 'chunk')).toHaveLength(fate === 'answer_lost' ? 5 : 8);
     expect(world.node().staging.begun).toBe(1);
     expect(world.openSnapshots()).toBe(0);
     expect(world.sender.pinnedIndex(p1)).toBeUndefined();
@@ -156,7 +184,17 @@ describe('an interrupted transfer', () => {
     expect(world.outcomes[1]).toEqual(installed);
     expect(before.equals(unanswered)).toBe(true);
     const memory = records().map(({ buffer }) => buffer);
-    expect(memory.map((buffer) => memory.indexOf(buffer))).toEqual([0, 0, 0, 3, 3, 3]);
+    expect(memory.filter((buffer) => buffer === unanswered.buffer)).toHaveLength(1);
+  });
+
+  it('reuses the buffers of acknowledged chunks', async () => {
+    const world = new World({ bytesPerSecondMax: 200_000 });
+    world.source(p1, 400);
+    world.send();
+    await world.clock.advance(500);
+    expect(world.node().installed[0]?.state).toEqual(stateOf(400));
+    const memory = world.sent.flatMap(({ payload }) => (payload['records'] as Uint8Array | undefined)?.buffer ?? []);
+    expect(new Set(memory).size).toBeLessThan(8);
   });
 
   it('starts over from a new snapshot if it is not resumed in time', async () => {

@@ -6,7 +6,7 @@ import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { InstallOutcome, SnapshotWanted, StagedSnapshot } from '../../../src/core/ports/snapshot.ts';
 import { SnapshotReceiver, type SnapshotReceiverOptions } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
-import type { SnapshotOutcome, SnapshotTarget } from '../../../src/cluster/snapshot/snapshot-transfer.ts';
+import type { SnapshotOutcome, SnapshotTarget } from '../../../src/cluster/snapshot/transfer-link.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { Source, Staging } from './snapshot-fakes.ts';
 import { serve } from '../../network/rpc/serve.ts';
@@ -21,6 +21,7 @@ export const limits = {
   chunkBytes: 1000,
   pauseFactor: 0,
   bytesPerSecondMax: 1_000_000,
+  windowBytesMax: 8 * 1024 * 1024,
   transfersMax: 2,
   chunkTimeoutMs: 100,
   resumeMs: 2000,
@@ -101,6 +102,8 @@ export class World {
   readonly sources = new Map<PartitionId, Source>();
   readonly sent: Sent[] = [];
   fate: (sent: Sent) => Fate = () => 'arrives';
+  /** If false, the sender does not offer a window, or the receivers ignore it, like nodes of an earlier version. */
+  isPipelined = true;
   /** What the sender's transport has measured. */
   roundTripMs: number | undefined;
   /** Unacknowledged chunks by receiver: the current number and the peak. */
@@ -164,7 +167,7 @@ export class World {
         if (fate === 'lost') return;
         const deliver = async () => {
           // As on the bulk lane, the bytes are read from the sender's memory and only lent to the receiver.
-          const lent = structuredClone(payload);
+          const lent = structuredClone(this.isPipelined ? payload : { ...payload, pipelined: undefined });
           const answer = await serve(this.node(to).receiver, kind, lent, from);
           for (const part of Object.values(lent)) if (part instanceof Uint8Array) part.fill(0xdb);
           if (fate !== 'answer_lost') this.clock.after(1, () => resolve(answer));

@@ -58,9 +58,12 @@ describe('transactions at further positions of a session request', () => {
         expect(await run(read, keyAt(position))).toMatchObject({ replayed, result: { results: [{ type: 'value' }] } });
       }
     }
+    const staging = vi.spyOn(StagingArea.prototype, 'stage');
+    onTestFinished(() => staging.mockRestore());
     await rebuild();
     await nodes.until(() => nodes.node('n3').replica(p1)?.machineState().keys === 2, 30_000);
-    expect(nodes.asked).not.toContain('n1>n3 snapshot.fragment');
+    const largestChunkBytes = Math.max(...staging.mock.calls.map(([chunk]) => chunk.length));
+    expect(Math.floor(largestChunkBytes / megabyte.length)).toBe(1);
   });
 
   test('apply once, whichever version gets the retry', async () => {
@@ -85,8 +88,7 @@ describe('a new replica', () => {
     for (let at = 0; at < positions; at += 1) await propose(transactionOf(get('big')), keyAt(at));
     await rebuild();
     await nodes.until(() => nodes.node('n3').replica(p1)?.machineState().remembered === 1, 30_000);
-    // Nodes of earlier versions know no fragments, so a record that fits a frame travels whole.
-    expect(nodes.asked.includes('n1>n3 snapshot.fragment')).toBe(positions === 9);
+    expect(nodes.asked).toContain('n1>n3 snapshot.fragment');
   });
 
   test('whose transfer keeps failing shows the cause in the operations', async () => {
