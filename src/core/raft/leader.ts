@@ -31,6 +31,8 @@ import {
   type ReplicaId,
 } from './types.ts';
 
+const probeBytesMax = 1024;
+
 /** Appends in memory. The next Ready sends and persists all entries proposed since the previous one. */
 export function propose(member: Member, role: Leader, kind: EntryKind, body: Uint8Array): ProposeResult {
   assert(kind === EntryKind.command, 'only commands are proposed');
@@ -247,12 +249,26 @@ function replicate(member: Member, role: Leader): void {
         needsSnapshot(member, to, progress);
         break;
       }
+      if (progress.state === 'probe') {
+        sendEntries(member, { to, progress, entries: probeEntries(member, progress) });
+        break;
+      }
       if (batch?.[0]?.index !== progress.nextIndex) {
         batch = log.entries(progress.nextIndex, log.lastIndex, limits.appendBytesMax);
       }
       sendEntries(member, { to, progress, entries: batch });
     }
   }
+}
+
+/**
+ * A probe may be rejected, and is repeated at every heartbeat response until it is answered. On a thin link, copies of
+ * large entries would pile up, so those wait until the logs are known to match. Small ones, such as a new leader's
+ * no-op, save a round trip.
+ */
+function probeEntries({ log, limits }: Member, { nextIndex }: Progress): readonly Entry[] {
+  const entries = log.entries(nextIndex, log.lastIndex, Math.min(probeBytesMax, limits.appendBytesMax));
+  return (entries[0] as Entry).body.length > probeBytesMax ? [] : entries;
 }
 
 /** The follower's next entry was compacted. The caller sends a snapshot and reports back with `snapshotEnded`. */
