@@ -73,6 +73,15 @@ groups:
           description: Run "flotilla doctor", which names the cause.
           runbook: docs/operations/monitoring.md#fault-tolerance
 
+      - alert: FlotillaNodeUnfitToLead
+        expr: max by (job, peer) (max_over_time(flotilla_node_unfit_to_lead[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Leaders are kept off {{ $labels.peer }}, which keeps failing or is slow.'
+          description: Run "flotilla doctor", which names the cause.
+          runbook: docs/operations/monitoring.md#unfit-nodes
+
       - alert: FlotillaReplicaQuarantined
         expr: flotilla_replicas{state="in_doubt"} > 0
         for: 1m

@@ -31,6 +31,12 @@ const nodeStats = object(
       additionalProperties: { type: 'number', minimum: 0 },
       description: 'The shortest recent round trip to each connected peer, by node id.',
     },
+    unfitToLead: {
+      ...list(object({ nodeId: name, cause: text, remainingMs: count })),
+      description:
+        'The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. The causes ' +
+        'are `stalls`, `disconnects`, `loses_leaderships` and `slow`. More may be added.',
+    },
     descriptors: {
       ...object({ open: count, limit: count }),
       description: 'File descriptors, up to 5 seconds old. Absent if the system reports no limit.',

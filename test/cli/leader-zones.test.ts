@@ -1,6 +1,7 @@
 /** What `doctor` and `status` say about `placement.leaderZones`. The first node of a group leads it. */
 import { expect, test } from 'vitest';
 import { statusLines } from '../../src/cli/cluster/status-lines.ts';
+import { unfitNodeFindings } from '../../src/cli/doctor/leader-fitness-check.ts';
 import { leaderZoneFindings } from '../../src/cli/doctor/leader-zones-check.ts';
 import { statusOf } from './zone-status.ts';
 
@@ -35,4 +36,17 @@ test('status shows the zones as text', () => {
   const text = statusLines({ ...statusOf(inA), leaderZones: ['a', '\u001b[2J'] }).join('\n');
   expect(text).toContain('leader zones: a, ');
   expect(text).not.toContain('\u001b');
+});
+
+test('doctor warns once of each node that leaders stay off, also for a cause that it does not know', () => {
+  const slow = { nodeId: 'n3', cause: 'slow', remainingMs: 14_200 };
+  const stats = [
+    { id: 'n1', reachable: true, unfitToLead: [slow] },
+    { id: 'n2', reachable: true, unfitToLead: [slow, { nodeId: 'n4', cause: 'newer', remainingMs: 1 }] },
+    { id: 'n3', reachable: true },
+  ];
+  expect(unfitNodeFindings({ stats })).toMatchObject([
+    { level: 'warn', message: 'leaders stay off n3, because it responds much more slowly than its peers' },
+    { level: 'warn', message: 'leaders stay off n4, because it is unfit to lead' },
+  ]);
 });

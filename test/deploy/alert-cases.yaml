@@ -452,6 +452,26 @@ tests:
               description: Its keys may be locked. It resolves once all its partitions are available.
               runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
+  - name: n3 stays unfit to lead, and n2 is so only briefly
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_node_unfit_to_lead{job="flotilla",instance="n1",peer="n3",cause="slow"}', values: 1x10 }
+      - { series: 'flotilla_node_unfit_to_lead{job="flotilla",instance="n2",peer="n3",cause="stalls"}', values: 1x10 }
+      - {
+          series: 'flotilla_node_unfit_to_lead{job="flotilla",instance="n1",peer="n2",cause="stalls"}',
+          values: 1 stale,
+        }
+    alert_rule_test:
+      - { alertname: FlotillaNodeUnfitToLead, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaNodeUnfitToLead
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, peer: n3 }
+            exp_annotations:
+              summary: Leaders are kept off n3, which keeps failing or is slow.
+              description: Run "flotilla doctor", which names the cause.
+              runbook: docs/operations/monitoring.md#unfit-nodes
+
   - name: zone a gains a majority, n2 is cut off, and another cluster has only one zone
     interval: 1m
     input_series:

@@ -49,7 +49,7 @@ function layoutFindings({ leaderZones = [], nodes, partitions, metadata }: Obser
       outside.length > 0 &&
         warn(
           `nodes outside ${zones} lead ${counted(outside)}`,
-          `If this lasts, check whether the nodes in those zones are down, draining, lagging or restarting. ${manual}`,
+          `If this lasts, check whether the nodes in those zones are down, draining, lagging or unfit to lead. ${manual}`,
         ),
       unplaced.length > 0 &&
         warn(

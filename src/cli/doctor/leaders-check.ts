@@ -2,6 +2,7 @@
 import { FlotillaError } from '../../client/connect.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { ok, warn, type Check, type Finding } from './finding.ts';
+import { unfitNodeFindings } from './leader-fitness-check.ts';
 import { hasOnePreferredNode, leaderZoneFindings } from './leader-zones-check.ts';
 import type { Observation } from './observe.ts';
 
@@ -9,7 +10,11 @@ export const utilizationMax = 0.9;
 /** A shorter history, as after a start, says nothing about sustained load. */
 const historyMsMin = 60_000;
 
-export const leaders: Check = (observed) => [...layoutFindings(observed), ...leaderZoneFindings(observed)];
+export const leaders: Check = (observed) => [
+  ...layoutFindings(observed),
+  ...unfitNodeFindings(observed),
+  ...leaderZoneFindings(observed),
+];
 
 function layoutFindings({ status, stats, history, partitioning }: Observation): Finding[] {
   const { partitions } = status;

@@ -186,6 +186,8 @@ export interface NodeStats {
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
   /** The shortest recent round trip to each connected peer, by node id. */
   readonly roundTripsMs?: Readonly<Record<string, number>>;
+  /** The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. */
+  readonly unfitToLead?: readonly { readonly nodeId: string; readonly cause: string; readonly remainingMs: number }[];
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };

@@ -3,6 +3,7 @@ import type { OutgoingBody } from '../../api/schemas.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { fieldsOf, isCount, isFields, isListOf } from '../../base/shapes.ts';
+import { decodePenalties } from '../metadata/leader-fitness-messages.ts';
 
 /** The fields that `GET /v1/cluster/stats` returns unchanged take their types from its schema. */
 type Reported = OutgoingBody<'clusterStats'>['nodes'][number];
@@ -28,6 +29,7 @@ export interface NodeMeasurements
       | 'storage'
       | 'transactions'
       | 'roundTripsMs'
+      | 'unfitToLead'
     > {
   readonly certificateExpiresAtMs?: number | undefined;
   readonly tls?: TlsStats | undefined;
@@ -77,6 +79,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     storage: decodeCounts(fields['storage'], 'cachedKeysMax', 'tables', 'openTablesMax'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     roundTripsMs: decodeRoundTrips(fields['roundTripsMs']),
+    unfitToLead: decodePenalties(fields['unfitToLead']),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     tls: decodeTls(fields['tls']),
     auth: decodeAuth(fields['auth']),

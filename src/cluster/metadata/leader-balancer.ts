@@ -3,7 +3,8 @@
  * a rebalance, and it also runs automatically once the cluster has been stable for `placement.evenLeadersAfterMs`.
  *
  * It never moves the metadata group's leader, which serves no keys. Nor does it move a leader out of
- * `placement.leaderZones`, or into them, which `LeaderReturn` does once a node there has caught up.
+ * `placement.leaderZones`, or into them, which `LeaderReturn` does once a node there has caught up. Nodes that are
+ * unfit to lead get no leaders.
  */
 import { sleep } from '../../base/clock.ts';
 import type { Config } from '../../config/config.ts';
@@ -11,6 +12,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import { planLeaderTransfers } from '../placement/planner-leaders.ts';
 import { partitionStatuses, type StatusReports } from '../admin/status.ts';
+import type { LeaderFitness } from './leader-fitness.ts';
 import { catchUpMsMax, chooseLeaderHost, keepsLeadersTogether, type LeaderHostPorts } from './leader-host.ts';
 import { hasCaughtUp, surveyOf } from './leader-return-plan.ts';
 import { preferredNodes } from './leader-zones.ts';
@@ -18,6 +20,7 @@ import type { MetadataState } from './state.ts';
 
 export interface LeaderBalancerPorts extends LeaderHostPorts {
   readonly transfers: LeaderTransfers;
+  readonly fitness: Pick<LeaderFitness, 'unfit'>;
   readonly config: Pick<Config, 'placement'>;
   /** Whether the cluster chooses its own partition count. */
   readonly isAuto: () => boolean;
@@ -44,14 +47,20 @@ export class LeaderBalancer {
   readonly #suspects = new Set<NodeId>();
   /** The node on which leaders are being gathered. It is chosen once, so that a moment's lag does not reverse that. */
   #host: NodeId | undefined;
+  /** The unfit nodes as of the last call of `isDue`. */
+  #unfit: ReadonlySet<NodeId>;
 
   constructor(ports: LeaderBalancerPorts) {
     this.#ports = ports;
+    this.#unfit = ports.fitness.unfit;
   }
 
   /** Whether automatic balancing should take a step now. */
   isDue(): boolean {
-    const { clock, config } = this.#ports;
+    const { clock, config, fitness } = this.#ports;
+    // A node that has recovered gets its share after one period, like one that has restarted.
+    if (fitness.unfit !== this.#unfit) this.postpone();
+    this.#unfit = fitness.unfit;
     return config.placement.evenLeadersAfterMs > 0 && (this.#isBalancing || clock.monotonicMs() >= this.#dueAt);
   }
 
@@ -84,11 +93,13 @@ export class LeaderBalancer {
   }
 
   async #transferOne(isUp: (nodeId: NodeId) => boolean): Promise<LeaderStep> {
-    const { map, transfers, clock, config } = this.#ports;
+    const { map, transfers, fitness, clock, config } = this.#ports;
     const reports = await this.#ports.reports();
-    const eligible = map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
+    const up = map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
     // Without its report, a node's partitions would look leaderless and be transferred away from it.
-    if (!eligible.every((nodeId) => reports.has(nodeId))) return 'blocked';
+    if (!up.every((nodeId) => reports.has(nodeId))) return 'blocked';
+    const fit = up.filter((nodeId) => !fitness.unfit.has(nodeId));
+    const eligible = fit.length > 0 ? fit : up;
     const inZones = preferredNodes(map, config.placement.leaderZones);
     const preferred = eligible.filter((nodeId) => inZones.has(nodeId));
     const hosts = preferred.length > 0 ? preferred : eligible;

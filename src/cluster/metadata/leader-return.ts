@@ -15,8 +15,8 @@ import { notification, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
-import { LeaderBackoff } from './leader-backoff.ts';
 import type { LeaderBalancerPorts } from './leader-balancer.ts';
+import type { LeaderFitness } from './leader-fitness.ts';
 import { catchUpMsMax, keepsLeadersTogether } from './leader-host.ts';
 import {
   gatherReturns,
@@ -36,6 +36,7 @@ export interface LeaderReturnPorts extends LeaderBalancerPorts {
   readonly replicas: Pick<LocalReplicas, 'leader'>;
   /** A peer that has announced its shutdown does not count as connected. */
   readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly fitness: Pick<LeaderFitness, 'unfit' | 'isSuspect' | 'transferFailed'>;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
 }
@@ -60,7 +61,6 @@ const concurrentTransfersMax = 64;
 
 export class LeaderReturn {
   readonly #ports: LeaderReturnPorts;
-  readonly #backoff: LeaderBackoff;
   /** The preferred nodes as of the start of the current check. */
   #preferred: ReadonlySet<NodeId> = new Set();
   /** The monotonic time at which a survey is due even if this node sees no misplaced leader. */
@@ -70,7 +70,6 @@ export class LeaderReturn {
 
   constructor(ports: LeaderReturnPorts) {
     this.#ports = ports;
-    this.#backoff = new LeaderBackoff(ports.clock);
   }
 
   register(server: RpcRegistry): void {
@@ -101,7 +100,6 @@ export class LeaderReturn {
   async #check(): Promise<number> {
     const { map, config, replicas, nodeId, clock } = this.#ports;
     this.#preferred = preferredNodes(map, config.placement.leaderZones);
-    for (const node of this.#preferred) if (!this.#isUp(node)) this.#backoff.disconnected(node);
     const misplacedOn = map.partitions.flatMap(({ id }) => {
       const leader = replicas.leader(id)?.nodeId;
       return leader !== undefined && this.#candidates(id, leader).length > 0 ? [leader] : [];
@@ -131,13 +129,14 @@ export class LeaderReturn {
 
   /** The preferred nodes that should replace `leader`, provided that they have caught up. */
   #candidates(id: PartitionId, leader: NodeId): readonly NodeId[] {
-    const { map, state } = this.#ports;
+    const { map, state, fitness } = this.#ports;
     // A split's copy starts again whenever its parent's leader changes.
     if (this.#preferred.has(leader) || map.forming.some(({ parent }) => parent === id)) return [];
     const holders = map.partition(id)?.replicas.map(({ nodeId }) => nodeId) ?? [];
     // A move takes the leadership away from a replica that it removes.
     const staying = state.moves.get(id)?.record.target ?? holders;
-    return holders.filter((node) => this.#preferred.has(node) && staying.includes(node) && this.#isUp(node));
+    const available = holders.filter((node) => this.#preferred.has(node) && staying.includes(node) && this.#isUp(node));
+    return available.filter((node) => !fitness.isSuspect(node));
   }
 
   /** The candidates for the metadata group that would neither pass it on nor ignore the zones. */
@@ -186,19 +185,18 @@ export class LeaderReturn {
   #choices({ groups }: LeaderSurvey, among: readonly NodeId[]): readonly ReturnChoice[] {
     return groups.map(({ id, leader, replicas }) => {
       const voters = replicas.filter(isWorkingVoter).map(({ nodeId }) => nodeId);
-      const transferees = this.#candidates(id, leader).filter(
-        (node) => among.includes(node) && voters.includes(node) && this.#backoff.mayAttempt(node, id),
-      );
+      const transferees = this.#candidates(id, leader).filter((node) => among.includes(node) && voters.includes(node));
       return { id, leader, transferees };
     });
   }
 
   async #maybeTransfer(partition: PartitionId, to: NodeId): Promise<boolean> {
-    const { transfers, clock, config } = this.#ports;
-    if (!this.#isController() || !this.#isUp(to)) return false;
-    this.#backoff.attempted(to, partition);
+    const { transfers, fitness, clock, config } = this.#ports;
+    if (!this.#isController() || !this.#isUp(to) || fitness.isSuspect(to)) return false;
     const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
-    return (await transfers.transfer({ partition, to, deadlineAt })).type === 'done';
+    const { type } = await transfers.transfer({ partition, to, deadlineAt });
+    if (type === 'not_moved' || type === 'unknown') fitness.transferFailed(to);
+    return type === 'done';
   }
 
   #isController(): boolean {

@@ -92,6 +92,7 @@ export function transfereeOf(
   { configuration, leader, progress }: GroupView,
   target: readonly NodeId[],
   preferred?: ReadonlySet<NodeId>,
+  unfit?: ReadonlySet<NodeId>,
 ): NodeId | undefined {
   const { hosts, voters } = configuration;
   const hostOf = (id: ReplicaId): NodeId => (hosts.get(id) ?? '') as NodeId;
@@ -99,7 +100,8 @@ export function transfereeOf(
   const staying = progress.filter(({ replicaId }) => voters.includes(replicaId) && target.includes(hostOf(replicaId)));
   const active = staying.filter(({ recentlyActive }) => recentlyActive);
   const candidates = active.map(({ replicaId, matchIndex }) => ({ nodeId: hostOf(replicaId), matchIndex }));
-  return chooseTransferee(candidates, preferred);
+  const fit = candidates.filter(({ nodeId }) => unfit?.has(nodeId) !== true);
+  return chooseTransferee(fit.length > 0 ? fit : candidates, preferred);
 }
 
 function hostsOf({ hosts }: Configuration, ids: readonly ReplicaId[]): ReadonlyMap<ReplicaId, NodeId> {

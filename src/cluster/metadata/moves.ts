@@ -17,6 +17,7 @@ import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
 import { BackgroundSteps } from './background-steps.ts';
 import { Headway, type Marks } from './headway.ts';
+import type { LeaderFitness } from './leader-fitness.ts';
 import { preferredNodes } from './leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
 import { awaitsSnapshot, learnersOf, marksOf, obstacleOf, type MoveObstacle } from './move-progress.ts';
@@ -30,6 +31,7 @@ export interface MovesPorts {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
+  readonly fitness: Pick<LeaderFitness, 'unfit'>;
   readonly transfers: LeaderTransfers;
   readonly clock: Clock;
   readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'idleStepMs' | 'leaderZones' | 'moveBytesPerSecondMax'> &
@@ -230,8 +232,9 @@ export class Moves {
     // A preferred node that cannot take over must not block the move.
     const hasFailed = last?.step === step && last.blockedBy !== undefined;
     const preferred = hasFailed ? undefined : preferredNodes(map, limits.leaderZones);
+    const unfit = hasFailed ? undefined : this.#ports.fitness.unfit;
     // A removed leader steps down only after the change, leaving the group briefly leaderless. Transfer first.
-    const transferee = change.type === 'changeVoters' ? transfereeOf(view, target, preferred) : undefined;
+    const transferee = change.type === 'changeVoters' ? transfereeOf(view, target, preferred, unfit) : undefined;
     if (transferee !== undefined) {
       const moved = await transfers.transfer({ partition: id, to: transferee, deadlineAt });
       return this.#setProgress(

@@ -25,6 +25,7 @@ export class ReplicaLeadership {
   /** As of the last `Ready`. Within a turn the core can be ahead of it. */
   #current: Leadership;
   #hasSeenLeader = false;
+  #wasAskedToTransfer = false;
 
   constructor(options: ReplicaLeadershipOptions) {
     this.#options = options;
@@ -48,6 +49,11 @@ export class ReplicaLeadership {
     return this.#hasSeenLeader;
   }
 
+  /** Whether `transfer` has started one since this replica last became the leader. */
+  get wasAskedToTransfer(): boolean {
+    return this.#wasAskedToTransfer;
+  }
+
   leader(): LeaderHint | undefined {
     const { role, leader, term } = this.#current;
     if (role === 'leader') return { nodeId: this.#options.nodeId, term };
@@ -57,15 +63,17 @@ export class ReplicaLeadership {
 
   update(leadership: Leadership): void {
     this.#current = leadership;
+    if (leadership.role === 'leader') this.#wasAskedToTransfer = false;
     if (leadership.leader !== noReplica) this.#hasSeenLeader = true;
   }
 
-  /** Starts a transfer to the replica on `nodeId`. */
-  transfer(nodeId: NodeId): TransferResult {
+  /** Starts a transfer to the replica on `nodeId`. It is aborted after an election timeout and `extraTicks`. */
+  transfer(nodeId: NodeId, extraTicks = 0): TransferResult {
     const { partition, raft, hosts, wake } = this.#options;
     const [to] = hosts.membersOn(nodeId, raft.configuration.configuration);
     if (to === undefined) return { type: 'refused', reason: `${nodeId} has no replica of partition ${partition}` };
-    const result = raft.transferLeadership(to);
+    const result = raft.transferLeadership(to, extraTicks);
+    if (result.type === 'started') this.#wasAskedToTransfer = true;
     wake();
     return result;
   }

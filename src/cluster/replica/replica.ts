@@ -47,7 +47,7 @@ export class Replica implements Driven {
   isWaiting = false;
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
-  readonly leadership: Pick<ReplicaLeadership, 'transfer' | 'transferStanding' | 'successor'>;
+  readonly leadership: Pick<ReplicaLeadership, 'transfer' | 'transferStanding' | 'successor' | 'wasAskedToTransfer'>;
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
   readonly subscriptions: Pick<Components['subscriptions'], 'add'>;

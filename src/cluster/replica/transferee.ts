@@ -7,7 +7,7 @@ export interface ActiveVoter {
 }
 
 /** Writes pause until the transferee has caught up. This many entries may be on their way to a healthy follower. */
-const preferredLagMax = 256;
+export const preferredLagMax = 256;
 
 /** Returns the voter with the longest log, or a preferred one that is close to it. */
 export function chooseTransferee(voters: readonly ActiveVoter[], preferred?: ReadonlySet<NodeId>): NodeId | undefined {

@@ -287,11 +287,11 @@ export class Raft implements RaftCore {
     };
   }
 
-  transferLeadership(to: ReplicaId): TransferResult {
+  transferLeadership(to: ReplicaId, extraTicks = 0): TransferResult {
     const member = this.#member;
     if (member.role.name !== 'leader') return { type: 'not_leader', leader: leaderOf(member) };
     wake(member);
-    const result = transferLeadership(member, member.role, to);
+    const result = transferLeadership(member, member.role, to, extraTicks);
     this.#invariants.check(member);
     return result;
   }

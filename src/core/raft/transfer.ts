@@ -9,8 +9,8 @@
 import { becomeFollower, findProgress, type Leader, type Member, send } from './member.ts';
 import { noReplica, type ReplicaId, type TransferResult } from './types.ts';
 
-/** A new request replaces a transfer in progress. */
-export function transferLeadership(member: Member, role: Leader, to: ReplicaId): TransferResult {
+/** A new request replaces a transfer in progress. `extraTicks` postpones the abort. */
+export function transferLeadership(member: Member, role: Leader, to: ReplicaId, extraTicks = 0): TransferResult {
   const { configuration } = member.membership;
   if (to === member.replicaId) {
     role.transfer = undefined;
@@ -18,7 +18,7 @@ export function transferLeadership(member: Member, role: Leader, to: ReplicaId):
   }
   if (!configuration.voters.includes(to)) return { type: 'refused', reason: `replica ${to} is not a voter` };
   if (role.transfer?.to === to) return { type: 'started' };
-  role.transfer = { to, elapsedTicks: 0, timeoutNowSent: false };
+  role.transfer = { to, elapsedTicks: 0 - extraTicks, timeoutNowSent: false };
   maybeSendTimeoutNow(member, role);
   return { type: 'started' };
 }

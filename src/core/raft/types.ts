@@ -394,7 +394,7 @@ export interface RaftCore {
   /** Everything up to `index` is in the state machine. */
   applied(index: LogIndex): void;
   /** Transfers leadership to another voter (thesis 3.10). */
-  transferLeadership(to: ReplicaId): TransferResult;
+  transferLeadership(to: ReplicaId, extraTicks?: number): TransferResult;
   /**
    * Whether this leader has sent TimeoutNow to `replica` in this term. If so, that replica may still win an election.
    * If not, an aborted transfer to it can have no effect.

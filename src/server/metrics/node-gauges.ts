@@ -5,6 +5,7 @@ import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
 import { transactionGauges } from './transaction-gauges.ts';
+import { unfitGauge } from './unfit-gauge.ts';
 import { zoneGauges } from './zone-gauges.ts';
 
 export class NodeGauges {
@@ -143,6 +144,7 @@ export class NodeGauges {
         ({ sentToPeers }) => sentToPeers.bytes,
       ),
       zoneGauges(registry),
+      unfitGauge(registry),
     ];
   }
 

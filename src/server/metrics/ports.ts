@@ -131,6 +131,7 @@ export interface NodeReadings {
   readonly survival: Survival;
   /** By the id of each connected peer. */
   readonly roundTripsMs: Readonly<Record<string, number>>;
+  readonly unfitToLead: readonly { readonly nodeId: string; readonly cause: string }[];
   readonly restoredKeys: number;
   readonly revokedCertificates: number;
   readonly auth: AuthReadings;

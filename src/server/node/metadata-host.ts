@@ -14,6 +14,7 @@ import { storedMap } from '../../cluster/map/stored-map.ts';
 import { Control } from '../../cluster/metadata/control.ts';
 import { Controller } from '../../cluster/metadata/controller.ts';
 import { LargeTags } from '../../cluster/metadata/large-tags.ts';
+import type { LeaderFitness } from '../../cluster/metadata/leader-fitness.ts';
 import { LeaderReturn } from '../../cluster/metadata/leader-return.ts';
 import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import { mayReturn, metadataPartition } from '../../cluster/map/records.ts';
@@ -45,6 +46,7 @@ export interface MetadataHostOptions {
   readonly local: LeadershipPorts;
   readonly knowledge: LeaderSources & { readonly transport: Pick<Transport, 'request' | 'connected' | 'linked'> };
   readonly transfers: LeaderTransfers;
+  readonly fitness: LeaderFitness;
   readonly reports: () => Promise<StatusReports>;
   /** Postpones the copies of splits. Only an embedded store has one. */
   readonly splitDelay?: SplitDelay | undefined;

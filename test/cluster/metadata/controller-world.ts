@@ -28,6 +28,7 @@ export class ControllerWorld extends MetadataWorld {
   hasBootstrapped = false;
   mostMoves = 0;
   readonly controller = new Controller({
+    fitness: { unfit: new Set() },
     ...this.ports(),
     hasBootstrapped: () => this.hasBootstrapped,
     levelExchange: { raiseAll: () => expect.unreachable('no raise was begun') },

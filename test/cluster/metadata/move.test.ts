@@ -208,6 +208,13 @@ describe('the transferee of a leader that is removed', () => {
     expect(heir({ progress: { 2: match(950), 3: match(900) } }, 'n2', 'n3', 'n4')).toBe('n2');
   });
 
+  test('is unfit to lead only if all that remain are', () => {
+    const view = viewOf({ voters: three, leader: 1, progress: { 2: match(900), 3: match(950) } });
+    const n3 = new Set(names('n3'));
+    expect(transfereeOf(view, names('n2', 'n3'), n3, n3)).toBe('n2');
+    expect(transfereeOf(view, names('n3', 'n4'), n3, n3)).toBe('n3');
+  });
+
   test('is not a replica that is also leaving, unresponsive or still a learner', () => {
     expect(heir({ progress: { 2: match(10) } }, 'n2', 'n4')).toBe('n2');
     expect(heir({ progress: { 3: { recentlyActive: false }, 2: match(10) } }, 'n2', 'n3')).toBe('n2');

@@ -11,6 +11,7 @@ class World extends MetadataWorld {
   /** Runs while this node's leadership is being confirmed. */
   onAsked: () => void | Promise<void> = () => undefined;
   readonly moves = new Moves({
+    fitness: { unfit: new Set() },
     ...this.ports(),
     limits: { ...this.ports().limits, leaderZones: ['near'] },
     isUp: () => true,

@@ -3,6 +3,7 @@ import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import { LeaderFitness } from '../../../cluster/metadata/leader-fitness.ts';
 import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
 import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';
 import type { Config } from '../../../config/config.ts';
@@ -29,6 +30,7 @@ import { DriveLoop } from './drive-loop.ts';
 import { HostedReplicas } from './hosted-replicas.ts';
 import { LedGroups } from './local-groups.ts';
 import { LogBudget } from './log-budget.ts';
+import { OwnLeaderships } from './own-leaderships.ts';
 import { PeerLiveness } from './peer-liveness.ts';
 import type { GroupReadiness } from './readiness.ts';
 import { RemovedReplicas } from './removed-replicas.ts';
@@ -79,12 +81,14 @@ export class GroupHost {
   readonly replicas: HostedReplicas;
   readonly groups: LedGroups;
   readonly peers: PeerLiveness;
+  readonly fitness: LeaderFitness;
   readonly readiness: GroupReadiness;
   readonly replication: ReplicationWatch;
   readonly lifecycle: ReplicaLifecycle;
   readonly quarantined: QuarantinedReplicas;
   readonly #options: GroupHostOptions;
   readonly #stalledWrites: StalledWrites;
+  readonly #leaderships: OwnLeaderships;
   readonly #loop: DriveLoop;
   readonly #ticker: Ticker;
   readonly #termStamps: TermStamps;
@@ -129,6 +133,11 @@ export class GroupHost {
       progressOf: (partition, to) => this.#snapshots.progressOf(partition, to),
     });
 
+    // Keeping leaders off unfit nodes.
+    const fitness = new LeaderFitness({ nodeId, map, transport, peers, clock, logger });
+    this.fitness = fitness;
+    this.#leaderships = new OwnLeaderships({ ...options, replicas: this.replicas, peers, fitness });
+
     // Turns and ticks.
     const onTurn = (): void => {
       admission.turn();
@@ -155,6 +164,11 @@ export class GroupHost {
       termStamps,
       logBudget,
       spentLoads,
+      onStall: () => fitness.ownIncident('stalls'),
+      everySecond: () => {
+        fitness.check();
+        this.#leaderships.shedIfUnfit();
+      },
       wake,
       contain,
     });
@@ -229,7 +243,10 @@ export class GroupHost {
       snapshots: this.#snapshots,
       digests: this.#digests,
       metadata,
-      onLeaderChanged: (partition) => this.#onLeaderChanged(partition),
+      onLeaderChanged: (partition) => {
+        this.#leaderships.leaderChanged(partition);
+        this.#onLeaderChanged(partition);
+      },
       onSplitStep: (partition) => this.#onSplitStep(partition),
       onQuarantined: options.onReplicaQuarantined,
       replication: this.replication,
@@ -257,6 +274,7 @@ export class GroupHost {
     this.#snapshots.register(server);
     this.#digests.register(server);
     this.replication.notices.register(server);
+    this.fitness.register(server);
   }
 
   /** Starts Raft in all groups. The cluster must have completed bootstrap. */
@@ -280,6 +298,7 @@ export class GroupHost {
       leading: () => this.replicas.all().filter((replica) => replica.leader()?.nodeId === nodeId),
       leaving: this.peers.leaving,
       preferred: preferredNodes(map, config.placement.leaderZones),
+      unfit: this.fitness.unfit,
       timeoutMs: raft.handOverTimeoutMs,
       attemptMs: raft.electionTicksMin * raft.tickMs,
     });
@@ -320,6 +339,7 @@ export class GroupHost {
       return this.#termStamps.receive(sender, message);
     }
     const replica = this.replicas.replica(partition);
+    if (replica !== undefined && message.type === 'TimeoutNow') this.#leaderships.offered(partition);
     if (replica?.replicaId === message.to) return replica.receive(sender, message);
     if (this.#removed.isDead(partition, message.to)) {
       return this.#removed.receive(sender, message, { partition, successor: replica });
@@ -349,6 +369,7 @@ export class GroupHost {
   /** The connection to the peer was made or lost. */
   peerChanged(peer: NodeId): void {
     this.peers.connectionChanged(peer);
+    this.fitness.peerChanged(peer);
     this.#termStamps.peerChanged(peer);
     this.replication.peerChanged(peer);
     for (const replica of this.replicas.all()) replica.peerChanged(peer);

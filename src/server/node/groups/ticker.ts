@@ -23,6 +23,9 @@ export interface TickerOptions {
   readonly termStamps: Pick<TermStamps, 'tick'>;
   readonly spentLoads: Pick<SpentLoads, 'tick'>;
   readonly logBudget: Pick<LogBudget, 'tick'>;
+  readonly onStall: () => void;
+  /** For periodic work that needs no timer of its own. */
+  readonly everySecond: () => void;
   readonly wake: (driven: Driven) => void;
   /** See `DriveLoopOptions`. */
   readonly contain: (error: unknown) => boolean;
@@ -32,6 +35,7 @@ export class Ticker implements Driven {
   isWaiting = false;
   readonly #options: TickerOptions;
   #cancel: () => void = () => undefined;
+  #sinceLastSecondMs = 0;
 
   constructor(options: TickerOptions) {
     this.#options = options;
@@ -69,8 +73,9 @@ export class Ticker implements Driven {
   }
 
   #fire(elapsedMs: number): void {
-    const { limits, replicas, peers, termStamps, wake } = this.#options;
+    const { limits, replicas, peers, termStamps, wake, onStall, everySecond } = this.#options;
     const stalled = elapsedMs >= limits.electionTicksMin * limits.tickMs;
+    if (stalled) onStall();
     // Checked once per peer, because there can be hundreds of groups and most are quiesced.
     const disconnected = peers.disconnected();
     for (const replica of replicas()) {
@@ -79,6 +84,10 @@ export class Ticker implements Driven {
     }
     wake(this);
     termStamps.tick();
+    this.#sinceLastSecondMs += elapsedMs;
+    if (this.#sinceLastSecondMs < 1000) return;
+    this.#sinceLastSecondMs = 0;
+    everySecond();
   }
 
   /** Repeated at every tick, because a delayed message from the leader can undo the previous report. */

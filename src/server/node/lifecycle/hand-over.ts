@@ -29,6 +29,8 @@ export interface HandOverOptions {
   readonly leaving: ReadonlySet<NodeId>;
   /** The nodes in `placement.leaderZones`. */
   readonly preferred?: ReadonlySet<NodeId>;
+  /** Nodes that get a leadership only if no other can take it. */
+  readonly unfit?: ReadonlySet<NodeId>;
   readonly timeoutMs: number;
   /** A transfer that takes longer is retried with another node. */
   readonly attemptMs: number;
@@ -60,14 +62,16 @@ interface Attempt {
 
 /** Returns false if there is no possible transferee. */
 function maybeMove(replica: LeadingReplica, attempts: Map<PartitionId, Attempt>, options: HandOverOptions): boolean {
-  const { clock, leaving, attemptMs } = options;
+  const { clock, leaving, unfit = [], attemptMs } = options;
   const now = clock.monotonicMs();
   const last = attempts.get(replica.partition);
   if (last !== undefined && now - last.startedAt < attemptMs && !leaving.has(last.to)) return true;
   const failed = new Set(last === undefined ? [] : [...last.failed, last.to]);
   // There may be time for only one more attempt, so it goes to the most advanced voter.
   const preferred = last === undefined ? options.preferred : undefined;
-  const untried = replica.leadership.successor(new Set([...leaving, ...failed]), preferred);
+  const fit = replica.leadership.successor(new Set([...leaving, ...failed, ...unfit]), preferred);
+  const untried =
+    fit.type === 'found' ? fit : replica.leadership.successor(new Set([...leaving, ...failed]), preferred);
   const successor = untried.type === 'found' ? untried : replica.leadership.successor(leaving);
   if (successor.type !== 'found') return successor.type === 'none_active';
   attempts.set(replica.partition, { to: successor.nodeId, startedAt: now, failed });

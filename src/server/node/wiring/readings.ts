@@ -42,6 +42,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     replication: replicationStatus(map),
     survival: localSurvival(subsystems, host.replication.troubles()),
     roundTripsMs: peerRoundTrips(subsystems),
+    unfitToLead: host.fitness.verdicts(),
     restoredKeys: services.restores.importedKeys,
     revokedCertificates: map.revoked.length,
     auth: {

@@ -156,6 +156,7 @@ export function buildControl(base: Routing) {
     const measured = parts.figures?.();
     const roundTripsMs = peerRoundTrips(base);
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
+    const unfitToLead = host.fitness.verdicts();
     const { leaders, leaderZones } = config.placement;
     const { zone } = config.labels;
     const placement = { leaders, ...(zone !== undefined && { zone }), ...(leaderZones.length > 0 && { leaderZones }) };
@@ -166,6 +167,7 @@ export function buildControl(base: Routing) {
         disk: disks.space,
         transactions,
         roundTripsMs,
+        ...(unfitToLead.length > 0 && { unfitToLead }),
         auth: metadata.auth.figures(),
       }
     );
@@ -186,6 +188,7 @@ export function buildControl(base: Routing) {
     local: { replicas: host.replicas, storage: parts.storage, onFailure: (error) => host.fail(error) },
     knowledge: ports,
     transfers,
+    fitness: host.fitness,
     reports,
     splitDelay: parts.splitDelay,
     identity,

@@ -118,6 +118,10 @@ export class SimNode {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;
   }
 
+  readings(): ReturnType<ComposedNode['readings']> | undefined {
+    return this.#state === 'up' ? this.#start.node?.readings() : undefined;
+  }
+
   activeLevel(): number | undefined {
     return this.servicePorts()?.backend.activeLevel();
   }

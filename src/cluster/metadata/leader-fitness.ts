@@ -1,0 +1,179 @@
+/**
+ * Decides which nodes are unfit to lead: those that keep stalling, disconnecting or losing their leaderships, and those
+ * that are much slower than their peers.
+ *
+ * Every node keeps its own record of its peers, and sends them the penalties in it. A node is unfit while a majority of
+ * the other members penalize it. All nodes therefore reach the same verdict, the unfit one too, and neither a restart
+ * nor a change of controller loses it. A node with a bad network penalizes all its peers, but is outvoted. A healthy
+ * cluster sends nothing.
+ *
+ * Safety does not depend on this module. Neither does liveness: an unfit node still campaigns and votes.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { Logger } from '../../base/logger.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { incidentRpc, penaltiesRpc } from './leader-fitness-messages.ts';
+import { forgivenAfterMs, Penalties, type Penalty, type UnfitCause } from './leader-penalties.ts';
+import { SlowPeers, type SlownessPorts } from './leader-slowness.ts';
+
+export interface LeaderFitnessPorts extends SlownessPorts {
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'linked' | 'roundTripMs'>;
+  /** The other members, and those that have announced their shutdown. */
+  readonly peers: { readonly members: readonly NodeId[]; readonly leaving: ReadonlySet<NodeId> };
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
+}
+
+/** Nodes stall while they start, and reconnect when they bootstrap or join. Neither is an incident. */
+const settleMs = 10_000;
+/** A node that loses many leaderships at once reports one incident. */
+const reportGapMs = 1000;
+/** Penalties are sent when they change, and repeated in case a call was lost. */
+const resendEveryMs = 5000;
+const callTimeoutMs = 5000;
+
+/** A penalty in some node's record, which ends at a time on the local monotonic clock. */
+interface Vote {
+  readonly cause: UnfitCause;
+  readonly endsAt: number;
+}
+
+export class LeaderFitness {
+  readonly #ports: LeaderFitnessPorts;
+  readonly #penalties: Penalties;
+  readonly #slowPeers: SlowPeers;
+  /** By the penalized node, and then by the node that penalizes it. */
+  readonly #votes = new Map<NodeId, Map<NodeId, Vote>>();
+  /** When each member, including this node, was first checked. */
+  #memberSince: ReadonlyMap<NodeId, number> = new Map();
+  readonly #linked = new Set<NodeId>();
+  /** The peers that have not reported an incident since this node's last one. */
+  #excused = new Set<NodeId>();
+  #ownIncidentAt = -Infinity;
+  #sendAt = 0;
+  #unfit: ReadonlySet<NodeId> = new Set();
+
+  constructor(ports: LeaderFitnessPorts) {
+    this.#ports = ports;
+    this.#penalties = new Penalties(ports.clock);
+    this.#slowPeers = new SlowPeers(ports);
+  }
+
+  /** The same object until the verdict changes. */
+  get unfit(): ReadonlySet<NodeId> {
+    return this.#unfit;
+  }
+
+  /** Whether the node is unfit, or this node alone penalizes it. That is reason enough to put off a transfer to it. */
+  isSuspect(nodeId: NodeId): boolean {
+    return this.#unfit.has(nodeId) || this.#penalties.has(nodeId);
+  }
+
+  /** The unfit nodes, each with the penalty whose end will leave too few votes against it. */
+  verdicts(): Penalty[] {
+    const { nodeId: self, peers, clock } = this.#ports;
+    const now = clock.monotonicMs();
+    const members = [self, ...peers.members];
+    const votesMin = Math.floor(peers.members.length / 2) + 1;
+    const verdicts = members.flatMap((nodeId) => {
+      const votes = [...(this.#votes.get(nodeId) ?? [])].filter(([voter]) => members.includes(voter));
+      const deciding = votes.map(([, vote]) => vote).toSorted((one, other) => other.endsAt - one.endsAt)[votesMin - 1];
+      if (deciding === undefined || deciding.endsAt <= now) return [];
+      return { nodeId, cause: deciding.cause, remainingMs: Math.ceil(deciding.endsAt - now) };
+    });
+    // Trouble that most nodes have is the cluster's, and no choice of leaders avoids it.
+    return 2 * verdicts.length > members.length ? [] : verdicts;
+  }
+
+  register(server: RpcRegistry): void {
+    server.register(incidentRpc, ({ cause }, from) => {
+      // Each incident of this node excuses one of each peer, so nodes that are equally busy do not penalize each other.
+      const isRecent = this.#ports.clock.monotonicMs() < this.#ownIncidentAt + forgivenAfterMs;
+      if (!(this.#excused.delete(from) && isRecent)) this.#incident(from, cause);
+      return null;
+    });
+    server.register(penaltiesRpc, (penalties, from) => {
+      this.#count(from, penalties);
+      this.#decide();
+      return null;
+    });
+  }
+
+  /** Call about once per second. */
+  check(): void {
+    const { nodeId, peers, transport, clock } = this.#ports;
+    const now = clock.monotonicMs();
+    this.#memberSince = new Map([nodeId, ...peers.members].map((id) => [id, this.#memberSince.get(id) ?? now]));
+    for (const peer of this.#slowPeers.check(peers.members)) this.#penalties.incident(peer, 'slow');
+    // A node that stays down needs no further reports.
+    const penalties = this.#penalties.running().filter((penalty) => transport.connected(penalty.nodeId));
+    this.#count(nodeId, penalties);
+    if (penalties.length > 0 && now >= this.#sendAt) {
+      this.#sendAt = now + resendEveryMs;
+      for (const peer of peers.members) void tryCall(transport, peer, penaltiesRpc, penalties, callTimeoutMs);
+    }
+    if (this.#votes.size > 0) this.#decide();
+  }
+
+  /** This node has stalled or lost a leadership, which its peers cannot always see. */
+  ownIncident(cause: 'stalls' | 'loses_leaderships'): void {
+    const { nodeId, peers, transport, clock } = this.#ports;
+    const now = clock.monotonicMs();
+    if (!this.#hasSettled(nodeId) || now < this.#ownIncidentAt + reportGapMs) return;
+    this.#ownIncidentAt = now;
+    this.#excused = new Set(peers.members);
+    for (const peer of peers.members) void tryCall(transport, peer, incidentRpc, { cause }, callTimeoutMs);
+  }
+
+  /** The peer did not take over a leadership that it was offered. */
+  transferFailed(peer: NodeId): void {
+    this.#incident(peer, 'loses_leaderships');
+  }
+
+  /** A connection to or from the peer was made or lost. */
+  peerChanged(peer: NodeId): void {
+    const { peers, transport } = this.#ports;
+    if (transport.linked(peer)) {
+      this.#linked.add(peer);
+      this.#penalties.reconnected(peer);
+      // The peer may have restarted, and then knows no penalties.
+      this.#sendAt = 0;
+    } else if (this.#linked.delete(peer) && !peers.leaving.has(peer)) {
+      this.#incident(peer, 'disconnects');
+    }
+  }
+
+  #incident(peer: NodeId, cause: UnfitCause): void {
+    if (!this.#hasSettled(peer)) return;
+    this.#penalties.incident(peer, cause);
+    this.#sendAt = 0;
+  }
+
+  #hasSettled(nodeId: NodeId): boolean {
+    return this.#ports.clock.monotonicMs() >= (this.#memberSince.get(nodeId) ?? Infinity) + settleMs;
+  }
+
+  #count(voter: NodeId, penalties: readonly Penalty[]): void {
+    const { map, clock } = this.#ports;
+    for (const { nodeId, cause, remainingMs } of penalties) {
+      if (nodeId === voter || map.node(nodeId) === undefined) continue;
+      const votes = this.#votes.get(nodeId) ?? new Map<NodeId, Vote>();
+      votes.set(voter, { cause, endsAt: clock.monotonicMs() + remainingMs });
+      this.#votes.set(nodeId, votes);
+    }
+  }
+
+  #decide(): void {
+    const { logger } = this.#ports;
+    const verdicts = this.verdicts();
+    const unfit = new Set(verdicts.map(({ nodeId }) => nodeId));
+    const added = verdicts.filter(({ nodeId }) => !this.#unfit.has(nodeId));
+    const recovered = [...this.#unfit].filter((nodeId) => !unfit.has(nodeId));
+    for (const { nodeId: peer, cause } of added) logger.warn({ peer, cause }, 'node is unfit to lead');
+    for (const peer of recovered) logger.info({ peer }, 'node is fit to lead again');
+    if (added.length + recovered.length > 0) this.#unfit = unfit;
+  }
+}
