@@ -100,6 +100,28 @@ groups:
           description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
           runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
+      - alert: FlotillaScrubOverdue
+        expr: flotilla_scrubs_overdue > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has {{ $value }} replicas whose scrub is overdue.'
+          description: Corruption may go unnoticed. Run "flotilla doctor", which names the cause.
+          runbook: docs/operations/recovery.md#a-scrub-is-overdue
+
+      # Nodes keep the history of scrubs in memory, so restarts of all replicas at once would hide the alert above.
+      - alert: FlotillaScrubNeverEnds
+        expr: >-
+          min_over_time(flotilla_scrubs_pending[3d]) > 0
+          and last_over_time(flotilla_scrubs_pending[1d] offset 3d) > 0
+          and flotilla_scrub_interval_seconds <= 86400
+          unless flotilla_scrubs_overdue > 0
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has not finished scrubbing for three days.'
+          description: The whole cluster restarts before its scrubs end. Raise scrub.bytesPerSecondMax.
+          runbook: docs/operations/recovery.md#a-scrub-is-overdue
+
       - alert: FlotillaDiskFull
         expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
         labels: { severity: critical }

@@ -26,6 +26,18 @@ const nodeStats = object(
       description: 'The keys prefetched since the start, and the data device’s read-ahead. Absent if that is unknown.',
     },
     disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
+    overdueScrubs: {
+      ...object(
+        {
+          count,
+          partition: count,
+          ageMs: { ...count, description: 'The time without a scrub.' },
+          cause: { ...text, description: '`slow`, `left_out` or `failing`. More may be added.' },
+        },
+        { detail: text },
+      ),
+      description: 'The number of the node’s replicas whose scrub is overdue, and the oldest. Absent if there is none.',
+    },
     roundTripsMs: {
       type: 'object',
       additionalProperties: { type: 'number', minimum: 0 },

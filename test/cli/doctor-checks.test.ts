@@ -145,6 +145,18 @@ it.each<[Changes, RegExp]>([
     { stats: { diskReads: { prefetches: 10_000, readAheadBytes: 524_288 } } },
     /^warn read-ahead: n2: .*512 KiB.*blockdev/,
   ],
+  [
+    { stats: { overdueScrubs: { count: 3, partition: 4, ageMs: 3 * 86_400_000, cause: 'slow' } } },
+    /^warn scrubs: n2: partition 4 has not been scrubbed for 3d, and 2 more .*too slowly.*scrub\.bytesPerSecondMax/,
+  ],
+  [
+    { stats: { overdueScrubs: { count: 1, partition: 4, ageMs: 9000, cause: 'left_out', detail: 'it hangs' } } },
+    /^warn scrubs: n2: .*without this node: it hangs .*disk and the network of n2/,
+  ],
+  [
+    { stats: { overdueScrubs: { count: 1, partition: 0, ageMs: 9000, cause: 'failing', detail: 'too few' } } },
+    /^warn scrubs: n2: the metadata group .*failed: too few .*majority/,
+  ],
   [{ stats: { timeMs: nowMs + 5000 } }, /^warn clocks: n2 is 5 s ahead of n1.*NTP/],
 ])('%j gives one finding, with advice', (changes, expected) => {
   expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
@@ -220,7 +232,7 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(10).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(11).fill(expect.stringMatching(`^skip .*${advice}`)));
 });
 
 /** The one partition is healthy. The metadata group is on n4, n5 and so on. */

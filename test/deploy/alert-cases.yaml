@@ -215,6 +215,42 @@ tests:
               description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
               runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
+  - name: scrubs are overdue
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_scrubs_overdue{job="flotilla",instance="n1"}', values: 2x9 }
+      - { series: 'flotilla_scrubs_overdue{job="flotilla",instance="n2"}', values: 1 1 0x7 }
+    alert_rule_test:
+      - { alertname: FlotillaScrubOverdue, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaScrubOverdue
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 has 2 replicas whose scrub is overdue.
+              description: Corruption may go unnoticed. Run "flotilla doctor", which names the cause.
+              runbook: docs/operations/recovery.md#a-scrub-is-overdue
+
+  - name: n1 restarts before its scrubs end, n2 after them, and n3 scrubs weekly
+    interval: 12h
+    input_series:
+      - { series: 'flotilla_scrubs_pending{job="flotilla",instance="n1"}', values: 3 1 3 1 3 1 3 }
+      - { series: 'flotilla_scrubs_pending{job="flotilla",instance="n2"}', values: 3 0 3 0 3 0 3 }
+      - { series: 'flotilla_scrubs_pending{job="flotilla",instance="n3"}', values: 3x6 }
+      - { series: 'flotilla_scrub_interval_seconds{job="flotilla",instance="n1"}', values: 86400x6 }
+      - { series: 'flotilla_scrub_interval_seconds{job="flotilla",instance="n2"}', values: 86400x6 }
+      - { series: 'flotilla_scrub_interval_seconds{job="flotilla",instance="n3"}', values: 604800x6 }
+    alert_rule_test:
+      - { alertname: FlotillaScrubNeverEnds, eval_time: 60h, exp_alerts: [] }
+      - alertname: FlotillaScrubNeverEnds
+        eval_time: 72h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 has not finished scrubbing for three days.
+              description: The whole cluster restarts before its scrubs end. Raise scrub.bytesPerSecondMax.
+              runbook: docs/operations/recovery.md#a-scrub-is-overdue
+
   - name: writes are refused once
     interval: 1m
     input_series:

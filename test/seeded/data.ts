@@ -2,11 +2,16 @@
 import { sessionName, sessionRequestName } from '../../src/core/kv/sessions.ts';
 import { unconditional } from '../../src/core/kv/types.ts';
 import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
+import type { Replica } from '../../src/cluster/replica/replica.ts';
+import { DigestJobs } from '../../src/cluster/scrub/digest-jobs.ts';
+import { defaults } from '../../src/config/config.ts';
 import type { LogIndex } from '../../src/core/raft/types.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { named, Partition, put } from '../core/kv/partition.ts';
 import { World, type Asked } from '../cluster/replica/world.ts';
+import { VirtualClock } from '../cluster/virtual-clock.ts';
+import { serveNow } from '../network/rpc/serve.ts';
 import {
   append,
   del,
@@ -244,6 +249,36 @@ export const stories: readonly Story[] = [
     },
     without: true,
     planted: false,
+  },
+  {
+    bug: 'slices-confused',
+    title: "a late request for an earlier slice of an idle partition gets that slice's digest taken for the next one",
+    run: async () => {
+      const storage = await openMemoryStorage({ automatic: true });
+      await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));
+      storage.stageState(p1, [putValue('a', 'one')], stateOf({ a: 'one' }, 1));
+      await settled(storage);
+      const replica = {
+        partition: p1,
+        replicaId: 2,
+        hostOf: () => n1,
+        status: () => ({ term: 1 }),
+        machineState: () => ({ appliedIndex: 1 }),
+      } as unknown as Replica;
+      const clock = new VirtualClock();
+      const ignore = (): void => undefined;
+      const events = { onRoundEnded: ignore, onDiffers: ignore, onFailure: ignore };
+      const jobs = new DigestJobs({ clock, limits: defaults.scrub, storage, replica: () => replica, ...events });
+      const ask = (kind: string, from: string): unknown => {
+        const slice = { from: Buffer.from(from), bytesMax: 1 };
+        return serveNow(jobs, kind, { partition: p1, from: 1, to: 2, term: 1, index: 1, slice }, n1);
+      };
+      ask('digest.begin', '');
+      await clock.advance(1000);
+      return (ask('digest.result', 'z') as { readonly type: string }).type;
+    },
+    without: 'refused',
+    planted: 'taken',
   },
   {
     bug: 'session-recreated',

@@ -115,6 +115,25 @@ export function digestContract(name: string, makeHarness: () => StorageHarness):
       expect(await digestAt(last)).toEqual(apart);
     });
 
+    test('slices cover every record once, and do not depend on the size of a read', async () => {
+      apply(storage, 1, last);
+      const sliceAt = async (from: Uint8Array, readBytes: number) => {
+        const reading = await readingOf(storage, last);
+        reading.restrict({ from, bytesMax: 200 });
+        return { digest: await digestOf(reading, readBytes), resumeAt: reading.resumeAt() };
+      };
+      const records: number[] = [];
+      for (let from: Uint8Array | undefined = bytes(''); from !== undefined;) {
+        const slice = await sliceAt(from, 1);
+        expect(await sliceAt(from, 10_000)).toEqual(slice);
+        expect(slice.digest.miscounted).toBeUndefined();
+        records.push(slice.digest.records);
+        from = slice.resumeAt;
+      }
+      expect(records.length).toBeGreaterThan(2);
+      expect(records.reduce((sum, count) => sum + count)).toBe((await digestAt(last)).records);
+    });
+
     test('a barrier captures exactly its index, even if more changes follow in the same turn', async () => {
       apply(storage, 1, 12);
       await settled(storage);

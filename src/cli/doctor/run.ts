@@ -13,6 +13,7 @@ import { observe, type Observation } from './observe.ts';
 import { partitions } from './partitions-check.ts';
 import { queues } from './queue-check.ts';
 import { readAhead } from './read-ahead-check.ts';
+import { scrubs } from './scrub-check.ts';
 import { tokens } from './token-check.ts';
 import { observeDirectories, withTrust } from './trust-checks.ts';
 import { zones } from './zone-check.ts';
@@ -40,6 +41,7 @@ const checks = {
   descriptors,
   clocks,
   queues,
+  scrubs,
 };
 
 export function diagnose(observed: Observation): NamedFinding[] {

@@ -188,6 +188,15 @@ export interface NodeStats {
   readonly roundTripsMs?: Readonly<Record<string, number>>;
   /** The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. */
   readonly unfitToLead?: readonly { readonly nodeId: string; readonly cause: string; readonly remainingMs: number }[];
+  /** The number of the node's replicas whose scrub is overdue, and the oldest. Absent if there is none. */
+  readonly overdueScrubs?: {
+    readonly count: number;
+    readonly partition: number;
+    readonly ageMs: number;
+    /** `slow`, `left_out` or `failing`. More may be added. */
+    readonly cause: string;
+    readonly detail?: string;
+  };
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };

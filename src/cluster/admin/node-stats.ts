@@ -26,6 +26,7 @@ export interface NodeMeasurements
       | 'disk'
       | 'diskReads'
       | 'descriptors'
+      | 'overdueScrubs'
       | 'storage'
       | 'transactions'
       | 'roundTripsMs'
@@ -76,6 +77,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
+    overdueScrubs: decodeOverdueScrubs(fields['overdueScrubs']),
     storage: decodeCounts(fields['storage'], 'cachedKeysMax', 'tables', 'openTablesMax'),
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     roundTripsMs: decodeRoundTrips(fields['roundTripsMs']),
@@ -91,6 +93,13 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
 function decodeRoundTrips(payload: unknown): Record<string, number> | undefined {
   const isMs = (ms: unknown): boolean => typeof ms === 'number' && ms >= 0 && ms < Infinity;
   return isFields(payload) && Object.values(payload).every(isMs) ? (payload as Record<string, number>) : undefined;
+}
+
+function decodeOverdueScrubs(payload: unknown): NodeMeasurements['overdueScrubs'] {
+  const counts = decodeCounts(payload, 'count', 'partition', 'ageMs');
+  const { cause, detail } = fieldsOf(payload);
+  if (counts === undefined || typeof cause !== 'string') return undefined;
+  return { ...counts, cause, ...(typeof detail === 'string' && { detail }) };
 }
 
 function decodeTls(payload: unknown): TlsStats | undefined {

@@ -1,7 +1,7 @@
 /**
- * Runs a node's digest jobs, for its own rounds and for remote leaders. One runs at a time, because each holds back
- * LevelDB's compaction and all share one rate limit. The latest job of each partition is kept: a replica accepts that
- * it differs only after checking the claim against a digest that it computed itself.
+ * Runs a node's digest jobs, for its own rounds and for remote leaders. They share one rate limit and run side by side,
+ * so that no leader waits for another one's round. The latest job of each partition is kept: a replica accepts that it
+ * differs only after checking the claim against a digest that it computed itself.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
@@ -20,7 +20,9 @@ import {
   type DigestId,
   type DigestResultResponse,
 } from './digest-messages.ts';
-import { DigestJob } from './digest-job.ts';
+import { DigestJob, type DigestTarget } from './digest-job.ts';
+import type { RoundReport } from './scrub-history.ts';
+import { isSameSlice } from './slices.ts';
 import { isMajority } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
@@ -34,8 +36,7 @@ export interface DigestJobsOptions {
   readonly limits: ScrubConfig;
   readonly storage: Pick<Storage, 'openBarrier'>;
   readonly replica: (partition: PartitionId) => Replica | undefined;
-  /** A leader has compared all replicas of the partition. */
-  readonly onCompared: (partition: PartitionId) => void;
+  readonly onRoundEnded: (partition: PartitionId, report: RoundReport) => void;
   /** The local replica differs from a majority. */
   readonly onDiffers: (partition: PartitionId, reason: string) => void;
   readonly onFailure: (error: unknown) => void;
@@ -44,20 +45,19 @@ export interface DigestJobsOptions {
 interface LatestJob {
   readonly replicaId: ReplicaId;
   readonly job: DigestJob;
-}
-
-interface RunningJob {
-  readonly partition: PartitionId;
-  readonly job: DigestJob;
   /** Cancels the timer that ends the job when its leader stops polling. */
   cancelTimer: () => void;
 }
+
+/** A leader runs one round at a time, so only a large cluster or a disk that hangs reaches this. */
+const jobsMax = 8;
 
 export class DigestJobs {
   readonly #options: DigestJobsOptions;
   readonly #rate: ByteRate;
   readonly #newest = new Map<PartitionId, LatestJob>();
-  #running: RunningJob | undefined;
+  /** The jobs that still use storage. */
+  readonly #running = new Set<DigestJob>();
   #stopped = false;
 
   constructor(options: DigestJobsOptions) {
@@ -66,18 +66,24 @@ export class DigestJobs {
     this.#rate = new ByteRate(clock, { bytesPerSecondMax: limits.bytesPerSecondMax, burstBytes: limits.pieceBytes });
   }
 
-  /** Starts a job, unless one is running or the replica has applied past `index`. */
-  take(replica: Pick<Replica, 'partition' | 'replicaId'>, index: LogIndex): DigestJob | 'busy' | 'passed' {
+  /** Starts a job, unless too many are running or the replica has applied past the index. */
+  take(replica: Replica, target: DigestTarget): DigestJob | 'busy' | 'passed' {
     const { clock, limits, storage, onFailure } = this.#options;
     const { partition, replicaId } = replica;
-    if (this.#running !== undefined || this.#stopped) return 'busy';
-    const barrier = storage.openBarrier(partition, index);
+    // That job belongs to an abandoned round whose 'digest.end' was lost.
+    this.#newest.get(partition)?.job.cancel();
+    if (this.#running.size >= jobsMax || this.#stopped) return 'busy';
+    const barrier = storage.openBarrier(partition, target.index);
     if (barrier === undefined) return 'passed';
-    const job = new DigestJob({ clock, limits, rate: this.#rate, onFailure }, index, barrier);
-    const running = { partition, job, cancelTimer: () => undefined };
-    this.#running = running;
-    this.#newest.set(partition, { replicaId, job });
-    void job.ended.then(() => this.#ended(running));
+    const appliedIndex = (): number => replica.machineState().appliedIndex;
+    const job = new DigestJob({ clock, limits, rate: this.#rate, appliedIndex, onFailure }, target, barrier);
+    const latest: LatestJob = { replicaId, job, cancelTimer: () => undefined };
+    this.#running.add(job);
+    this.#newest.set(partition, latest);
+    void job.ended.then(() => {
+      latest.cancelTimer();
+      this.#running.delete(job);
+    });
     return job;
   }
 
@@ -90,16 +96,15 @@ export class DigestJobs {
 
   /** The local replica has ended. */
   end(partition: PartitionId): void {
-    if (this.#running?.partition === partition) this.#running.job.cancel();
+    this.#newest.get(partition)?.job.cancel();
     this.#newest.delete(partition);
   }
 
   /** Resolves once no job uses storage. */
   async stop(): Promise<void> {
     this.#stopped = true;
-    const job = this.#running?.job;
-    job?.cancel();
-    await job?.ended;
+    for (const job of this.#running) job.cancel();
+    await Promise.all([...this.#running].map(({ ended }) => ended));
   }
 
   /** A request must address the replica on this node, and come from a node that may be its leader. */
@@ -114,21 +119,18 @@ export class DigestJobs {
   }
 
   #begin(id: DigestId): DigestBeginResponse {
-    const { partition, to: replicaId, index } = id;
-    const known = this.#jobOf(id);
-    if (known !== undefined && known === this.#running?.job) return { type: 'begun' };
-    // That job belongs to an abandoned round whose 'digest.end' was lost.
-    if (this.#running?.partition === partition) this.#running.job.cancel();
-    const job = this.take({ partition, replicaId }, index);
+    const replica = this.#options.replica(id.partition) as Replica;
+    const isRepeated = this.#jobOf(id)?.status.type === 'reading';
+    const job = isRepeated ? undefined : this.take(replica, { index: id.index, slice: id.slice });
     if (job === 'busy' || job === 'passed') return { type: job };
-    this.#keepAlive(job);
-    return { type: 'begun' };
+    this.#keepAlive(id.partition);
+    return { type: 'begun', knowsSlices: true };
   }
 
   #result(id: DigestId): DigestResultResponse {
     const job = this.#jobOf(id);
     if (job === undefined) return refused(`no digest job for index ${id.index} on this node`);
-    this.#keepAlive(job);
+    this.#keepAlive(id.partition);
     const { status } = job;
     switch (status.type) {
       case 'reading':
@@ -143,8 +145,11 @@ export class DigestJobs {
   }
 
   #end(end: DigestEnd): DigestEndResponse {
-    this.#jobOf(end)?.cancel();
-    if (end.compared) this.#options.onCompared(end.partition);
+    const { partition, compared, next, problem } = end;
+    const job = this.#jobOf(end);
+    job?.cancel();
+    const tookPart = job?.status.type === 'taken';
+    this.#options.onRoundEnded(partition, { reached: compared ? 'ended' : next, tookPart, problem });
     return { type: 'ended' };
   }
 
@@ -164,23 +169,20 @@ export class DigestJobs {
     return { type: 'believed' };
   }
 
-  #jobOf({ partition, to, index }: DigestId): DigestJob | undefined {
+  #jobOf({ partition, to, index, slice }: DigestId): DigestJob | undefined {
     const latest = this.#newest.get(partition);
-    return latest?.replicaId === to && latest.job.index === index ? latest.job : undefined;
+    if (latest?.replicaId !== to) return undefined;
+    const { target } = latest.job;
+    return target.index === index && isSameSlice(target.slice, slice) ? latest.job : undefined;
   }
 
   /** The leader still wants the result, so restart the idle timer. */
-  #keepAlive(job: DigestJob): void {
-    const running = this.#running;
-    if (running?.job !== job) return;
-    running.cancelTimer();
+  #keepAlive(partition: PartitionId): void {
+    const latest = this.#newest.get(partition);
+    if (latest === undefined || !this.#running.has(latest.job)) return;
+    latest.cancelTimer();
     const { clock, limits } = this.#options;
-    running.cancelTimer = clock.after(limits.silenceMs, () => job.cancel());
-  }
-
-  #ended(running: RunningJob): void {
-    running.cancelTimer();
-    if (this.#running === running) this.#running = undefined;
+    latest.cancelTimer = clock.after(limits.silenceMs, () => latest.job.cancel());
   }
 }
 

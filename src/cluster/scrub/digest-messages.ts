@@ -4,19 +4,27 @@
  */
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { BetweenReplicas } from '../../core/ports/ids.ts';
-import { isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
+import { fieldsOf, isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { idOf, isBetweenReplicas, isBytesUpTo, isReplicaId } from '../../network/rpc/shapes.ts';
-import type { StateDigest } from '../../core/ports/storage.ts';
+import type { StateDigest, StateSlice } from '../../core/ports/storage.ts';
 import { refused, typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
+import type { ScrubPosition } from './slices.ts';
 
 /** Part of every request, and all of 'digest.begin' and 'digest.result'. States are compared at `index`. */
-export type DigestId = BetweenReplicas;
+export interface DigestId extends BetweenReplicas {
+  /** Absent for the whole state. Safety: all slices of an idle group have one index, so a job is named by both. */
+  readonly slice?: StateSlice;
+}
 
 /** 'digest.end': the round is over. */
 export interface DigestEnd extends DigestId {
-  /** The round was completed, so it need not be repeated soon. */
+  /** The round has completed a scrub, so it need not be repeated soon. */
   readonly compared: boolean;
+  /** The round has completed a slice, and the scrub continues here. */
+  readonly next?: ScrubPosition;
+  /** Why the round failed, or left out the receiver. */
+  readonly problem?: string;
 }
 
 /** 'digest.differs': sent to a replica whose digest differs from the majority's. */
@@ -28,8 +36,9 @@ export interface DigestDiffers extends DigestId {
 }
 
 export type DigestBeginResponse =
-  | { readonly type: 'begun' }
-  /** The node is computing another digest. Retry later. */
+  /** Without `knowsSlices`, the node is of an older release: it reads the whole state, and never reports a stall. */
+  | { readonly type: 'begun'; readonly knowsSlices?: true }
+  /** The node is computing too many other digests. Retry later. */
   | { readonly type: 'busy' }
   /** The replica has applied past the index. */
   | { readonly type: 'passed' }
@@ -50,6 +59,8 @@ const sumBytesMax = 64;
 /** Far more than any group has. */
 const holdersMax = 1000;
 const textCharactersMax = 500;
+/** A digest holds the length of each key in 16 bits. */
+const positionBytesMax = 2 ** 16;
 
 const malformedReply = refused('malformed request');
 
@@ -57,7 +68,7 @@ const malformedReply = refused('malformed request');
 export const digestBeginRpc: Rpc<DigestId, DigestBeginResponse> = {
   name: 'digest.begin',
   decodeRequest: decodeDigestId,
-  decodeResponse: typeOrRefusal(['begun', 'busy', 'passed']),
+  decodeResponse: decodeDigestBeginResponse,
   malformedReply,
   shutdownReply: () => refused('the node is shutting down'),
 };
@@ -85,21 +96,44 @@ export const digestDiffersRpc: Rpc<DigestDiffers, DigestDiffersResponse> = {
 };
 
 export function decodeDigestId(payload: unknown): DigestId | undefined {
-  return isBetweenReplicas(payload) ? idOf(payload) : undefined;
+  if (!isBetweenReplicas(payload)) return undefined;
+  if (payload['slice'] === undefined) return idOf(payload);
+  const { from, bytesMax } = fieldsOf(payload['slice']);
+  if (!isBytesUpTo(from, positionBytesMax) || !isCount(bytesMax)) return undefined;
+  return { ...idOf(payload), slice: { from: Buffer.from(from), bytesMax } };
+}
+
+/** It is kept for long, so it is copied out of its frame. */
+export function decodePosition(payload: unknown): ScrubPosition | undefined {
+  const { from, bytesLeft } = fieldsOf(payload);
+  return isBytesUpTo(from, positionBytesMax) && isCount(bytesLeft) ? { from: Buffer.from(from), bytesLeft } : undefined;
+}
+
+function decodeDigestBeginResponse(response: unknown): DigestBeginResponse | undefined {
+  const { type, knowsSlices } = fieldsOf(response);
+  if (type === 'begun' && knowsSlices === true) return { type, knowsSlices };
+  return typeOrRefusal(['begun', 'busy', 'passed'])(response);
 }
 
 export function decodeDigestEnd(payload: unknown): DigestEnd | undefined {
-  if (!isBetweenReplicas(payload)) return undefined;
-  const { compared } = payload;
-  return typeof compared === 'boolean' ? { ...idOf(payload), compared } : undefined;
+  const id = decodeDigestId(payload);
+  const { compared, next: position, problem } = fieldsOf(payload);
+  if (id === undefined || typeof compared !== 'boolean') return undefined;
+  const next = decodePosition(position);
+  return {
+    ...id,
+    compared,
+    ...(next !== undefined && { next }),
+    ...(typeof problem === 'string' && { problem: problem.slice(0, textCharactersMax) }),
+  };
 }
 
 export function decodeDigestDiffers(payload: unknown): DigestDiffers | undefined {
-  if (!isBetweenReplicas(payload)) return undefined;
-  const { version, sum, holders } = payload;
-  if (!isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
+  const id = decodeDigestId(payload);
+  const { version, sum, holders } = fieldsOf(payload);
+  if (id === undefined || !isCount(version) || !isBytesUpTo(sum, sumBytesMax)) return undefined;
   if (!isListOf(holders, isReplicaId) || holders.length > holdersMax) return undefined;
-  return { ...idOf(payload), version, sum, holders };
+  return { ...id, version, sum, holders };
 }
 
 export function encodeDigestResult(response: DigestResultResponse): Fields {

@@ -1,5 +1,5 @@
 /**
- * One comparison of all replicas of a group, run by its leader.
+ * One comparison of all replicas of a group, or of one slice of them, run by its leader.
  *
  * States are compared at the last index of the leader's log. No member can be past it when the round starts, and in an
  * idle group all are there already. Each member captures its state at exactly that index and reads it at its own pace,
@@ -7,6 +7,9 @@
  *
  * The state at an index is the same on all replicas under any leader, so a change of leader or membership cannot cause
  * a false alarm. The round is still abandoned after either, because it is then unclear which replicas are a majority.
+ *
+ * A round has no time limit. A member that is silent or reports a stall is left out, and so is one that is far slower
+ * than a majority that agrees.
  */
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
@@ -19,11 +22,12 @@ import {
   type DigestId,
   type DigestResultResponse,
 } from './digest-messages.ts';
-import type { DigestJobStatus } from './digest-job.ts';
-import { isMajority, verdictOf, type ReplicaDigest, type Verdict } from './digest-verdict.ts';
+import type { ScrubPosition } from './slices.ts';
+import type { DigestJobStatus, DigestTarget } from './digest-job.ts';
+import { hasMajority, isMajority, verdictOf, type ReplicaDigest, type Verdict } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { StateDigest } from '../../core/ports/storage.ts';
+import type { StateDigest, StateSlice } from '../../core/ports/storage.ts';
 import { tryCall, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
 
 /** The leader's view of a group. */
@@ -49,7 +53,15 @@ export interface RoundPorts {
   readonly request: Caller['request'];
   /** Undefined if this node does not lead the group. */
   readonly group: () => LedGroup | undefined;
-  readonly takeOwn: (index: LogIndex) => OwnDigestJob | 'busy' | 'passed';
+  readonly takeOwn: (target: DigestTarget) => OwnDigestJob | 'busy' | 'passed';
+}
+
+export interface RoundTask {
+  readonly partition: PartitionId;
+  /** Absent for the whole state. `bytesLeft` is that of the scrub's position. */
+  readonly part?: { readonly slice: StateSlice; readonly bytesLeft: number } | undefined;
+  /** A member that cannot begin just now is left out, instead of postponing the round. */
+  readonly isUrgent?: boolean;
 }
 
 export type RoundOutcome =
@@ -65,26 +77,43 @@ export type RoundOutcome =
       /** The members that were not compared, each with the reason. */
       readonly leftOut: ReadonlyMap<ReplicaId, string>;
       readonly tookMs: number;
+      /** Undefined if the slice must be compared again. */
+      readonly reached: ScrubPosition | 'ended' | undefined;
     };
 
 interface Member {
   readonly id: DigestId;
   readonly node: NodeId;
   respondedAt: number;
+  /** It runs a release that knows no slices, and reports no stall. */
+  isOlder: boolean;
   status: DigestResultResponse | { readonly type: 'excluded'; readonly reason: string };
 }
 
+type Taken = Extract<DigestJobStatus, { type: 'taken' }>;
+
+/** The other members get this many times as long as the majority has taken, because they may serve more rounds. */
+const slownessMax = 5;
+
 export class DigestRound {
   readonly #ports: RoundPorts;
-  readonly #partition: PartitionId;
+  readonly #task: RoundTask;
   readonly #startedAt: number;
+  #members: readonly Member[] = [];
+  /** The time that the leader's own digest has taken, and that of a majority that agrees. */
+  #ownMs: number | undefined;
+  #majorityMs: number | undefined;
   #cancelled = false;
   #endWait: () => void = () => undefined;
 
-  constructor(ports: RoundPorts, partition: PartitionId) {
+  constructor(ports: RoundPorts, task: RoundTask) {
     this.#ports = ports;
-    this.#partition = partition;
+    this.#task = task;
     this.#startedAt = ports.clock.monotonicMs();
+  }
+
+  get hasOlderMember(): boolean {
+    return this.#members.some(({ isOlder }) => isOlder);
   }
 
   /** Makes `run` resolve soon with `void`. */
@@ -97,12 +126,13 @@ export class DigestRound {
   async run(): Promise<RoundOutcome> {
     const group = this.#ports.group();
     if (group === undefined || !group.settled) return abandoned('a membership change is in progress');
-    const own = this.#ports.takeOwn(group.lastIndex);
+    const own = this.#ports.takeOwn({ index: group.lastIndex, slice: this.#task.part?.slice });
     if (own === 'busy' || own === 'passed') return abandoned(`this node: ${own}`);
     const members = this.#membersOf(group);
+    this.#members = members;
     const outcome = await this.#coordinate(group, own, members);
     own.cancel();
-    this.#notifyEnd(members, outcome.type === 'compared');
+    this.#notifyEnd(members, outcome);
     return outcome;
   }
 
@@ -110,11 +140,10 @@ export class DigestRound {
     const { limits } = this.#ports;
     const responses = await Promise.all(members.map((member) => this.#begin(member)));
     if (responses.includes('later')) return abandoned('a member is busy or has already applied past the index');
+    if (this.#task.part !== undefined && this.hasOlderMember) return abandoned('a member cannot read slices');
     for (;;) {
       const status = this.#progress(group, own, members);
       if (status !== 'waiting') return status;
-      if (this.#now() - this.#startedAt > limits.timeoutMs)
-        return abandoned(`not all members finished within ${limits.timeoutMs} ms`);
       await this.#pause(limits.askEveryMs);
       await Promise.all(members.filter(isReading).map((member) => this.#poll(member)));
     }
@@ -126,37 +155,60 @@ export class DigestRound {
     const newest = Math.max(...members.map(({ status }) => (status.type === 'taken' ? status.term : 0)));
     if (newest > group.term) return abandoned(`a member is already in term ${newest}`);
     if (own.status.type === 'failed') return abandoned(`this node: ${own.status.reason}`);
+    if (own.status.type === 'taken') this.#excludeStragglers(group, own.status.digest, members);
     const { voters } = group.configuration;
-    const present = members.filter(({ status }) => status.type === 'reading' || status.type === 'taken');
-    const presentVoters = [group.self, ...present.map(({ id }) => id.to)].filter((id) => voters.includes(id));
-    if (!isMajority(presentVoters.length, voters.length)) return abandoned('too few members are participating');
+    const absent = members.filter(({ status }) => status.type !== 'reading' && status.type !== 'taken');
+    const absentVoters = absent.filter(({ id }) => voters.includes(id.to));
+    if (!isMajority(voters.length - absentVoters.length, voters.length)) {
+      const reasons = absentVoters.map((member) => `${member.node}: ${whyLeftOut(member)}`);
+      return abandoned(`too few members are participating (${reasons.join('; ')})`);
+    }
     if (own.status.type === 'reading' || members.some(isReading)) return 'waiting';
-    return this.#compare(group, own.status.digest, members);
+    return this.#compare(group, own.status, members);
   }
 
-  #compare(group: LedGroup, digest: StateDigest, members: readonly Member[]): RoundOutcome {
-    const digests: ReplicaDigest[] = [{ replicaId: group.self, sum: digest.sum }];
-    const leftOut = new Map<ReplicaId, string>();
-    for (const { id, status } of members) {
-      if (status.type !== 'taken') leftOut.set(id.to, 'reason' in status ? status.reason : status.type);
-      else if (status.version !== digest.version) leftOut.set(id.to, `it uses digest version ${status.version}`);
-      else digests.push({ replicaId: id.to, sum: status.sum });
+  /** A member whose digest could decide the verdict is awaited for as long as it reports no stall. */
+  #excludeStragglers(group: LedGroup, digest: StateDigest, members: readonly Member[]): void {
+    const { timeoutMs, silenceMs } = this.#ports.limits;
+    const elapsedMs = this.#now() - this.#startedAt;
+    this.#ownMs ??= elapsedMs;
+    if (hasMajority(group.configuration.voters, digestsOf(group, digest, members))) this.#majorityMs ??= elapsedMs;
+    for (const member of members.filter(isReading)) {
+      // An older member never reports a stall, so the leader's own time must show one.
+      const usualMs = this.#majorityMs ?? (member.isOlder ? Math.max(this.#ownMs, timeoutMs) : Infinity);
+      if (elapsedMs > slownessMax * usualMs + silenceMs) this.#exclude(member, 'it reads far slower than the others');
     }
+  }
+
+  #compare(group: LedGroup, { digest, resumeAt }: Taken, members: readonly Member[]): RoundOutcome {
+    const digests = digestsOf(group, digest, members);
+    const compared = new Set(digests.map(({ replicaId }) => replicaId));
+    const others = members.filter(({ id }) => !compared.has(id.to));
+    const leftOut = new Map(others.map((member) => [member.id.to, whyLeftOut(member)]));
     const verdict = verdictOf(group.configuration.voters, digests);
     const tookMs = Math.round(this.#now() - this.#startedAt);
-    return { type: 'compared', verdict, group, digest, digests, leftOut, tookMs };
+    const { part } = this.#task;
+    const bytesLeft = Math.max(0, (part?.bytesLeft ?? 0) - digest.bytes);
+    const next = resumeAt === undefined ? 'ended' : { from: resumeAt, bytesLeft };
+    // A leader that lacks records has read further than the majority.
+    const mayHaveSkipped = part !== undefined && verdict.type === 'differ' && verdict.odd.includes(group.self);
+    const reached = mayHaveSkipped ? undefined : next;
+    return { type: 'compared', verdict, group, digest, digests, leftOut, tookMs, reached };
   }
 
   async #begin(member: Member): Promise<'begun' | 'later' | 'excluded'> {
     const response = await this.#request(member, digestBeginRpc, member.id);
     if (response === undefined) return this.#exclude(member, 'the digest request failed');
     member.respondedAt = this.#now();
+    const { isUrgent = false } = this.#task;
     switch (response.type) {
       case 'begun':
+        member.isOlder = response.knowsSlices !== true;
         return 'begun';
       case 'busy':
+        return isUrgent ? this.#exclude(member, 'it is busy with other scrubs') : 'later';
       case 'passed':
-        return 'later';
+        return isUrgent ? this.#exclude(member, 'it had already applied past the index') : 'later';
       case 'refused':
         return this.#exclude(member, response.reason);
       default:
@@ -189,17 +241,28 @@ export class DigestRound {
   }
 
   /** Best effort: a member that misses this cancels its job after `silenceMs`. */
-  #notifyEnd(members: readonly Member[], compared: boolean): void {
-    for (const member of members) void this.#request(member, digestEndRpc, { ...member.id, compared });
+  #notifyEnd(members: readonly Member[], outcome: RoundOutcome): void {
+    const reached = outcome.type === 'compared' ? outcome.reached : undefined;
+    const progress = { compared: reached === 'ended', ...(typeof reached === 'object' && { next: reached }) };
+    for (const member of members) {
+      const problem = outcome.type === 'void' ? outcome.reason : outcome.leftOut.get(member.id.to);
+      void this.#request(member, digestEndRpc, {
+        ...member.id,
+        ...progress,
+        ...(problem !== undefined && { problem }),
+      });
+    }
   }
 
   #membersOf({ self, term, lastIndex, configuration }: LedGroup): Member[] {
+    const { partition, part } = this.#task;
     return membersOf(configuration)
       .filter((to) => to !== self)
       .map((to) => ({
-        id: { partition: this.#partition, from: self, to, term, index: lastIndex },
+        id: { partition, from: self, to, term, index: lastIndex, ...(part && { slice: part.slice }) },
         node: configuration.hosts.get(to) as NodeId,
         respondedAt: this.#now(),
+        isOlder: false,
         status: { type: 'reading' },
       }));
   }
@@ -218,6 +281,19 @@ export class DigestRound {
       if (this.#cancelled) this.#endWait();
     });
   }
+}
+
+/** The leader's digest, and those that can be compared with it. */
+function digestsOf({ self }: LedGroup, { sum, version }: StateDigest, members: readonly Member[]): ReplicaDigest[] {
+  const others = members.flatMap(({ id, status }) =>
+    status.type === 'taken' && status.version === version ? { replicaId: id.to, sum: status.sum } : [],
+  );
+  return [{ replicaId: self, sum }, ...others];
+}
+
+function whyLeftOut({ status }: Member): string {
+  if (status.type === 'taken') return `it uses digest version ${status.version}`;
+  return 'reason' in status ? status.reason : status.type;
 }
 
 function isReading({ status }: Member): boolean {

@@ -5,9 +5,13 @@
 import { unreachable } from '../../base/assert.ts';
 import type { ScrubConfig } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
-import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
+import type { ReplicaId } from '../../core/raft/types.ts';
 import { digestDiffersRpc, type DigestDiffers } from './digest-messages.ts';
-import { DigestRound, type LedGroup, type OwnDigestJob, type RoundOutcome } from './digest-round.ts';
+import { DigestRound, type LedGroup, type OwnDigestJob, type RoundOutcome, type RoundTask } from './digest-round.ts';
+import type { DigestTarget } from './digest-job.ts';
+import type { ScrubHistory } from './scrub-history.ts';
+import { ScrubPlans } from './scrub-plans.ts';
+import { firstPosition, sliceAt } from './slices.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -21,37 +25,36 @@ export interface DigestRoundsOptions {
   readonly limits: ScrubConfig;
   readonly logger: Logger;
   readonly request: Caller['request'];
-  /** The replicas on this node that believe that they lead. */
-  readonly led: () => readonly Replica[];
-  readonly takeOwn: (replica: Replica, index: LogIndex) => OwnDigestJob | 'busy' | 'passed';
+  readonly history: ScrubHistory;
+  readonly replicas: () => readonly Replica[];
+  /** Whether the replica believes that it leads. */
+  readonly leads: (replica: Replica) => boolean;
+  readonly takeOwn: (replica: Replica, target: DigestTarget) => OwnDigestJob | 'busy' | 'passed';
   /** The local leader differs from a majority. `transferees` are the nodes of that majority. */
   readonly onLeaderDiffers: (replica: Replica, transferees: readonly NodeId[], reason: string) => Promise<void>;
   /** Called on a bug. */
   readonly onFailure: (error: unknown) => void;
 }
 
-interface Due {
-  /** Monotonic ms. */
-  comparedAt: number;
-  notBefore: number;
-}
-
 type Compared = Extract<RoundOutcome, { type: 'compared' }>;
 
 /** The interval between checks for newly led partitions, as a fraction of `everyMs`. */
 const checkFraction = 1 / 20;
-/** A round that missed some members is repeated after this fraction of `everyMs`. */
+/** A scrub that missed some members is repeated after this fraction of `everyMs`. */
 const incompleteFraction = 1 / 8;
+/** This many failed rounds of one scrub need no more of a cause than an election or a move. */
+const usualFailuresMax = 3;
 
 export class DigestRounds {
   readonly #options: DigestRoundsOptions;
-  readonly #due = new Map<PartitionId, Due>();
+  readonly #plans: ScrubPlans;
   #round: DigestRound | undefined;
   #cancelCheck: () => void = () => undefined;
   #stopped = false;
 
   constructor(options: DigestRoundsOptions) {
     this.#options = options;
+    this.#plans = new ScrubPlans(options);
   }
 
   start(): void {
@@ -65,13 +68,8 @@ export class DigestRounds {
     this.#round?.cancel();
   }
 
-  /** Records a round completed by any leader, so that a new leader does not repeat it at once. */
-  compared(partition: PartitionId): void {
-    this.#due.set(partition, { comparedAt: this.#options.clock.monotonicMs(), notBefore: -Infinity });
-  }
-
   forget(partition: PartitionId): void {
-    this.#due.delete(partition);
+    this.#plans.forget(partition);
   }
 
   #checkAfter(delayMs: number): void {
@@ -80,12 +78,13 @@ export class DigestRounds {
   }
 
   #check(): void {
-    const { clock, limits, led } = this.#options;
+    const { clock, limits, replicas, leads } = this.#options;
     const now = clock.monotonicMs();
     let next: { readonly replica: Replica; readonly at: number } | undefined;
-    for (const replica of led()) {
-      const { comparedAt, notBefore } = this.#dueOf(replica.partition, now);
-      const at = Math.max(comparedAt + limits.everyMs, notBefore);
+    for (const replica of replicas()) {
+      const dueAt = this.#plans.dueAt(replica.partition);
+      // This node may take over from a leader that has not finished.
+      const at = leads(replica) ? dueAt : Math.max(dueAt, now + limits.retryMs);
       if (next === undefined || at < next.at) next = { replica, at };
     }
     if (next !== undefined && next.at <= now) {
@@ -95,54 +94,62 @@ export class DigestRounds {
     this.#checkAfter(Math.min(limits.everyMs * checkFraction, (next?.at ?? Infinity) - now));
   }
 
-  /** An unknown last comparison is placed at random within the last `everyMs`, so that not all are due at once. */
-  #dueOf(partition: PartitionId, now: number): Due {
-    const known = this.#due.get(partition);
-    if (known !== undefined) return known;
-    const { random, limits } = this.#options;
-    const due = { comparedAt: now - random() * limits.everyMs, notBefore: -Infinity };
-    this.#due.set(partition, due);
-    return due;
-  }
-
   async #compare(replica: Replica): Promise<void> {
-    const { clock, limits, request, takeOwn, logger } = this.#options;
-    const { partition } = replica;
-    const takeOwnNow = (index: LogIndex): ReturnType<typeof takeOwn> => takeOwn(replica, index);
+    const { clock, limits, request, takeOwn, replicas } = this.#options;
+    const takeOwnNow = (target: DigestTarget): ReturnType<typeof takeOwn> => takeOwn(replica, target);
     const group = (): LedGroup | undefined => ledGroup(replica);
-    const round = new DigestRound({ clock, limits, request, group, takeOwn: takeOwnNow }, partition);
+    const task = this.#taskOf(replica);
+    const round = new DigestRound({ clock, limits, request, group, takeOwn: takeOwnNow }, task);
     this.#round = round;
     const outcome = await round.run();
     this.#round = undefined;
-    if (this.#stopped) return;
-    switch (outcome.type) {
-      case 'void':
-        logger.debug({ partition, reason: outcome.reason }, 'consistency check abandoned');
-        this.#postpone(partition, limits.retryMs);
-        return;
-      case 'compared':
-        this.compared(partition);
-        if (outcome.leftOut.size > 0) this.#postpone(partition, limits.everyMs * incompleteFraction);
-        this.#log(partition, outcome);
-        await this.#act(replica, outcome);
-        return;
-      default:
-        unreachable(outcome);
-    }
+    if (this.#stopped || !replicas().includes(replica)) return;
+    this.#plans.of(task.partition).needsWhole = round.hasOlderMember;
+    if (outcome.type === 'void') return this.#failed(task.partition, outcome.reason);
+    this.#compared(task.partition, outcome);
+    await this.#act(replica, task, outcome);
   }
 
-  /** Adds jitter of ±50%, so that two nodes whose rounds collided do not collide again. */
-  #postpone(partition: PartitionId, delayMs: number): void {
-    const { clock, random, limits } = this.#options;
-    const notBefore = clock.monotonicMs() + delayMs * (0.5 + random());
-    this.#due.set(partition, { comparedAt: notBefore - limits.everyMs, notBefore });
+  #taskOf(replica: Replica): RoundTask {
+    const { limits, history } = this.#options;
+    const { partition } = replica;
+    const { failures, needsWhole } = this.#plans.of(partition);
+    const position = history.of(partition).position ?? firstPosition(replica.machineState());
+    const slice = needsWhole ? undefined : sliceAt(position, limits, failures);
+    const part = slice && { slice, bytesLeft: position.bytesLeft };
+    return { partition, part, isUrgent: failures >= usualFailuresMax };
   }
 
-  #log(partition: PartitionId, { verdict, group, digest, digests, leftOut, tookMs }: Compared): void {
+  #failed(partition: PartitionId, reason: string): void {
+    const { limits, history, logger } = this.#options;
+    const plan = this.#plans.of(partition);
+    plan.failures += 1;
+    const { failures } = plan;
+    history.record(partition, { reached: undefined, tookPart: false, problem: reason });
+    this.#plans.repeatAfter(partition, limits.retryMs);
+    // A lasting failure is logged at doubling intervals.
+    const level = failures <= usualFailuresMax ? 'info' : Number.isInteger(Math.log2(failures)) ? 'warn' : 'debug';
+    logger[level]({ partition, reason, failures }, 'consistency check abandoned');
+  }
+
+  #compared(partition: PartitionId, outcome: Compared): void {
+    const { limits, history } = this.#options;
+    const { reached, leftOut } = outcome;
+    const plan = this.#plans.of(partition);
+    plan.isIncomplete ||= leftOut.size > 0;
+    history.record(partition, { reached, tookPart: true, problem: undefined });
+    if (reached === undefined) this.#plans.repeatAfter(partition, limits.retryMs);
+    if (reached === 'ended' && plan.isIncomplete)
+      this.#plans.repeatAfter(partition, limits.everyMs * incompleteFraction);
+    this.#log(partition, outcome);
+  }
+
+  #log(partition: PartitionId, { verdict, group, digest, digests, leftOut, tookMs, reached }: Compared): void {
     const { logger } = this.#options;
     const { records, bytes } = digest;
     const round = { partition, index: group.lastIndex, records, bytes, ms: tookMs, replicas: digests.length };
-    const fields = leftOut.size === 0 ? round : { ...round, leftOut: Object.fromEntries(leftOut) };
+    const leftOutNodes = [...leftOut.keys()].map((replicaId) => group.configuration.hosts.get(replicaId));
+    const fields = leftOut.size === 0 ? round : { ...round, leftOut: Object.fromEntries(leftOut), leftOutNodes };
     if (verdict.type !== 'differ' && digest.miscounted !== undefined) {
       logger.error(
         { ...fields, miscounted: digest.miscounted },
@@ -151,7 +158,8 @@ export class DigestRounds {
     }
     switch (verdict.type) {
       case 'agree':
-        logger.info(fields, 'consistency check passed: all compared replicas match');
+        if (reached === 'ended') logger.info(fields, 'consistency check passed: all compared replicas match');
+        else logger[leftOut.size > 0 ? 'info' : 'debug'](fields, 'consistency check continues: one slice matches');
         return;
       case 'differ':
         logger.error(
@@ -170,12 +178,13 @@ export class DigestRounds {
   }
 
   /** Notifies the other diverged replicas first, because a leader that has diverged itself must step down. */
-  async #act(replica: Replica, { verdict, group, digest }: Compared): Promise<void> {
+  async #act(replica: Replica, { part }: RoundTask, { verdict, group, digest }: Compared): Promise<void> {
     if (verdict.type !== 'differ') return;
     const { partition } = replica;
     const { self, term, lastIndex: index, configuration } = group;
     const { sum, holders, odd } = verdict;
-    const differs = { partition, from: self, term, index, version: digest.version, sum, holders };
+    const id = { partition, from: self, term, index, ...(part && { slice: part.slice }) };
+    const differs = { ...id, version: digest.version, sum, holders };
     const others = odd.filter((to) => to !== self);
     await Promise.all(
       others.map((to) => this.#notifyDiverged(configuration.hosts.get(to) as NodeId, { ...differs, to })),
@@ -192,8 +201,9 @@ export class DigestRounds {
     const { partition, to: replicaId } = differs;
     const reason = response?.reason ?? 'no response';
     logger.warn({ partition, replicaId, reason }, 'a diverged replica did not confirm its quarantine');
-    // The next round will find it again.
-    this.#postpone(partition, limits.retryMs);
+    // The next scrub will find it again.
+    this.#plans.of(partition).isIncomplete = true;
+    this.#plans.repeatAfter(partition, limits.retryMs);
   }
 }
 

@@ -42,6 +42,12 @@ export function verdictOf(voters: readonly ReplicaId[], digests: readonly Replic
   return { type: 'split' };
 }
 
+/** Whether a majority of the voters has one digest, so that no further digest can change which state is right. */
+export function hasMajority(voters: readonly ReplicaId[], digests: readonly ReplicaDigest[]): boolean {
+  const sums = digests.filter(({ replicaId }) => voters.includes(replicaId)).map(({ sum }) => sum);
+  return sums.some((sum) => isMajority(sums.filter((other) => Buffer.compare(sum, other) === 0).length, voters.length));
+}
+
 export function isMajority(count: number, voters: number): boolean {
   return 2 * count > voters;
 }

@@ -24,12 +24,12 @@ export const scrub = section(description, {
   trapTimeoutMs: milliseconds({
     default: 5000,
     range: [10, 10 * minuteMs],
-    description: "Time for a replica to reach the scrub's log index before it is skipped.",
+    description: "Time without progress towards the scrub's log index before a replica is skipped.",
   }),
   timeoutMs: milliseconds({
     default: hourMs,
     range: [100, 7 * dayMs],
-    description: 'Time limit for one scrub, which retains overwritten data. The defaults cover 7 GiB.',
+    description: 'Reading time of one slice of a scrub, if below a minute. A scrub has no time limit.',
   }),
   askEveryMs: milliseconds({
     default: 1000,

@@ -17,3 +17,20 @@ export interface SnapshotReadings {
   /** Snapshots that local replicas have installed. */
   readonly installed: number;
 }
+
+export interface OverdueScrub {
+  readonly partition: number;
+  /** The time without a scrub. */
+  readonly ageMs: number;
+  /** `slow`: it advances. `left_out`: it ends without the local replica. `failing`: none of these. */
+  readonly cause: 'slow' | 'left_out' | 'failing';
+  readonly detail?: string;
+}
+
+export interface ScrubReadings {
+  readonly everyMs: number;
+  /** The oldest first. */
+  readonly overdue: readonly OverdueScrub[];
+  /** The number of partitions for which no scrub is known to have ended. */
+  readonly unscrubbed: number;
+}

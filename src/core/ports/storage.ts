@@ -136,6 +136,8 @@ export interface SnapshotChunk {
  */
 export interface StateReading {
   readonly machineState: MachineState;
+  /** Limits the reading and its digest to a slice. Call it before the first `read`. */
+  restrict(slice: StateSlice): void;
   /**
    * Verifies about `bytesMax` bytes of records, and at least one if any remain. Only one call may run at a time.
    * Rejects with a StorageCorruption if a record fails verification. Also rejects after `close`.
@@ -143,7 +145,16 @@ export interface StateReading {
   read(bytesMax: number): Promise<ReadPart>;
   /** Available once all records are read. */
   digest(): StateDigest;
+  /** Where the next slice begins. Undefined once the end of the state was reached. */
+  resumeAt(): Uint8Array | undefined;
   close(): void;
+}
+
+/** The records from a position on, up to the first with which they reach `bytesMax`. Equal states have equal slices. */
+export interface StateSlice {
+  /** Empty for the first slice, and otherwise from `resumeAt` of any replica. */
+  readonly from: Uint8Array;
+  readonly bytesMax: number;
 }
 
 export interface ReadPart {

@@ -4,6 +4,7 @@ import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
+import { scrubGauges } from './scrub-gauges.ts';
 import { transactionGauges } from './transaction-gauges.ts';
 import { unfitGauge } from './unfit-gauge.ts';
 import { zoneGauges } from './zone-gauges.ts';
@@ -92,6 +93,7 @@ export class NodeGauges {
       ),
       total('snapshots_installed', 'snapshots: installed on this node.', ({ snapshots }) => snapshots.installed),
       snapshotsEnded(registry),
+      scrubGauges(registry),
       prefetches(registry),
       gauge('watchers', 'watches: open on this node.', ({ watchers }) => watchers),
       gauge(

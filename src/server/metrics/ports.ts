@@ -5,7 +5,7 @@
 import type { Survival } from '../../base/survival.ts';
 import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
 import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
-import type { SnapshotReadings } from '../../core/ports/meters.ts';
+import type { ScrubReadings, SnapshotReadings } from '../../core/ports/meters.ts';
 import type { ReplicaQueues } from '../../cluster/replica/options.ts';
 import type { ErrorCode } from '../../api/errors.ts';
 
@@ -110,6 +110,7 @@ export interface NodeReadings {
   /** The writes that have waited for a follower to catch up, and the partitions in which some do now. */
   readonly catchUps: { readonly delayedWrites: number; readonly delayingPartitions: number };
   readonly snapshots: SnapshotReadings;
+  readonly scrubs: ScrubReadings;
   readonly watchers: number;
   readonly watchQueuedBytes: number;
   /** In the partitions that this node leads. */

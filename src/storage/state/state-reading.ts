@@ -1,9 +1,9 @@
 import { assert } from '../../base/assert.ts';
 import type { MachineState } from '../../core/kv/types.ts';
-import type { ReadPart, StateDigest, StateReading } from '../../core/ports/storage.ts';
+import type { ReadPart, StateDigest, StateReading, StateSlice } from '../../core/ports/storage.ts';
 import { addCounts, areaCounts, describeCounts } from './area-records.ts';
 import type { DatabaseSnapshot } from '../database.ts';
-import { areaEnd, areaKey } from '../format/keys.ts';
+import { areaEnd, areaKey, successorKey, withinArea } from '../format/keys.ts';
 import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
 import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
@@ -15,8 +15,11 @@ export class DurableReading implements StateReading {
   readonly machineState: MachineState;
   readonly #snapshot: DatabaseSnapshot;
   readonly #onClose: (closed: Promise<void>) => void;
-  readonly #scan: StateScan;
+  readonly #scanFrom: (from: Uint8Array) => StateScan;
   readonly #hasher: StateHasher;
+  #slice: StateSlice = { from: noKey, bytesMax: Infinity };
+  #scan: StateScan | undefined;
+  #resumeAt: Uint8Array | undefined;
   #counts: AreaCounts = nothingCounted;
   #records = 0;
   #bytes = 0;
@@ -31,8 +34,13 @@ export class DurableReading implements StateReading {
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
     this.machineState = machineState;
     this.#hasher = new StateHasher(machineState, configuration);
-    const range = { from: areaKey(partition, area, noKey), to: areaEnd(partition, area) };
-    this.#scan = new StateScan(snapshot.scanChunks(range));
+    const to = areaEnd(partition, area);
+    this.#scanFrom = (from) => new StateScan(snapshot.scanChunks({ from: areaKey(partition, area, from), to }));
+  }
+
+  restrict(slice: StateSlice): void {
+    assert(this.#scan === undefined, 'a slice is chosen before the first read');
+    this.#slice = slice;
   }
 
   async read(bytesMax: number): Promise<ReadPart> {
@@ -59,15 +67,20 @@ export class DurableReading implements StateReading {
     };
   }
 
+  resumeAt(): Uint8Array | undefined {
+    return this.#resumeAt;
+  }
+
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#onClose(Promise.all([this.#scan.close(), this.#snapshot.close()]).then(() => undefined));
+    this.#onClose(Promise.all([this.#scan?.close(), this.#snapshot.close()]).then(() => undefined));
   }
 
   /** False at the end. */
   async #readOne(): Promise<boolean> {
-    const record = await this.#scan.peek();
+    const scan = (this.#scan ??= this.#scanFrom(this.#slice.from));
+    const record = await scan.peek();
     if (this.#closed) throw new Error('the state reader was closed before it finished');
     if (record === undefined) {
       this.#done = true;
@@ -76,14 +89,19 @@ export class DurableReading implements StateReading {
     const [key, value] = record;
     this.#counts = addCounts(this.#counts, areaCounts(key, value));
     this.#hasher.add(key, value);
-    this.#scan.take();
+    scan.take();
     this.#records += 1;
     this.#bytes += key.length + value.length;
-    return true;
+    if (this.#bytes < this.#slice.bytesMax) return true;
+    this.#resumeAt = successorKey(withinArea(key));
+    this.#done = true;
+    return false;
   }
 
   /** Diagnostic only. Counters that are equally wrong on all replicas indicate no data loss. */
   #miscounted(): string | undefined {
+    // The counters cover the whole state.
+    if (this.#slice.from.length > 0 || this.#resumeAt !== undefined) return undefined;
     const [stored, recorded] = [describeCounts(this.#counts), describeCounts(this.machineState)];
     return stored === recorded ? undefined : `found ${stored}, but the machine state records ${recorded}`;
   }

@@ -1,9 +1,10 @@
-/** Digest jobs for a remote leader: who may start one, one at a time, and when a replica accepts that it differs. */
-import { beforeEach, expect, test } from 'vitest';
+/** Digest jobs for a remote leader: who may start one, when it fails, and when a replica accepts that it differs. */
+import { beforeEach, expect, test, vi } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { DigestJobs } from '../../../src/cluster/scrub/digest-jobs.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import type { StateReading } from '../../../src/core/ports/storage.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import { VirtualClock } from '../virtual-clock.ts';
@@ -13,6 +14,7 @@ import { serveNow } from '../../network/rpc/serve.ts';
 const [n1, n2] = ['n1', 'n2'] as NodeId[] as [NodeId, NodeId];
 const [leader, here, third] = [1, 2, 3] as ReplicaId[] as [ReplicaId, ReplicaId, ReplicaId];
 const limits = { ...defaults.scrub, bytesPerSecondMax: 1000, pieceBytes: 100, trapTimeoutMs: 500, silenceMs: 2000 };
+const begun = { type: 'begun', knowsSlices: true };
 const otherSum = Buffer.alloc(32, 1);
 
 class World {
@@ -21,6 +23,7 @@ class World {
   readonly compared: PartitionId[] = [];
   readonly failures: unknown[] = [];
   term = 5;
+  applied = 10;
   voters = [leader, here, third];
   storage!: MemoryStorage;
   takings!: DigestJobs;
@@ -41,18 +44,20 @@ class World {
       clock: world.clock,
       limits,
       storage: world.storage,
-      replica: (partition) => (partition === p1 || partition === p2 ? world.#replica() : undefined),
-      onCompared: (partition) => world.compared.push(partition),
+      replica: (partition) => (partition === p1 || partition === p2 ? world.#replica(partition) : undefined),
+      onRoundEnded: (partition, { reached }) => reached === 'ended' && world.compared.push(partition),
       onDiffers: (partition, reason) => world.told.push(`${partition}: ${reason}`),
       onFailure: (error) => world.failures.push(error),
     });
     return world;
   }
 
-  #replica(): Replica {
+  #replica(partition: PartitionId): Replica {
     const configuration = { voters: this.voters, votersOutgoing: [] } as unknown as Configuration;
     return {
+      partition,
       replicaId: here,
+      machineState: () => ({ appliedIndex: this.applied }),
       removed: false,
       hostOf: (id: ReplicaId) => (id === leader ? n1 : undefined),
       status: () => ({ term: this.term }),
@@ -85,7 +90,7 @@ beforeEach(async () => {
 });
 
 test('a digest is computed at the limited rate, and can be fetched repeatedly', async () => {
-  expect(world.ask('begin')).toEqual({ type: 'begun' });
+  expect(world.ask('begin')).toEqual(begun);
   await world.clock.advance(500);
   expect(world.ask('result')).toEqual({ type: 'reading' });
   const taken = await world.taken();
@@ -96,43 +101,55 @@ test('a digest is computed at the limited rate, and can be fetched repeatedly', 
   expect(world.compared).toEqual([p1]);
 });
 
-test('one job runs at a time: another partition must wait, and a repeated request is harmless', async () => {
-  expect(world.ask('begin')).toEqual({ type: 'begun' });
-  expect(world.ask('begin')).toEqual({ type: 'begun' });
-  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'busy' });
-  expect((await world.taken()).type).toBe('taken');
-  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'begun' });
+test('no partition waits for the job of another, and a repeated request is harmless', async () => {
+  expect(world.ask('begin')).toEqual(begun);
+  await world.clock.advance(500);
+  expect(world.ask('begin')).toEqual(begun);
+  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual(begun);
   expect((await world.taken({ partition: p2, index: 1 })).type).toBe('taken');
-  expect(world.ask('result').type).toBe('taken');
+  expect(world.ask('result').type).toBe('reading');
+  expect((await world.taken({}, 500)).type).toBe('taken');
 });
 
 test('a passed index is reported, and one that is not reached in time is given up', async () => {
   expect(world.ask('begin', { index: 9 })).toEqual({ type: 'passed' });
-  expect(world.ask('begin', { index: 11 })).toEqual({ type: 'begun' });
+  expect(world.ask('begin', { index: 11 })).toEqual(begun);
   expect(await world.taken({ index: 11 })).toEqual({
     type: 'refused',
     reason: 'the state at index 11 was not captured in time',
   });
-  expect(world.ask('begin')).toEqual({ type: 'begun' });
+  expect(world.ask('begin')).toEqual(begun);
 });
 
-test('a job that its leader has ended or stopped polling frees the slot', async () => {
+test('a job ends when its leader ends it or stops polling', async () => {
   world.ask('begin');
   world.ask('end', { compared: false });
-  await world.clock.advance(1);
-  expect(world.ask('begin', { partition: p2, index: 20 })).toEqual({ type: 'begun' });
-  await world.clock.advance(limits.trapTimeoutMs);
+  expect(world.ask('result').reason).toBe('cancelled');
   world.ask('begin', { index: 11 });
-  world.storage.stageState(p1, [put('big', 'v'.repeat(50_000))], stateOf({}, 11));
+  world.storage.stageState(p1, [put('big', 'v'.repeat(50_000)), put('z', 'v')], stateOf({}, 11));
   await settled(world.storage);
-  for (let asked = 0; asked < 4; asked += 1) {
+  for (let asked = 0; asked < 8; asked += 1) {
     await world.clock.advance(limits.silenceMs - 100);
-    expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'busy' });
     expect(world.ask('result', { index: 11 }).type).toBe('reading');
   }
   await world.clock.advance(limits.silenceMs + 1);
-  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'begun' });
+  expect(world.ask('result', { index: 11 }).reason).toBe('cancelled');
   expect(world.compared).toEqual([]);
+});
+
+test('a replica gets time to reach the index for as long as it applies entries', async () => {
+  world.ask('begin', { index: 15 });
+  for (world.applied = 11; world.applied < 14; world.applied += 1) await world.clock.advance(limits.trapTimeoutMs);
+  expect(world.ask('result', { index: 15 }).type).toBe('reading');
+});
+
+test('a job whose read hangs reports that, and holds up no other partition', async () => {
+  const reading = { read: () => new Promise(() => undefined) } as unknown as StateReading;
+  vi.spyOn(world.storage, 'openBarrier').mockReturnValueOnce({ reached: Promise.resolve(reading), cancel: vi.fn() });
+  world.ask('begin');
+  expect((await world.taken({}, 10_000)).reason).toBe('its disk made no progress for 8000 ms');
+  world.ask('begin', { partition: p2, index: 1 });
+  expect((await world.taken({ partition: p2, index: 1 })).type).toBe('taken');
 });
 
 test.each<[string, object, NodeId, string]>([
@@ -201,5 +218,5 @@ test('a replica that has ended gets no requests', async () => {
   world.takings.end(p1);
   await world.clock.advance(1);
   expect(world.ask('result').reason).toBe('no digest job for index 10 on this node');
-  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual({ type: 'begun' });
+  expect(world.ask('begin', { partition: p2, index: 1 })).toEqual(begun);
 });

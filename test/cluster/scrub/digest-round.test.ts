@@ -1,5 +1,5 @@
 /** A leader compares the replicas of its group: its requests, when it gives up, and which responses count. */
-import { beforeEach, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import { encodeDigestResult, type DigestId } from '../../../src/cluster/scrub/digest-messages.ts';
 import { refused } from '../../../src/network/rpc/refusal.ts';
@@ -8,6 +8,7 @@ import {
   type LedGroup,
   type OwnDigestJob,
   type RoundOutcome,
+  type RoundTask,
 } from '../../../src/cluster/scrub/digest-round.ts';
 import type { DigestJobStatus } from '../../../src/cluster/scrub/digest-job.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -49,7 +50,7 @@ class World {
 
   constructor() {
     for (const node of ['n2', 'n3', 'n4']) {
-      this.begins.set(node, { type: 'begun' });
+      this.begins.set(node, { type: 'begun', knowsSlices: true });
       this.takes(node, 'same');
     }
   }
@@ -58,7 +59,7 @@ class World {
     this.results.set(node, encodeDigestResult({ type: 'taken', term, ...digestOf(text, version) }));
   }
 
-  round(): DigestRound {
+  round(task: Partial<RoundTask> = {}): DigestRound {
     return new DigestRound(
       {
         clock: this.clock,
@@ -67,13 +68,13 @@ class World {
         request: (node, kind, payload, timeoutMs) => this.#answer(node, kind, payload as DigestId, timeoutMs),
         takeOwn: () => this.#takeOwn(),
       },
-      1 as PartitionId,
+      { partition: 1 as PartitionId, ...task },
     );
   }
 
   /** The round's outcome and duration. */
   async run(round = this.round()): Promise<{ readonly outcome: RoundOutcome; readonly tookMs: number }> {
-    return this.clock.until(round.run(), 60_000);
+    return this.clock.until(round.run(), 120_000);
   }
 
   #takeOwn(): OwnDigestJob | 'busy' | 'passed' {
@@ -166,7 +167,9 @@ test('members that cannot take part are omitted, as long as a majority of the vo
     { 3: 'the digest request failed', 4: 'it did not stop there' },
   ]);
   world.begins.delete('n2');
-  expect(voided((await world.run()).outcome)).toBe('too few members are participating');
+  expect(voided((await world.run()).outcome)).toBe(
+    'too few members are participating (n2: the digest request failed; n3: the digest request failed)',
+  );
 });
 
 test('a member that stops responding is omitted after a while, but one missed response is tolerated', async () => {
@@ -212,14 +215,76 @@ test('no request is sent during a membership change, or if this node does not le
   expect(world.asked).toEqual([]);
 });
 
-test('the round ends on a local read failure, a timeout or cancellation', async () => {
+test('the round ends on a local read failure or cancellation', async () => {
   world.own = { type: 'failed', reason: 'cancelled' };
   expect(voided((await world.run()).outcome)).toBe('this node: cancelled');
   world.own = { type: 'reading' };
-  const late = await world.run();
-  expect(voided(late.outcome)).toBe('not all members finished within 10000 ms');
   const round = world.round();
   world.clock.after(500, () => round.cancel());
   const { outcome, tookMs } = await world.run(round);
   expect([voided(outcome), tookMs]).toEqual(['cancelled', 500]);
+});
+
+test.each([true, false])('the round has no time limit (members know slices: %s)', async (knowsSlices) => {
+  world.own = { type: 'reading' };
+  for (const node of ['n2', 'n3']) {
+    world.begins.set(node, { type: 'begun', knowsSlices });
+    world.results.set(node, { type: 'reading' });
+    world.clock.after(3 * limits.timeoutMs, () => world.takes(node, 'same'));
+  }
+  world.clock.after(2 * limits.timeoutMs, () => (world.own = { type: 'taken', digest: digestOf('same') }));
+  const { outcome } = await world.run();
+  expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', {}]);
+});
+
+test('a member that is far slower than a majority is omitted, unless it decides the verdict', async () => {
+  world.results.set('n3', { type: 'reading' });
+  expect(leftOut((await world.run()).outcome)).toEqual({ 3: 'it reads far slower than the others' });
+  expect(world.ended[1]).toMatchObject({ node: 'n3', compared: true, problem: 'it reads far slower than the others' });
+  world.takes('n2', 'other');
+  world.clock.after(6 * limits.timeoutMs, () => world.takes('n3', 'same'));
+  expect((await world.run()).outcome).toMatchObject({ verdict: { type: 'differ', odd: [2] } });
+});
+
+test('an older member that reads for ever does not keep the round from ending', async () => {
+  world.begins.set('n3', { type: 'begun' });
+  world.results.set('n3', { type: 'reading' });
+  world.begins.delete('n2');
+  expect(voided((await world.run()).outcome)).toContain('n3: it reads far slower than the others');
+});
+
+test('an urgent round omits a member that stays busy', async () => {
+  world.begins.set('n3', { type: 'busy' });
+  const { outcome } = await world.run(world.round({ isUrgent: true }));
+  expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', { 3: 'it is busy with other scrubs' }]);
+});
+
+describe('a round for one slice', () => {
+  const part = { slice: { from: Buffer.from('a'), bytesMax: 300 }, bytesLeft: 1000 };
+  const resumeAt = Buffer.from('m');
+
+  test('tells the members where the scrub continues', async () => {
+    world.own = { type: 'taken', digest: digestOf('same'), resumeAt };
+    await world.run(world.round({ part }));
+    expect(world.ended[0]).toMatchObject({
+      slice: part.slice,
+      compared: false,
+      next: { from: resumeAt, bytesLeft: 700 },
+    });
+  });
+
+  test('is repeated if the leader differs, because it may have read too far', async () => {
+    world.own = { type: 'taken', digest: digestOf('other'), resumeAt };
+    expect((await world.run(world.round({ part }))).outcome).toMatchObject({ type: 'compared', reached: undefined });
+  });
+
+  test('never takes the digest of an older member, which covers the whole state', async () => {
+    world.begins.set('n3', { type: 'begun' });
+    world.takes('n3', 'whole');
+    const round = world.round({ part });
+    expect([voided((await world.run(round)).outcome), round.hasOlderMember]).toEqual([
+      'a member cannot read slices',
+      true,
+    ]);
+  });
 });

@@ -16,6 +16,7 @@ const roundsMs = 4 * scrub.everyMs;
 
 interface DigestWorld {
   readonly nodes: Nodes;
+  readonly clients: Clients;
   readonly leader: string;
   /** The two other nodes. */
   readonly followers: readonly [string, string];
@@ -24,12 +25,13 @@ interface DigestWorld {
 /** Three nodes with forty keys, all flushed to tables. */
 async function start(settings: NodesOptions['settings'] = {}): Promise<DigestWorld> {
   const nodes = await Nodes.start({ settings: { scrub, ...settings } });
-  await new Clients(nodes, new Random(1, 'clients')).write(40);
+  const clients = new Clients(nodes, new Random(1, 'clients'));
+  await clients.write(40);
   await nodes.run(500);
   for (const { nodeId } of nodes.all) await nodes.restart(nodeId);
   await nodes.lead('n1');
   await nodes.run(1000);
-  return { nodes, leader: 'n1', followers: ['n2', 'n3'] };
+  return { nodes, clients, leader: 'n1', followers: ['n2', 'n3'] };
 }
 
 /** The key's stored record. Written back later, it is outdated but passes its checksum. */
@@ -203,8 +205,7 @@ describe('a follower that differs from a majority is notified', () => {
 
   test('while writes continue', async () => {
     const world = await start();
-    const { nodes } = world;
-    const clients = new Clients(nodes, new Random(2, 'clients'));
+    const { nodes, clients } = world;
     clients.start();
     nodes.rot('n3', 'key-30', () => undefined);
     await nodes.until(() => nodes.differing.length > 0, roundsMs);
@@ -267,7 +268,7 @@ describe('a round that takes seconds', () => {
 
   async function underWay({ nodes }: DigestWorld): Promise<void> {
     await nodes.until(() => {
-      nodes.asked.splice(0, nodes.asked.length - 20);
+      nodes.asked.splice(0, nodes.asked.length - 30);
       return nodes.asked.filter((asked) => asked === 'n1>n3 digest.result').length > 5;
     }, roundsMs);
   }

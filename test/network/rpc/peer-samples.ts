@@ -6,6 +6,7 @@ import { joinAdmitRpc } from '../../../src/cluster/metadata/join-messages.ts';
 import { forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import * as digest from '../../../src/cluster/scrub/digest-messages.ts';
+import { digestHistoryRpc } from '../../../src/cluster/scrub/history-exchange.ts';
 import * as snapshot from '../../../src/cluster/snapshot/snapshot-messages.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { Rpc } from '../../../src/network/rpc/rpc.ts';
@@ -113,6 +114,11 @@ export const samples: readonly Sample[] = [
     { type: 'reading' },
     { type: 'taken', term: 3, version: 1, sum: key, records: 1, bytes: 2, miscounted: 'keys' },
     refused,
+  ),
+  samplesOf(
+    digestHistoryRpc,
+    [1],
+    [{ partition: 1, keptMs: 9, endedMs: null, position: { from: key, bytesLeft: 5 }, positionMs: 2 }],
   ),
   samplesOf(digest.digestEndRpc, { ...id, compared: true }, { type: 'ended' }, refused),
   samplesOf(digest.digestDiffersRpc, { ...id, version: 1, sum: key, holders: [1] }, { type: 'believed' }, refused),

@@ -247,6 +247,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     leasesExpired: 0,
     partitionCounts: [{ partition: 1 as PartitionId, reads: 3, writes: 4 }],
     lockWaits: 0,
+    scrubs: { everyMs: 1000, overdue: [], unscrubbed: 0 },
     rangeChecks: { unchanged: 0 },
     atomicReads: { lock_free: 0 },
     transactions: { committed: 0, failed: 0, unknown: 0, retried: 0, unresolved: 0, oldestMs: 0 },

@@ -74,7 +74,15 @@ export interface GroupHostOptions {
 
 type GroupReadings = Pick<
   NodeReadings,
-  'replicas' | 'queues' | 'writesStalled' | 'electionsStarted' | 'electionsWon' | 'lockWaits' | 'snapshots' | 'catchUps'
+  | 'replicas'
+  | 'queues'
+  | 'writesStalled'
+  | 'electionsStarted'
+  | 'electionsWon'
+  | 'lockWaits'
+  | 'snapshots'
+  | 'catchUps'
+  | 'scrubs'
 >;
 
 export class GroupHost {
@@ -399,6 +407,11 @@ export class GroupHost {
       lockWaits: this.lockWaits,
       snapshots: this.#snapshots.readings(),
       catchUps: this.#catchUps,
+      scrubs: this.scrubs(),
     };
+  }
+
+  scrubs(): NodeReadings['scrubs'] {
+    return this.#digests.readings();
   }
 }

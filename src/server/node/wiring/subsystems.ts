@@ -157,6 +157,7 @@ export function buildControl(base: Routing) {
     const roundTripsMs = peerRoundTrips(base);
     const transactions = { conflicts: host.lockWaits, ...host.replicas.unresolvedTransactions() };
     const unfitToLead = host.fitness.verdicts();
+    const { overdue } = host.scrubs();
     const { leaders, leaderZones } = config.placement;
     const { zone } = config.labels;
     const placement = { leaders, ...(zone !== undefined && { zone }), ...(leaderZones.length > 0 && { leaderZones }) };
@@ -168,6 +169,7 @@ export function buildControl(base: Routing) {
         transactions,
         roundTripsMs,
         ...(unfitToLead.length > 0 && { unfitToLead }),
+        ...(overdue[0] && { overdueScrubs: { count: overdue.length, ...overdue[0] } }),
         auth: metadata.auth.figures(),
       }
     );

@@ -3,7 +3,7 @@
  * moved or installed meanwhile, so none is ever reported as different. A corrupt replica is eventually reported.
  */
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { StateDigest } from '../../../core/ports/storage.ts';
+import type { StateDigest, StateSlice } from '../../../core/ports/storage.ts';
 import { Violation } from '../violation.ts';
 
 interface SeenDigest {
@@ -11,11 +11,17 @@ interface SeenDigest {
   readonly sum: string;
 }
 
+interface ComputedDigest {
+  readonly index: number;
+  readonly digest: StateDigest;
+  readonly slice?: StateSlice | undefined;
+}
+
 export class DigestChecker {
   count = 0;
   onReported: (nodeId: NodeId, partition: PartitionId, reason: string) => void = () => undefined;
   readonly #violated: (violation: unknown) => void;
-  /** The first digest seen, by partition and index. */
+  /** The first digest seen, by partition, index and slice. */
   readonly #digests = new Map<string, SeenDigest>();
   corruptions = 0;
   /** Replicas with a corrupt value that has not been detected yet. */
@@ -40,11 +46,12 @@ export class DigestChecker {
     this.#corrupt.add(`${nodeId}/${partition}`);
   }
 
-  computed(nodeId: NodeId, partition: PartitionId, { index, digest }: { index: number; digest: StateDigest }): void {
+  computed(nodeId: NodeId, partition: PartitionId, { index, digest, slice }: ComputedDigest): void {
     this.count += 1;
     if (this.#corrupt.has(`${nodeId}/${partition}`)) return;
     const sum = Buffer.from(digest.sum).toString('hex');
-    const place = `${partition}/${index}`;
+    const part = slice === undefined ? '' : `${Buffer.from(slice.from).toString('hex')}+${slice.bytesMax}`;
+    const place = `${partition}/${index}/${part}`;
     const known = this.#digests.get(place);
     if (known !== undefined && known.nodeId !== nodeId) this.#comparedAt.set(partition, this.#now());
     if (known === undefined) this.#digests.set(place, { nodeId, sum });

@@ -91,6 +91,11 @@ export const storageMutants = {
       { file: 'storage/state/state-hasher', find: 'const name = withinArea(key);', replace: 'const name = key;' },
     ],
   },
+  'slices-confused': {
+    description: 'A replica names its digest by the index alone, so it compares the digests of different slices.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/scrub/digest-jobs', find: ' && isSameSlice(target.slice, slice)', replace: '' }],
+  },
   'dedup-not-in-snapshot': {
     description: 'A snapshot omits the idempotency records.',
     edits: [

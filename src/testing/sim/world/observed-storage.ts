@@ -3,7 +3,7 @@ import { defaults } from '../../../config/config.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
-import type { StateDigest, StateReading, Storage } from '../../../core/ports/storage.ts';
+import type { StateDigest, StateReading, StateSlice, Storage } from '../../../core/ports/storage.ts';
 import type { ReplicaKey } from '../checkers/raft-checker.ts';
 import { Violation } from '../violation.ts';
 import type { SimDisk } from './disk.ts';
@@ -147,7 +147,8 @@ export function observedStorage(
     openBarrier: (partition, index) => {
       const barrier = storage.openBarrier(partition, index);
       if (barrier === undefined) return undefined;
-      const onDigest = (digest: StateDigest): void => digests.computed(nodeId, partition, { index, digest });
+      const onDigest = (digest: StateDigest, slice?: StateSlice): void =>
+        digests.computed(nodeId, partition, { index, digest, slice });
       return { ...barrier, reached: barrier.reached.then((reading) => reading && observedReading(reading, onDigest)) };
     },
     beginSnapshot: (partition) => {
@@ -171,13 +172,22 @@ export function observedStorage(
   };
 }
 
-function observedReading(reading: StateReading, onDigest: (digest: StateDigest) => void): StateReading {
+function observedReading(
+  reading: StateReading,
+  onDigest: (digest: StateDigest, slice?: StateSlice) => void,
+): StateReading {
+  let restricted: StateSlice | undefined;
   return {
     machineState: reading.machineState,
+    restrict: (slice) => {
+      restricted = slice;
+      reading.restrict(slice);
+    },
+    resumeAt: () => reading.resumeAt(),
     read: (bytesMax) => reading.read(bytesMax),
     digest: () => {
       const digest = reading.digest();
-      onDigest(digest);
+      onDigest(digest, restricted);
       return digest;
     },
     close: () => reading.close(),
