@@ -27,6 +27,8 @@ export interface MemberProgress {
   readonly matchIndex: LogIndex;
   readonly state: ProgressStatus['state'];
   readonly recentlyActive: boolean;
+  /** The size of the retained entries that it lacks. Leaders of an earlier version never set it. */
+  readonly lagBytes?: number;
   /** Set while the member's snapshot transfer keeps failing. Leaders of an earlier version never set it. */
   readonly snapshotFailure?: string;
   /** Set while a snapshot transfer to the member is running or resumable, except by leaders of an earlier version. */
@@ -165,12 +167,13 @@ function decodeView(fields: Fields): GroupView | undefined {
     committed,
     leader: leader as ReplicaId,
     lastIndex: lastIndex as LogIndex,
-    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive, snapshotFailure, snapshot }) => {
+    progress: progress.map(({ replicaId, matchIndex, state, recentlyActive, lagBytes, snapshotFailure, snapshot }) => {
       return {
         replicaId,
         matchIndex,
         state,
         recentlyActive,
+        ...(isCount(lagBytes) && { lagBytes }),
         ...(typeof snapshotFailure === 'string' && { snapshotFailure }),
         ...(isSnapshotProgress(snapshot) && { snapshot }),
       };

@@ -12,6 +12,7 @@ import type { Configuration, ConfigurationChange, ReplicaId } from '../../core/r
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import type { MoveStep } from '../admin/change-types.ts';
+import { promotionLagBytesMax } from '../replica/catch-up/catch-up.ts';
 import { chooseTransferee } from '../replica/transferee.ts';
 
 export interface StepContext {
@@ -120,7 +121,8 @@ function furthestBehind(
     const known = progress.find(({ replicaId }) => replicaId === id);
     const matchIndex = known?.matchIndex ?? 0;
     const lag = lastIndex - matchIndex;
-    const isFit = known?.state === 'replicate' && lag <= promotionLagMax && known.recentlyActive;
+    const isNear = lag <= promotionLagMax && (known?.lagBytes ?? 0) <= promotionLagBytesMax;
+    const isFit = known?.state === 'replicate' && isNear && known.recentlyActive;
     if (isFit || lag <= worstLag) continue;
     worstLag = lag;
     const why =

@@ -83,7 +83,7 @@ export const raft = section(description, {
   promotionLagMax: integer({
     default: 1000,
     range: [0, 1_000_000],
-    description: 'Entries by which a learner may lag when it becomes a voter.',
+    description: 'Entries by which a learner may lag when it becomes a voter, up to 8 MiB.',
   }),
   diskBehindTicksMax: integer({
     // Followers keep committing meanwhile. LevelDB alone can stall the log for two seconds while compacting large

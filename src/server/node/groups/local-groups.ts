@@ -32,6 +32,7 @@ export class LedGroups implements LocalGroups {
           matchIndex,
           state,
           recentlyActive,
+          lagBytes: replica.catchUp.lagBytes(matchIndex),
           ...(snapshotFailure !== undefined && { snapshotFailure }),
           ...(snapshot !== undefined && { snapshot }),
         };
