@@ -145,7 +145,7 @@ export class CatchUp {
     const nodeId = hosts.hostOf(replicaId);
     const isLow = nodeId !== undefined && lowDisks.has(nodeId);
     const transfer = ports.transferTo(partition, replicaId);
-    return follower.need({ nowMs, log, space: ports.space(), progress, transfer, isLearner, isLow, isNear });
+    return follower.need({ nowMs, log, space: ports.space(), matchIndex, transfer, isLearner, isLow, isNear });
   }
 }
 

@@ -12,14 +12,14 @@
  * have outrun nevertheless delays none for ten times as long as its attempt took.
  */
 import type { SnapshotProgress } from '../../../core/ports/snapshot.ts';
-import type { LogIndex, ProgressStatus } from '../../../core/raft/types.ts';
+import type { LogIndex } from '../../../core/raft/types.ts';
 import type { LogSizes } from '../log-sizes.ts';
 
 /** The size that one log of a node may reach for its followers. */
 export interface LogSpace {
   /** Writes are paced so that a repair needs no more. */
   readonly budgetBytes: number;
-  /** No more is held for a follower that only receives entries. */
+  /** No more is held for a follower, unless a paced transfer has needed it. */
   readonly lagBytesMax: number;
   /** No more is held for any follower. Writes whose time runs out pass the meter, so a transfer can exceed its budget. */
   readonly diskBytesMax: number;
@@ -29,7 +29,7 @@ export interface FollowerView {
   readonly nowMs: number;
   readonly log: LogSizes;
   readonly space: LogSpace;
-  readonly progress: Pick<ProgressStatus, 'matchIndex' | 'state'>;
+  readonly matchIndex: LogIndex;
   readonly transfer: SnapshotProgress | undefined;
   readonly isLearner: boolean;
   /** Its node is low on disk space, so the backlog might fill it. */
@@ -99,14 +99,13 @@ export class LaggingFollower {
     const lagBytes = log.bytesAfter(index);
     const entryBytes = lagBytes / (log.lastIndex() - index);
     const bytesMax = Math.min(space.diskBytesMax, lagBytes === 0 ? Infinity : heldEntriesMax * entryBytes);
-    const lagBytesMax = this.#approach && Math.max(space.lagBytesMax, 2 * this.#approach.startLagBytes);
-    if (lagBytes > Math.min(bytesMax, lagBytesMax ?? Infinity)) return this.#outrun(nowMs, lagBytes);
+    if (lagBytes > Math.min(bytesMax, this.#lagBytesMax(view))) return this.#outrun(nowMs, lagBytes);
     const ceilingBytes = this.#ceilingBytes(view, lagBytes, Math.min(space.budgetBytes, bytesMax / 2));
     return { type: 'log', index, allowanceBytes: ceilingBytes - lagBytes };
   }
 
   /** Keeps the last position while the follower shows none: after the end of a transfer, and after its restart. */
-  #observe({ nowMs, log, progress: { matchIndex }, transfer }: FollowerView): void {
+  #observe({ nowMs, log, matchIndex, transfer }: FollowerView): void {
     if (transfer !== undefined && transfer.index > matchIndex) {
       const isNew = transfer.index !== this.#transfer?.index;
       if (isNew) this.#index = transfer.index;
@@ -125,6 +124,13 @@ export class LaggingFollower {
       this.#transfer = undefined;
     }
     this.#matchIndex = Math.max(this.#matchIndex, matchIndex) as LogIndex;
+  }
+
+  /** A transfer ends by itself, so a paced one needs no limit but the disk. Afterwards, its backlog must not keep growing. */
+  #lagBytesMax({ nowMs, space }: FollowerView): number {
+    if (nowMs < this.#restsUntil) return space.lagBytesMax;
+    if (this.#approach === undefined) return Infinity;
+    return Math.max(space.lagBytesMax, this.#approach.startLagBytes + space.lagBytesMax / 4);
   }
 
   /** Infinity if the follower delays no write. */

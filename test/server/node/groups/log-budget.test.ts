@@ -34,3 +34,25 @@ test('on a disk that stays low all logs share the limit of one, except for entri
   expect(trimmed(times(4, 100), { isLow: true, rounds: 6 })).toEqual(times(4, 25));
   expect(trimmed(times(4, 100), { isLow: true, rounds: 6, isNeeded: true })).toEqual(times(4, 100));
 });
+
+function spaceWith(sizes: readonly number[], spareBytes: number) {
+  const logs = sizes.map((logBytes) => ({ logBytes, trimLog: () => undefined }));
+  const limits = { logKeepBytes: 100, logBytesMax: 400 };
+  const budget = new LogBudget({
+    limits,
+    logs: () => logs,
+    shouldFreeSpace: () => false,
+    spareBytes: () => spareBytes,
+  });
+  for (let tick = 0; tick < 20; tick += 1) budget.tick();
+  return budget.space();
+}
+
+test('a catch-up may use what the other logs leave of the budget and of the disk', () => {
+  expect(spaceWith([100, 500, 1000], 5000)).toMatchObject({ budgetBytes: 25_000, diskBytesMax: 6000 });
+});
+
+test('several catch-ups share both, and return what the disk lacks', () => {
+  expect(spaceWith(times(4, 10_000), -20_000)).toMatchObject({ budgetBytes: 6400, diskBytesMax: 5000 });
+  expect(spaceWith(times(4, 10_000), -50_000)).toMatchObject({ diskBytesMax: 400 });
+});
