@@ -2,7 +2,7 @@
 import type { LeaseId } from '../../core/kv/leases.ts';
 import { neverLoaded, neverSplit, type RangeRecord } from '../../core/kv/range-record.ts';
 import { Raft } from '../../core/raft/raft.ts';
-import type { LogIndex } from '../../core/raft/types.ts';
+import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
 import { Applier } from './applier.ts';
 import { CatchUp } from './catch-up/catch-up.ts';
 import { ChangeLog, type ChangePoint } from './change-log.ts';
@@ -82,7 +82,11 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   logClock.storedIn(log, recovered.appliedIndex);
   const configuration = configurationOf(stored, members);
   const appliedIndex = recovered.appliedIndex as LogIndex;
-  const raft = new Raft({ replicaId, configuration, hardState, log, appliedIndex, limits, random });
+  const isConnected = (member: ReplicaId): boolean => {
+    const host = hosts.hostOf(member);
+    return host === undefined || options.transport.connected(host);
+  };
+  const raft: Raft = new Raft({ replicaId, configuration, hardState, log, appliedIndex, limits, random, isConnected });
   const hosts = new MemberHosts(members, () => raft.committedConfiguration.configuration.replicaIdMax);
   hosts.learn(raft.configuration.configuration);
   const leadership = new ReplicaLeadership({ partition, nodeId, raft, hosts, wake });

@@ -57,6 +57,7 @@ export interface ReplicaOptions {
   readonly storage: Storage;
   readonly transport: {
     send(to: NodeId, partition: PartitionId, message: Message): void;
+    connected(to: NodeId): boolean;
     roundTripMs(to: NodeId): number | undefined;
   };
   /** See `map/distance.ts`. Without it, all nodes count as near. */

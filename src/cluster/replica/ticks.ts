@@ -15,7 +15,7 @@ export interface TicksOptions {
   readonly raft: Pick<Raft, 'tick' | 'campaign' | 'quiesced'>;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'role' | 'hasSeenLeader'>;
   readonly compactor: Pick<LogCompactor, 'compactIfDue'>;
-  readonly catchUp: Pick<CatchUp, 'tick'>;
+  readonly catchUp: Pick<CatchUp, 'tick' | 'heldIndex'>;
   readonly applier: Pick<Applier, 'state' | 'hasExpiring'>;
   readonly sweeper: Pick<Sweeper, 'isDue' | 'sweep'>;
   readonly leases: Pick<LeaseTimers, 'hasRecords'>;
@@ -34,9 +34,13 @@ export class Ticks {
     this.#options = options;
   }
 
-  /** A quiesced group needs no ticks, unless a request has a deadline or a sweep is due. */
+  /**
+   * A quiesced group needs no ticks, unless a request has a deadline, a sweep is due, or it holds its log for a
+   * follower that has disconnected. That hold, and any delay of writes, must still expire.
+   */
   areNeeded(): boolean {
-    return !this.#options.raft.quiesced || this.#hasDeadlines() || this.#isSweepDue();
+    const { raft, catchUp } = this.#options;
+    return !raft.quiesced || catchUp.heldIndex !== undefined || this.#hasDeadlines() || this.#isSweepDue();
   }
 
   enqueue(): void {

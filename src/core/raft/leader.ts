@@ -84,8 +84,8 @@ export function committedBound(member: Member, role: Leader): LogIndex {
 export function tickLeader(member: Member, role: Leader): void {
   member.durability.tick();
   if (maybeStepDownForSlowDisk(member, role)) return;
-  if (maybeQuiesceLeader(member, role))
-    return broadcastHeartbeat(member, role, { to: member.membership.peers, readRound: 0 });
+  const quiescing = maybeQuiesceLeader(member, role);
+  if (quiescing !== undefined) return broadcastHeartbeat(member, role, { to: quiescing, readRound: 0 });
   tickTransfer(member, role);
   // Resume a membership change that an aborted transfer delayed.
   finishChange(member, role);

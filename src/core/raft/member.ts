@@ -84,6 +84,7 @@ export interface Member {
   readonly replicaId: ReplicaId;
   readonly limits: RaftLimits;
   readonly random: () => number;
+  readonly isConnected: (replica: ReplicaId) => boolean;
   readonly log: RaftLog;
   readonly durability: Durability;
   readonly configurations: Configurations;

@@ -125,11 +125,16 @@ export class Progress {
     this.#matchIndex = 0 as LogIndex;
     this.#become('probe');
     this.#nextIndex = (lastIndex + 1) as LogIndex;
+    this.forgetActivity();
+    this.acknowledgedRound = 0;
+    this.repairDue = true;
+  }
+
+  /** The follower counts as unresponsive until its next response. */
+  forgetActivity(): void {
     this.recentlyActive = false;
     this.#activeBefore = false;
     this.respondedSinceWake = false;
-    this.acknowledgedRound = 0;
-    this.repairDue = true;
   }
 
   becomeSnapshot(): void {

@@ -1,34 +1,47 @@
 /**
  * An idle group quiesces, like a range in CockroachDB: it stops ticks and heartbeats, and costs nothing. The leader
- * quiesces once its whole log is committed and on every member, and announces this in a final heartbeat.
+ * quiesces once its whole log is committed and on every connected member, and announces this in a final heartbeat.
  *
  * Safety: quiescence grants no lease. A read still needs a quorum's confirmation after it arrives, and the voting rules
  * are unchanged. The group only loses failure detection by timeout. The node does that for all its groups together, and
  * calls `wake` when a connection to a member's node is lost or established.
+ *
+ * Liveness: a member whose node is disconnected may lag, because ticking would bring it nothing. It gets no final
+ * heartbeat. When the connection returns, the leader wakes, and stays awake until that member has caught up, which
+ * needs no write. The loss of another connection wakes it too. It quiesces again only once a quorum has responded, and
+ * otherwise steps down. A disconnected member that is running asks the others for pre-votes. They then wake the leader
+ * (`wakeLeader`), so that they hear from it before they would grant one.
  */
 import type { Leader, Member } from './member.ts';
-import type { Heartbeat, Message } from './types.ts';
+import { isQuorum } from './quorum.ts';
+import type { Heartbeat, Message, ReplicaId } from './types.ts';
 
-/** Called once per tick. Returns true if the leader quiesces now, and must send the final heartbeat. */
-export function maybeQuiesceLeader(member: Member, role: Leader): boolean {
+/** Called once per tick. If the leader quiesces now, returns the members that must get the final heartbeat. */
+export function maybeQuiesceLeader(member: Member, role: Leader): readonly ReplicaId[] | undefined {
   const { quiesceTicks } = member.limits;
   role.idleTicks = isIdle(member, role) ? role.idleTicks + 1 : 0;
-  if (quiesceTicks === 0 || role.idleTicks < quiesceTicks) return false;
+  if (quiesceTicks === 0 || role.idleTicks < quiesceTicks) return undefined;
+  const connected = role.progress.filter(({ replicaId }) => member.isConnected(replicaId));
   // A follower that has not responded may be down, which a quiesced group would not notice.
-  for (const progress of role.progress) {
-    if (!progress.recentlyActive || !progress.respondedSinceWake) return false;
-  }
+  if (!connected.every((progress) => progress.recentlyActive && progress.respondedSinceWake)) return undefined;
+  const followers = connected.map(({ replicaId }) => replicaId);
+  const { configuration } = member.membership;
+  if (!isQuorum(configuration, (id) => id === member.replicaId || followers.includes(id))) return undefined;
+  // No quorum check follows that would end the activity of the others.
+  for (const progress of role.progress) if (!connected.includes(progress)) progress.forgetActivity();
   member.quiesced = true;
-  return true;
+  return followers;
 }
 
-/** The whole log is committed, applied and durable on every member, and no other work is pending. */
+/** The whole log is committed, applied and durable on every connected member, and no other work is pending. */
 function isIdle(member: Member, role: Leader): boolean {
   const { log, commitIndex, appliedIndex, durability, isSettled } = member;
   const { lastIndex } = log;
   if (commitIndex !== lastIndex || appliedIndex !== lastIndex || durability.durableIndex !== lastIndex) return false;
   if (!isSettled || role.transfer !== undefined || role.reads.isWaiting()) return false;
-  for (const { matchIndex } of role.progress) if (matchIndex !== lastIndex) return false;
+  for (const { replicaId, matchIndex } of role.progress) {
+    if (matchIndex !== lastIndex && member.isConnected(replicaId)) return false;
+  }
   return true;
 }
 

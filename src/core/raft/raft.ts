@@ -92,7 +92,10 @@ export class Raft implements RaftCore {
   }
 
   step(message: Message): void {
-    if (this.#member.quiesced && shouldWake(this.#member, message)) wake(this.#member);
+    if (this.#member.quiesced && shouldWake(this.#member, message)) {
+      if (message.type === 'PreVoteRequest' && message.from !== leaderOf(this.#member)) wakeLeader(this.#member);
+      wake(this.#member);
+    }
     receive(this.#member, message);
     this.#invariants.check(this.#member);
   }
@@ -385,6 +388,7 @@ function newMember(options: RaftOptions): Member {
     replicaId,
     limits,
     random,
+    isConnected: options.isConnected ?? (() => true),
     log,
     durability: new Durability({ lastIndex: log.lastIndex, hardState }),
     configurations: new Configurations(configuration),

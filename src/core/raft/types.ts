@@ -348,6 +348,8 @@ export interface RaftOptions {
   readonly limits: RaftLimits;
   /** Returns a uniform number in [0, 1). The core has no other source of randomness, so a simulation replays. */
   readonly random: () => number;
+  /** Whether messages can be sent to a member's node. The caller must `wake` when that changes. Default: always. */
+  readonly isConnected?: (replica: ReplicaId) => boolean;
 }
 
 /**

@@ -117,7 +117,11 @@ export class World {
       self,
       members: this.members,
       storage: this.storages.get(nodeId) as MemoryStorage,
-      transport: { send: (to, _partition, message) => this.#sent({ from: nodeId, to, message }), roundTripMs: () => 0 },
+      transport: {
+        send: (to, _partition, message) => this.#sent({ from: nodeId, to, message }),
+        connected: () => true,
+        roundTripMs: () => 0,
+      },
       clock: this.clock,
       random: () => self.replicaId / 10,
       limits: {

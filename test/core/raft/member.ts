@@ -167,6 +167,7 @@ export interface MemberOptions {
   readonly appliedIndex?: number;
   readonly limits?: Partial<RaftLimits>;
   readonly random?: () => number;
+  readonly isConnected?: (replica: number) => boolean;
   readonly disk?: MemoryDisk;
 }
 
@@ -252,6 +253,7 @@ export class TestMember {
       appliedIndex: at(options.appliedIndex ?? 0),
       limits: { ...limits, ...options.limits },
       random: options.random ?? (() => 0),
+      isConnected: options.isConnected ?? (() => true),
     });
   }
 

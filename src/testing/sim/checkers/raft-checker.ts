@@ -42,7 +42,7 @@
  * - `dead replicas`: a destroyed replica never restarts, and a quarantined one sends nothing.
  * - `told removed falsely`, `destroyed too early`: both actions require that the replica's removal is committed.
  * - `transfer to a lagging target` (thesis 3.10): TimeoutNow goes to a voter that durably holds the whole log.
- * - `quiesce`: a group quiesces only when its whole log is committed and durable on all members.
+ * - `quiesce`: a group quiesces only when its whole log is committed and durable on all connected members.
  * - `redundancy`: no change reduces the number of voters with intact disks below the required minimum.
  * - `directory`: it lists only committed, non-joint configurations, and a removed node hosts no replica.
  */
@@ -60,7 +60,7 @@ import { checkDestroyed, checkSentForDead } from './raft/change-rules.ts';
 import { entryName, type KnownEntry } from './raft/entries.ts';
 import { claimCommitted } from './raft/leadership.ts';
 import { toleratesLoss, checkListed, checkPresent, checkRetired } from './raft/lost-disks.ts';
-import { checkClaims, checkMessage } from './raft/messages.ts';
+import { checkClaims, checkMessage, checkQuiesce } from './raft/messages.ts';
 import { PartitionRecord } from './raft/partition-record.ts';
 import type { ObservedWrite, ReplicaRecord } from './raft/replica-record.ts';
 import { checkFreshState, compareStored, failRecovery, recoverState } from './raft/rules.ts';
@@ -354,7 +354,8 @@ export class RaftChecker {
     this.#event(key)[1].staged = undefined;
   }
 
-  sent(key: ReplicaKey, message: Message): void {
+  /** `mayLag` says whether the sender may quiesce without the replica on a node. */
+  sent(key: ReplicaKey, message: Message, mayLag: (nodeId: NodeId) => boolean = () => false): void {
     const [partition, replica] = this.#event(key);
     if (replica.quarantined)
       partition.fail('dead replicas', `${replica.name} is quarantined, but sends a ${message.type}`);
@@ -363,6 +364,7 @@ export class RaftChecker {
     if (message.type === 'Heartbeat' && message.quiesce) this.#tally.silences += 1;
     const { elections } = this.#tally;
     checkMessage(partition, replica, message);
+    if (message.type === 'Heartbeat' && message.quiesce) checkQuiesce(partition, replica, message, mayLag);
     if (this.#tally.elections > elections) this.onElected(key.partition);
   }
 

@@ -405,7 +405,10 @@ export class SimNode {
         }
         if (message.type === 'HeartbeatResponse') stamps.reported(partition, message.term, message.termStamp);
         const key = this.#keys.get(partition);
-        if (key?.replicaId === message.from) raftChecker.sent(key, message);
+        // A connection that has returned since the leader quiesced must have woken it again.
+        const mayLag = (peer: NodeId): boolean =>
+          !transport.connected(peer) || this.replica(partition)?.status().quiesced === false;
+        if (key?.replicaId === message.from) raftChecker.sent(key, message, mayLag);
         else raftChecker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
         send(to, partition, message);
       },

@@ -198,6 +198,31 @@ describe('a leader stays awake', () => {
   });
 });
 
+describe('a member whose node is disconnected', () => {
+  test('may lag, gets no final heartbeat, and no longer counts as active', () => {
+    const leader = idleLeader({ isConnected: (id) => id !== 3 });
+    leader.raft.propose(EntryKind.command, bytesOf('a'));
+    leader.settle();
+    leader.receive(appended({ from: 2, term: 1, index: 2 }));
+    leader.tick(quiesceTicks - 1);
+    leader.settle();
+    leader.tick();
+    expect(leader.settle().messages).toEqual([heartbeat({ from: 1, to: 2, term: 1, leaderCommit: 2, quiesce: true })]);
+    expect(leader.raft.status().progress.map(({ recentlyActive }) => recentlyActive)).toEqual([true, false]);
+  });
+
+  test('keeps the leader awake if the quorum needs it, so that the leader steps down', () => {
+    const leader = idleLeader({ isConnected: () => false });
+    leader.tick(2 * limits.electionTicksMin);
+    expect(leader.raft.status()).toMatchObject({ role: 'follower', quiesced: false });
+  });
+
+  test('wakes the leader through a follower that it can reach', () => {
+    const { messages } = sleepingFollower().receive(preVoteRequest({ from: 3, term: 2, last: [1, 1] }));
+    expect(messages).toMatchObject([{ type: 'PreVoteRequest', to: 2 }]);
+  });
+});
+
 describe('a follower stays awake', () => {
   const quiesce = heartbeat({ term: 1, leaderCommit: 1, quiesce: true });
 

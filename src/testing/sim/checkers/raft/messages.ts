@@ -1,3 +1,4 @@
+import type { NodeId } from '../../../../core/ports/ids.ts';
 import type {
   AppendEntriesRequest,
   Heartbeat,
@@ -111,7 +112,6 @@ function checkHeartbeat(partition: PartitionRecord, replica: ReplicaRecord, mess
   announceCommit(partition, leader, leaderCommit);
   leader.commitsByTime.push({ logTime: message.logTime, committed: partition.committedIndex });
   checkFreshness(partition, replica, message);
-  if (message.quiesce) checkQuiesce(partition, replica, message);
   const receiver = partition.roster.replica(to);
   const entry = replica.log[leaderCommit];
   if (receiver === undefined || entry === undefined) return;
@@ -155,13 +155,20 @@ function checkConfirms(partition: PartitionRecord, replica: ReplicaRecord, messa
   );
 }
 
-/** A group quiesces only if its whole log is committed and durable on all members, as nothing is sent afterwards. */
-function checkQuiesce(partition: PartitionRecord, replica: ReplicaRecord, { leaderCommit }: Heartbeat): void {
+/** A group quiesces only if its whole log is committed and durable on all connected members, as nothing is sent later. */
+export function checkQuiesce(
+  partition: PartitionRecord,
+  replica: ReplicaRecord,
+  { to, leaderCommit }: Heartbeat,
+  mayLag: (nodeId: NodeId) => boolean,
+): void {
   const { lastEntry, name } = replica;
   const fail = (why: string): never =>
     partition.fail('quiesce', `${name} quiesces its group with its log at ${entryName(lastEntry)}, ${why}`);
   if (leaderCommit !== lastEntry.index) fail(`and names ${leaderCommit} as committed`);
-  for (const member of partition.roster.activeAt(lastEntry).members) {
+  const { members, content } = partition.roster.activeAt(lastEntry);
+  for (const member of members) {
+    if (member.replicaId !== to && mayLag(content.hosts.get(member.replicaId) as NodeId)) continue;
     if (!member.holds(lastEntry)) fail(`which ${member.name} does not hold durably`);
   }
 }
