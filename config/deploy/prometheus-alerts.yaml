@@ -44,6 +44,15 @@ groups:
           description: GET /readyz on the node gives the reason.
           runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
 
+      - alert: FlotillaLinkBroken
+        expr: max by (job) (flotilla_links_broken) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Running nodes of {{ $labels.job }} cannot connect to each other.'
+          description: Stop no node. Run "flotilla doctor", which names the link and its direction.
+          runbook: docs/operations/recovery.md#a-link-is-broken
+
       # The second part finds partitions without series: all their replicas are down or quarantined, or the nodes have
       # more than metrics.partitionsMax. It is off while a running node, which may lead them, is not scraped.
       - alert: FlotillaPartitionWithoutLeader

@@ -112,6 +112,7 @@ const modules = {
   console: {
     values: [
       'base/abandoned-splits',
+      'base/broken-links',
       'base/errors',
       'base/key-hash',
       'base/replication',

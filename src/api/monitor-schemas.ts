@@ -49,6 +49,10 @@ const nodeStats = object(
         'The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. The causes ' +
         'are `stalls`, `disconnects`, `loses_leaderships` and `slow`. More may be added.',
     },
+    missingConnections: {
+      ...object({ to: list(name), from: list(name) }),
+      description: 'The members to which the node has no connection, and those that have none to it, if there are any.',
+    },
     descriptors: {
       ...object({ open: count, limit: count }),
       description: 'File descriptors, up to 5 seconds old. Absent if the system reports no limit.',

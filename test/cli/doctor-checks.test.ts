@@ -1,5 +1,5 @@
 /** What `flotilla doctor` concludes from what it observes. `tools.long.test.ts` runs it against real nodes. */
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { diagnose } from '../../src/cli/doctor/run.ts';
 import type { Observation, Probe } from '../../src/cli/doctor/observe.ts';
 import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
@@ -262,4 +262,37 @@ it('warns that no node may fail while the metadata group has two voters', () => 
   expect(problems(withMetadata(['ok', 'ok']))).toContainEqual(
     expect.stringContaining('warn redundancy: there are only two copies of the metadata group, so neither may fail'),
   );
+});
+
+describe('a broken link', () => {
+  const quorum = { voters: ids, inSync: ids, cuts: [['n2', 'n3']] };
+
+  it('is named with its direction and the addresses to open, and so is the replica that it cuts off', () => {
+    const partition = { quorum: { ...quorum, inSync: ['n1', 'n3'], cuts: [['n1', 'n2']] } };
+    expect(problems({ partition, stats: { missingConnections: { to: ['n1', 'n3'], from: [] } } })).toEqual([
+      expect.stringMatching(
+        /^warn reachability: n2 cannot connect to n1, n3, although .* to n1.peer:1, n3.peer:1: check/,
+      ),
+      expect.stringMatching(/^warn redundancy: a replica is unavailable .* one more failure stops service/),
+      expect.stringMatching(/^warn redundancy: n2 is out of sync in the only partition/),
+    ]);
+  });
+
+  it('between two followers is named without statistics, and then no node or host may fail', () => {
+    const findings = diagnose(observation({ partition: { quorum }, all: { stats: failure('forbidden') } }));
+    expect(findings.filter(({ level }) => level === 'warn').map(({ message }) => message)).toEqual([
+      'the link between n2 and n3 is down',
+      'some replicas cannot reach each other in the only partition, so no node may fail',
+      'no host may fail: losing one can stop the only partition',
+    ]);
+  });
+
+  it('is not blamed for a node that is down', () => {
+    const stats = ids.map((id) =>
+      id === 'n2'
+        ? { id, reachable: false }
+        : { id, reachable: true, missingConnections: { to: ['n2'], from: ['n2'] } },
+    );
+    expect(problems({ node: { state: 'down' }, probe: refused, all: { stats } }).join()).not.toMatch(/link|connect/);
+  });
 });

@@ -52,6 +52,12 @@ describe('health', () => {
     );
   });
 
+  it('names a link that works in one direction only', () => {
+    expect(line(up, [], [{ id: 'n3', reachable: true, missingConnections: { to: ['n1'], from: [] } }])).toBe(
+      'Degraded: n3 cannot connect to n1, although the other direction works; 3 of 3 nodes up',
+    );
+  });
+
   it('names a stalled transaction, but not a recent one', () => {
     const lineAt = (oldestMs: number) =>
       line(up, [], [{ id: 'n1', reachable: true, transactions: { conflicts: 5, unresolved: 1, oldestMs } }]);

@@ -508,6 +508,22 @@ tests:
               description: Run "flotilla doctor", which names the cause.
               runbook: docs/operations/monitoring.md#unfit-nodes
 
+  - name: the link between n1 and n3 breaks, which only n2 can tell from a failed node
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_links_broken{job="flotilla",instance="n1"}', values: 0x8 }
+      - { series: 'flotilla_links_broken{job="flotilla",instance="n2"}', values: 0 1 0 1x5 }
+    alert_rule_test:
+      - { alertname: FlotillaLinkBroken, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaLinkBroken
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: Running nodes of flotilla cannot connect to each other.
+              description: Stop no node. Run "flotilla doctor", which names the link and its direction.
+              runbook: docs/operations/recovery.md#a-link-is-broken
+
   - name: zone a gains a majority, n2 is cut off, and another cluster has only one zone
     interval: 1m
     input_series:

@@ -3,6 +3,7 @@ import { expect } from 'vitest';
 import { nextStep } from '../../src/cluster/metadata/move.ts';
 import { encodeMapChange } from '../../src/cluster/map/records.ts';
 import { rebuildSources } from '../../src/server/node/quarantine/quarantined-directory.ts';
+import type { NodeId } from '../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import { openMemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
@@ -36,6 +37,23 @@ export const stories: readonly Story[] = [
     },
     without: 'stays removed',
     planted: 'is back',
+  },
+  {
+    bug: 'status-ignores-cuts',
+    title: 'an operator stops the only node that reaches both others',
+    run: async () => {
+      const nodes = await Nodes.start();
+      const [leader, one, other] = nodes.members as [NodeId, NodeId, NodeId];
+      await nodes.lead(leader);
+      nodes.network.block(one, other, new Set([one, other]));
+      nodes.network.block(other, one, new Set([one, other]));
+      await nodes.run(3000);
+      const { outcome } = await nodes.done(nodes.node(leader).admin()!.clusterStatus());
+      if (outcome.survival?.nodes === 1) nodes.node(leader).kill();
+      return (await nodes.done(nodes.get(one))).outcome.type;
+    },
+    without: 'value',
+    planted: 'no_leader',
   },
   {
     bug: 'emptied-let-in-unpurged',

@@ -1,5 +1,5 @@
 /** The Raft groups on which a cluster depends: its partitions and the metadata group. */
-import { votersOf } from '../../base/status-layout.ts';
+import { outOfSync, votersOf } from '../../base/status-layout.ts';
 import { describeOutage } from '../../base/survival.ts';
 import type { PartitionStatus, StoreStatus } from '../../client/connect.ts';
 
@@ -17,6 +17,13 @@ export function describeGroups(
     metadata: metadata !== undefined && matches(metadata),
   };
   return describeOutage(matching, partitions.length);
+}
+
+/** For example "n3 is out of sync in 2 of 6 partitions". Undefined if every running voter is in sync. */
+export function describeOutOfSync(status: StoreStatus): string | undefined {
+  const nodes = [...new Set(groupsOf(status).flatMap(outOfSync))].sort();
+  const groups = describeGroups(status, (group) => outOfSync(group).length > 0);
+  return groups && `${nodes.join(', ')} ${nodes.length === 1 ? 'is' : 'are'} out of sync in ${groups}`;
 }
 
 export function lacksVoter(group: PartitionStatus): boolean {

@@ -1,5 +1,6 @@
 /** Formats nodes, partitions, plans and replica moves for the terminal. */
 import { nameGroup, withGroupName } from '../../base/replication.ts';
+import { outOfSync } from '../../base/status-layout.ts';
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';
@@ -20,26 +21,36 @@ export function nodeLines(nodes: readonly NodeStatus[]): string[] {
 export function metadataLines(metadata: PartitionStatus | undefined): string[] {
   if (metadata === undefined || (metadata.leader !== null && !lacksVoter(metadata))) return [];
   const leader = metadata.leader === null ? 'no leader' : `led by ${metadata.leader}`;
-  return [`metadata group: ${leader}; replicas on ${metadata.replicas.map(describeReplica).join(', ')}`];
+  return [`metadata group: ${leader}; replicas on ${describeReplicas(metadata)}`];
 }
 
 export function partitionLines(partitions: readonly PartitionStatus[]): string[] {
-  const rows = partitions.map(({ id, leader, term, keys, bytes, replicas }) => [
+  const rows = partitions.map(({ id, leader, term, keys, bytes, ...group }) => [
     String(id),
     leader ?? 'none',
     String(term),
     keys === undefined ? '?' : String(keys),
     ...(bytes === undefined ? ['?', ''] : byteCells(bytes)),
-    replicas.map(describeReplica).join(', '),
+    describeReplicas(group),
   ]);
   return table([['partition', 'leader', 'term', 'keys', 'bytes', 'unit', 'replicas'], ...rows]);
 }
 
+function describeReplicas(group: Pick<PartitionStatus, 'replicas' | 'quorum'>): string {
+  return group.replicas
+    .map((replica) => describeReplica(replica, outOfSync(group).includes(replica.nodeId)))
+    .join(', ');
+}
+
 /** Until a replica answers the current leader, its `matchIndex` is 0 and its `lag` is only a lower bound. */
-function describeReplica({ nodeId, role, state, matchIndex, lag }: PartitionStatus['replicas'][number]): string {
+function describeReplica(
+  { nodeId, role, state, matchIndex, lag }: PartitionStatus['replicas'][number],
+  isOutOfSync: boolean,
+): string {
   const notes = [
     ...(role === 'learner' ? ['learner'] : []),
     ...(state === 'ok' ? [] : [state.replace('_', ' ')]),
+    ...(isOutOfSync ? ['out of sync'] : []),
     ...(state === 'ok' && lag > 0 ? [matchIndex === 0 ? 'lag unknown' : `${lag} behind`] : []),
   ];
   return notes.length === 0 ? nodeId : `${nodeId} (${notes.join(', ')})`;

@@ -1,26 +1,31 @@
 /** Formats the output of `flotilla status`. */
+import { describeLink, type BrokenLink } from '../../base/broken-links.ts';
 import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import type { NodeStatus, ReplicationStatus, StoreStatus } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';
+import { describeOutOfSync } from './groups.ts';
 import { metadataLines } from './lines.ts';
 
 export interface MeasuredStatus extends StoreStatus {
   readonly nodes: readonly (NodeStatus & { readonly roundTripsMs?: Readonly<Record<string, number>> | undefined })[];
 }
 
-export function statusLines(status: MeasuredStatus): string[] {
+export function statusLines(status: MeasuredStatus, links: readonly BrokenLink[] = []): string[] {
   const { name, nodes, partitions, replication, survival, leaderZones } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
   const members = nodes.filter(({ state }) => state !== 'removed').length;
   const leaderless = partitions.filter(({ leader }) => leader === null).map(({ id }) => id);
   const restoring = partitions.filter((partition) => partition.restoring === true);
+  const outOfSync = describeOutOfSync(status);
   return [
     `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} ${partitions.length === 1 ? 'partition' : 'partitions'}`,
     ...nodeTable(status).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...missingNodes(partitions),
+    ...links.map(describeLink),
+    ...(outOfSync === undefined ? [] : [outOfSync]),
     ...(leaderZones === undefined ? [] : [`leader zones: ${escapeField(leaderZones.join(', '))}`]),
     ...metadataSummary(status),
     ...(survival === undefined ? [] : [`fault tolerance: ${escapeField(survival.summary)}`]),

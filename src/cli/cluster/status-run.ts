@@ -1,9 +1,11 @@
 /** Runs `flotilla status`. */
+import { brokenLinks } from '../../base/broken-links.ts';
 import { layoutOf } from '../../base/status-layout.ts';
 import { reportSurvival } from '../../base/survival.ts';
 import { ClusterCalls } from '../../client/admin/cluster.ts';
 import { FlotillaError, type Store, type StoreStatus, type Survival } from '../../client/connect.ts';
 import { printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { groupsOf } from './groups.ts';
 import { growthSummary } from './split-lines.ts';
 import { statusLines } from './status-lines.ts';
 
@@ -26,7 +28,8 @@ export async function runStatus(flags: ClientFlags): Promise<void> {
       return { ...node, roundTripsMs: stats?.find(({ id }) => id === node.nodeId)?.roundTripsMs };
     });
     const measured = { ...status, nodes, ...(survival && { survival }) };
-    return printLines(flags, measured, [...statusLines(measured), ...growthSummary(partitioning)]);
+    const links = brokenLinks(groupsOf(status), stats ?? []);
+    return printLines(flags, measured, [...statusLines(measured, links), ...growthSummary(partitioning)]);
   });
 }
 

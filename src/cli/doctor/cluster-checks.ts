@@ -2,22 +2,26 @@
 import { spareVoters } from '../../base/group-survival.ts';
 import { votersOf } from '../../base/status-layout.ts';
 import { FlotillaError, type NodeStatus } from '../../client/connect.ts';
-import { describeGroups, groupsOf, lacksVoter } from '../cluster/groups.ts';
+import { describeGroups, describeOutOfSync, groupsOf, lacksVoter } from '../cluster/groups.ts';
 import { missingNodes } from '../cluster/status-lines.ts';
 import { countOf } from '../terminal/report.ts';
 import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import { linkFindings } from './links-check.ts';
 import type { Probe } from './observe.ts';
 
 /** As in `config/deploy/prometheus-alerts.yaml`. */
 const lagEntriesMax = 10_000;
 
-export const reachability: Check = ({ status: { nodes }, probes, stats }) => {
+export const reachability: Check = (observed) => {
+  const { probes, stats } = observed;
+  const { nodes } = observed.status;
   const seenByPeers = stats instanceof FlotillaError ? [] : stats.filter((node) => node.reachable).map(({ id }) => id);
+  const problems = nodes.map((node) => {
+    const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
+    return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
+  });
   return orOk(
-    nodes.map((node) => {
-      const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
-      return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
-    }),
+    [...linkFindings(observed), ...problems],
     `${nodes.length === 1 ? 'the only node is' : `${nodes.length} of ${nodes.length} nodes`} ready and reachable from here`,
   );
 };
@@ -76,6 +80,9 @@ export const redundancy: Check = ({ status }) => {
   const lagging = describeGroups(status, ({ replicas }) =>
     replicas.some(({ state, lag }) => state === 'ok' && lag > lagEntriesMax),
   );
+  const outOfSync = describeOutOfSync(status);
+  const withCuts = describeGroups(status, ({ quorum }) => quorum !== undefined && quorum.cuts.length > 0);
+  const consequence = tolerated > 0 ? '' : `; one more failure stops ${atRisk}`;
   const restoring = describeGroups(status, (group) => 'restoring' in group);
   const withTwoCopies = describeGroups(status, (group) => votersOf(group).voters.length === 2);
   const listReplicas = 'List the replicas with: flotilla partition ls';
@@ -96,8 +103,16 @@ export const redundancy: Check = ({ status }) => {
         ),
       degraded !== undefined &&
         warn(
-          `a replica is unavailable in ${degraded}${tolerated > 0 ? '' : `; one more failure stops ${atRisk}`}`,
+          `a replica is unavailable in ${degraded}${consequence}`,
           `Stop no other node until it is back. ${listReplicas}`,
+        ),
+      outOfSync !== undefined &&
+        warn(outOfSync, 'A node that has just started catches up by itself. Otherwise check its links and its disk.'),
+      degraded === undefined &&
+        withCuts !== undefined &&
+        warn(
+          `some replicas cannot reach each other in ${withCuts}${tolerated > 0 ? '' : ', so no node may fail'}`,
+          'Repair the link that the reachability check names.',
         ),
       lagging !== undefined &&
         warn(`a follower lags far behind in ${lagging}`, `Check the disk and network of its node. ${listReplicas}`),

@@ -8,6 +8,7 @@ import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
+import { betterWitness } from './links-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
 import { observe, type Observation } from './observe.ts';
 import { partitions } from './partitions-check.ts';
@@ -48,7 +49,11 @@ export function diagnose(observed: Observation): NamedFinding[] {
   return Object.entries(checks).flatMap(([check, run]) => run(observed).map((finding) => ({ check, ...finding })));
 }
 
-export async function runDoctor(flags: DoctorFlags): Promise<void> {
+export function runDoctor(flags: DoctorFlags): Promise<void> {
+  return examine(flags, { mayAskAnother: true });
+}
+
+async function examine(flags: DoctorFlags, { mayAskAnother }: { readonly mayAskAnother: boolean }): Promise<void> {
   await withStore(flags, async (store, agent) => {
     const { tls } = await credentialsOf(flags, process.env);
     const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout, agent }).catch(
@@ -58,6 +63,8 @@ export async function runDoctor(flags: DoctorFlags): Promise<void> {
         throw error;
       },
     );
+    const server = mayAskAnother ? betterWitness(observed) : undefined;
+    if (server !== undefined) return examine({ ...flags, server, serverIsDefault: false }, { mayAskAnother: false });
     const findings = diagnose({ ...observed, directories: observeDirectories(flags.ca ?? process.env['FLOTILLA_CA']) });
     const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
     const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
@@ -66,7 +73,7 @@ export async function runDoctor(flags: DoctorFlags): Promise<void> {
       level === 'ok'
         ? 'No problems found.'
         : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
-    await printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
+    return printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
   });
 }
 

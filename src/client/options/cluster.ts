@@ -197,6 +197,8 @@ export interface NodeStats {
     readonly cause: string;
     readonly detail?: string;
   };
+  /** The members to which the node has no connection, and those that have none to it, if there are any. */
+  readonly missingConnections?: { readonly to: readonly string[]; readonly from: readonly string[] };
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };

@@ -5,12 +5,19 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
+import type { NodeMeasurements } from './node-stats.ts';
 import type { Trouble } from './trouble-notices.ts';
 
 export interface LocalView {
   readonly nodeId: NodeId;
   readonly map: Pick<PartitionMap, 'nodes' | 'partitions' | 'metadata'>;
   readonly transport: Pick<Transport, 'linked' | 'roundTripMs'>;
+}
+
+interface Connections {
+  readonly nodeId: NodeId;
+  readonly connected: boolean;
+  readonly inbound: boolean;
 }
 
 /** A replica counts as healthy if this node is linked to its node, and no node reports that it lags. */
@@ -32,6 +39,31 @@ export function localSurvival(view: LocalView, troubles: ReadonlyMap<NodeId, Tro
     partitions: map.partitions.map(votersOf),
     metadata: votersOf(map.metadata),
   });
+}
+
+/** The members to which this node has no connection, and those that have none to it. Undefined if there are none. */
+export function missingConnections(
+  map: Pick<PartitionMap, 'nodes'>,
+  peers: readonly Connections[],
+): NodeMeasurements['missingConnections'] {
+  // A joining node connects to the others only once it has been admitted.
+  const members = new Set(memberNodes(map).flatMap(({ nodeId, standing }) => (standing === 'joining' ? [] : nodeId)));
+  const lacking = (direction: 'connected' | 'inbound'): NodeId[] =>
+    peers.filter((peer) => !peer[direction] && members.has(peer.nodeId)).map(({ nodeId }) => nodeId);
+  const missing = { to: lacking('connected'), from: lacking('inbound') };
+  return missing.to.length + missing.from.length === 0 ? undefined : missing;
+}
+
+/** Counts the links that are down although both ends are known to run: this node's, and those between its peers. */
+export function countBrokenLinks(
+  { transport }: LocalView,
+  { peers, troubles }: { readonly peers: readonly Connections[]; readonly troubles: ReadonlyMap<NodeId, Trouble> },
+): number {
+  const oneWay = peers.filter(({ connected, inbound }) => connected !== inbound);
+  const betweenPeers = [...troubles].flatMap(([sender, { unlinked }]) =>
+    unlinked.filter((peer) => transport.linked(peer)).map((peer) => [sender, peer].sort().join()),
+  );
+  return oneWay.length + new Set(betweenPeers).size;
 }
 
 /** In ms, by the id of each connected peer. */

@@ -2,6 +2,7 @@
 import type { OutgoingBody } from '../../api/schemas.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
+import { isNodeId } from '../../network/rpc/shapes.ts';
 import { fieldsOf, isCount, isFields, isListOf } from '../../base/shapes.ts';
 import { decodePenalties } from '../metadata/leader-fitness-messages.ts';
 
@@ -30,6 +31,7 @@ export interface NodeMeasurements
       | 'storage'
       | 'transactions'
       | 'roundTripsMs'
+      | 'missingConnections'
       | 'unfitToLead'
     > {
   readonly certificateExpiresAtMs?: number | undefined;
@@ -82,6 +84,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     transactions: decodeCounts(fields['transactions'], 'conflicts', 'unresolved', 'oldestMs'),
     roundTripsMs: decodeRoundTrips(fields['roundTripsMs']),
     unfitToLead: decodePenalties(fields['unfitToLead']),
+    missingConnections: decodeMissingConnections(fields['missingConnections']),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     tls: decodeTls(fields['tls']),
     auth: decodeAuth(fields['auth']),
@@ -100,6 +103,11 @@ function decodeOverdueScrubs(payload: unknown): NodeMeasurements['overdueScrubs'
   const { cause, detail } = fieldsOf(payload);
   if (counts === undefined || typeof cause !== 'string') return undefined;
   return { ...counts, cause, ...(typeof detail === 'string' && { detail }) };
+}
+
+function decodeMissingConnections(payload: unknown): NodeMeasurements['missingConnections'] {
+  const { to, from } = fieldsOf(payload);
+  return isListOf(to, isNodeId) && isListOf(from, isNodeId) ? { to, from } : undefined;
 }
 
 function decodeTls(payload: unknown): TlsStats | undefined {

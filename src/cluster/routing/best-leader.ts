@@ -17,6 +17,8 @@ export interface LeaderSources {
   readonly hints: LeaderHints;
   readonly replicas: LocalReplicas;
   readonly transport: Pick<Transport, 'connected' | 'outboundOnly' | 'roundTripMs'>;
+  /** A connected node that may reach a peer to which this one has had no link for a while. */
+  readonly detourTo?: (peer: NodeId) => NodeId | undefined;
   /** The nodes to which a partition is moving. Only members of the metadata group know them. */
   readonly moveTarget?: (partition: PartitionId) => readonly NodeId[] | undefined;
 }
@@ -45,6 +47,29 @@ export function willLearnLeader({ replicas, transport }: LeaderSources, partitio
   return (
     replicas.hosts(partition.id) && !partition.replicas.some(({ nodeId }) => transport.outboundOnly?.(nodeId) === true)
   );
+}
+
+export interface Detour {
+  readonly to: NodeId;
+  readonly via: NodeId;
+}
+
+/**
+ * The way to a leader, or to a member that may be one, that this node cannot reach but another can. The group is then
+ * content with its leader, so waiting for an election would not help.
+ */
+export function findDetour(
+  { detourTo, transport, replicas }: LeaderSources,
+  partition: PartitionDescriptor,
+  hint: LeaderHint | undefined,
+): Detour | undefined {
+  // A node without a replica first asks the members that it reaches, which name the leader.
+  const members = hint === undefined && replicas.hosts(partition.id) ? partition.replicas : [];
+  for (const { nodeId: to } of hint === undefined ? members : [hint]) {
+    const via = transport.connected(to) ? undefined : detourTo?.(to);
+    if (via !== undefined) return { to, via };
+  }
+  return undefined;
 }
 
 /** A replica from the map, for use when there is no hint. */

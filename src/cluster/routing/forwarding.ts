@@ -42,6 +42,8 @@ export interface ForwardedRequest {
   readonly child?: PartitionId | undefined;
   /** The sender's term stamp, sampled after the read began. It can confirm the leader. Older versions ignore it. */
   readonly termStamp?: number | undefined;
+  /** The sender cannot reach the leader, so the receiver may forward the request once more. Older versions ignore it. */
+  readonly isDetour?: boolean | undefined;
 }
 
 /** Spread it into a forwarded request. */
@@ -84,6 +86,7 @@ export function encodeForward(forwarded: ForwardedRequest): Fields {
   let fields = encodeRequest(forwarded);
   if (child !== undefined) fields = { child, ...fields };
   if (termStamp !== undefined) fields = { termStamp, ...fields };
+  if (forwarded.isDetour === true) fields = { isDetour: true, ...fields };
   if ('splits' in request && request.splits !== undefined) fields = { splits: request.splits, ...fields };
   return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
 }
@@ -122,7 +125,8 @@ function decodeForward(payload: unknown, roots: Roots): ForwardedRequest | undef
   const decoded = decodeRequest(payload, roots);
   if (decoded === undefined || (child !== undefined && !isPartitionId(child))) return undefined;
   const request = withFailOnStall(withSplits(decoded, splits), failOnStall);
-  return { request, hops, remainingMs, child, termStamp: isCount(termStamp) ? termStamp : undefined };
+  const forwarded = { request, hops, remainingMs, child, termStamp: isCount(termStamp) ? termStamp : undefined };
+  return payload['isDetour'] === true ? { isDetour: true, ...forwarded } : forwarded;
 }
 
 function withSplits(request: KvRequest, splits: unknown): KvRequest {

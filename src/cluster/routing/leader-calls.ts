@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import { bestHint, type LeaderSources } from './best-leader.ts';
+import { bestHint, findDetour, noTerm, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -29,6 +29,8 @@ export interface LeaderCallsPorts extends LeaderSources {
 export interface LeaderCall<Payload extends Fields, Result extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
+  /** The transport relays the call to a leader that this node cannot reach. */
+  readonly isRelayed?: true;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
   decodeResponse(fields: Fields): Result | undefined;
@@ -134,6 +136,11 @@ export class LeaderCalls {
       search.mayHaveRun = before;
       const known = replicas.leader(partition);
       return refute(hints, search, { wrong: hint, newer: known?.nodeId === nodeId ? undefined : known });
+    }
+    const detour = call.isRelayed && findDetour(this.#ports, search.partition, hint);
+    if (detour !== undefined) {
+      const next = await this.#askPeer(call, args, { search, hint: hint ?? { nodeId: detour.to, term: noTerm } });
+      return next === 'again' ? 'wait' : next;
     }
     const asked = peerToAsk(this.#ports, search, hint);
     return asked === undefined ? 'wait' : this.#askPeer(call, args, { search, hint: asked });

@@ -10,11 +10,11 @@
  */
 import { sleep, type Clock } from '../../base/clock.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import type { Lineage } from '../replica/lineage.ts';
-import { bestHint, guessLeader, willLearnLeader, type LeaderSources } from './best-leader.ts';
+import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
@@ -135,7 +135,8 @@ export class Router {
 
   register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    server.register(this.#forwardRpc, ({ request, hops, remainingMs, child, termStamp }, from) => {
+    server.register(this.#forwardRpc, ({ request, remainingMs, child, termStamp, ...way }, from) => {
+      const hops = way.isDetour === true ? 0 : way.hops;
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
       const stamp = termStamp === undefined ? undefined : { nodeId: from, termStamp };
       return this.execute(request, { route: 'forward', deadlineAt, hops, partition: child, isFromPeer: true, stamp });
@@ -244,7 +245,12 @@ export class Router {
     const { transport, hints } = this.#ports;
     const canWait = willLearnLeader(this.#ports, state.partition);
     const guess = (): KvOutcome => this.#notLeader(state, guessLeader(this.#ports, state.partition));
-    if (hint === undefined) return canWait ? 'wait' : guess();
+    if (hint === undefined) {
+      // The other node may know the leader, and the caller may reach it.
+      const detour = findDetour(this.#ports, state.partition, hint);
+      if (detour !== undefined) return this.#notLeader(state, { nodeId: detour.via, term: noTerm });
+      return canWait ? 'wait' : guess();
+    }
     if (transport.connected(hint.nodeId) || leaderWaitExpired(this.#ports, state)) return this.#notLeader(state, hint);
     hints.drop(state.partition.id, hint);
     return canWait ? 'wait' : guess();
@@ -258,11 +264,22 @@ export class Router {
   }
 
   #forward(state: RoutingState, hint: LeaderHint | undefined): Promise<KvOutcome | Next> | Next {
+    // A peer's request takes no detour, so none travels more than two hops.
+    const detour = state.options.isFromPeer === true ? undefined : findDetour(this.#ports, state.partition, hint);
+    if (detour !== undefined) return this.#forwardThrough(state, detour.via, hint);
     const asked = peerToAsk(this.#ports, state, hint);
     return asked === undefined ? 'wait' : this.#forwardTo(state, asked);
   }
 
-  async #forwardTo(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
+  /** Safety: `via` routes the request under this file's guarantees, so its outcome means what a leader's does. */
+  async #forwardThrough(state: RoutingState, via: NodeId, hint: LeaderHint | undefined): Promise<KvOutcome | Next> {
+    const next = await this.#forwardTo(state, { nodeId: via, term: noTerm }, true);
+    if (typeof next !== 'string') return next;
+    if (hint !== undefined) this.#ports.hints.drop(state.partition.id, hint);
+    return 'wait';
+  }
+
+  async #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
     const { request, options } = state;
     const { clock, transport, replicas } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
@@ -273,7 +290,8 @@ export class Router {
     const termStamp = canConfirm ? this.#ports.termStamp() : undefined;
     let outcome: KvOutcome | undefined;
     try {
-      const forwarded = { request, hops: options.hops + 1, remainingMs, termStamp, ...addressOf(state.partition) };
+      const hops = options.hops + 1;
+      const forwarded = { request, hops, remainingMs, termStamp, isDetour, ...addressOf(state.partition) };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).

@@ -202,7 +202,7 @@ export const limits = section(description, {
   hopsMax: integer({
     default: 1,
     range: [0, 1],
-    description: 'How many times a request can be forwarded.',
+    description: 'How many times a request can be forwarded, besides once around a broken link.',
   }),
   leaderWaitMsMax: milliseconds({
     default: 1500,

@@ -1,5 +1,6 @@
 /** Sums up the cluster's state in one line. */
-import { layoutOf } from '../../base/status-layout.ts';
+import { brokenLinks, describeLink } from '../../base/broken-links.ts';
+import { layoutOf, outOfSync } from '../../base/status-layout.ts';
 import { describePartitions } from '../../base/survival.ts';
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
 import { formatBytes, formatDuration, formatNames, plural } from '../format.ts';
@@ -49,11 +50,15 @@ export function isUnavailable({ leader, replicas }: Partition): boolean {
 }
 
 function hasFailure(input: HealthInput): boolean {
-  return downNodes(input.nodes).length > 0 || allReplicas(input).some(isFailed);
+  return downNodes(input.nodes).length > 0 || allReplicas(input).some(isFailed) || syncProblems(input).length > 0;
 }
 
-function allReplicas({ partitions, metadata }: HealthInput): Replica[] {
-  return [...partitions.flatMap(({ replicas }) => replicas), ...(metadata?.replicas ?? [])];
+function allGroups({ partitions, metadata }: HealthInput): readonly Partition[] {
+  return metadata === undefined ? partitions : [...partitions, metadata];
+}
+
+function allReplicas(input: HealthInput): Replica[] {
+  return allGroups(input).flatMap(({ replicas }) => replicas);
 }
 
 export function downNodes(nodes: readonly Member[]): string[] {
@@ -61,7 +66,8 @@ export function downNodes(nodes: readonly Member[]): string[] {
 }
 
 export function needsAttention(partition: Partition): boolean {
-  return isUnavailable(partition) || partition.replicas.some((replica) => isFailed(replica) || isLagging(replica));
+  if (isUnavailable(partition) || outOfSync(partition).length > 0) return true;
+  return partition.replicas.some((replica) => isFailed(replica) || isLagging(replica));
 }
 
 export function healthOf(input: HealthInput): Health {
@@ -71,7 +77,7 @@ export function healthOf(input: HealthInput): Health {
     count(state) ? `, ${count(state)} ${state}` : [],
   );
   const members = `${count('up')} of ${plural(nodes.length - count('removed'), 'node')} up${changing.join('')}`;
-  const problems = [...replicationProblems(input), ...resourceProblems(input)];
+  const problems = [...replicationProblems(input), ...syncProblems(input), ...resourceProblems(input)];
   const unavailable = partitions.filter(isUnavailable).length;
   if (unavailable > 0) {
     const lost = `${describePartitions(unavailable, partitions.length)}${partitions.length === 1 ? ' is' : ''} without a leader or a quorum`;
@@ -79,9 +85,7 @@ export function healthOf(input: HealthInput): Health {
     return { tone: 'bad', label: 'Unavailable', reason, advice: outageAdvice(downNodes(nodes)) };
   }
   if (problems.length > 0) {
-    const advice = hasFailure(input)
-      ? `${describeTolerance(layoutOf(input))} ${failureAdvice(downNodes(nodes))}`
-      : undefined;
+    const advice = hasFailure(input) ? `${describeTolerance(layoutOf(input))} ${failureAdvice(input)}` : undefined;
     return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; '), advice };
   }
   return { tone: 'good', label: 'Healthy', reason: `${members}; every partition has a leader` };
@@ -93,7 +97,9 @@ function outageAdvice(down: readonly string[]): string {
   return `Start ${formatNames(down)} with ${data}, or repair the network. If the data is lost, see Recovery in the manual.`;
 }
 
-function failureAdvice(down: readonly string[]): string {
+function failureAdvice(input: HealthInput): string {
+  const down = downNodes(input.nodes);
+  if (down.length === 0 && syncProblems(input).length > 0) return 'Stop no node. If this lasts, run “flotilla doctor”.';
   if (down.length === 0) return 'Stop no node until the replicas run again. If this lasts, run “flotilla doctor”.';
   return `Start or replace ${formatNames(down)}, and stop no other node until then.`;
 }
@@ -115,6 +121,14 @@ function replicationProblems(input: HealthInput): string[] {
     // A learner is expected to lag: it is the new copy of a replica that is being moved.
     ...describe('catching up', (replica) => replica.role !== 'learner' && !isFailed(replica) && isLagging(replica)),
   ];
+}
+
+/** The links that are broken between running nodes, and the running voters to which their leaders do not replicate. */
+function syncProblems(input: HealthInput): string[] {
+  const groups = allGroups(input);
+  const places = groups.flatMap(outOfSync);
+  const lagging = `${plural(places.length, 'replica')} out of sync on ${formatNames([...new Set(places)])}`;
+  return [...brokenLinks(groups, input.stats).map(describeLink), ...(places.length === 0 ? [] : [lagging])];
 }
 
 function resourceProblems({ stats, nowMs }: HealthInput): string[] {

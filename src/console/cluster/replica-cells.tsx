@@ -1,4 +1,5 @@
 /** Describes a replica, for the tables of a partition and of a node. */
+import { outOfSync } from '../../base/status-layout.ts';
 import type { Partition, Replica } from '../api/types.ts';
 import { formatCount } from '../format.ts';
 import { Status } from '../ui/parts.tsx';
@@ -23,12 +24,13 @@ export const replicaColumns = ['Role', 'State', ['Entries behind', 'number']] as
 export function ReplicaCells({ partition, replica }: { readonly partition: Partition; readonly replica: Replica }) {
   const { down } = useCluster();
   const lag = knownLag(partition, replica);
+  const isOutOfSync = outOfSync(partition).includes(replica.nodeId);
   return (
     <>
       <td>{replica.state === 'unreachable' ? <span class="muted">unknown</span> : replica.role}</td>
       <td>
-        <Status tone={isFailed(replica) ? 'bad' : isLagging(replica) ? 'warn' : 'good'}>
-          {replicaState(replica, down)}
+        <Status tone={isFailed(replica) ? 'bad' : isOutOfSync || isLagging(replica) ? 'warn' : 'good'}>
+          {isOutOfSync ? 'out of sync' : replicaState(replica, down)}
         </Status>
       </td>
       <td class="number">{lag === undefined ? <span class="muted">unknown</span> : formatCount(lag)}</td>

@@ -3,6 +3,7 @@
  * and for screen readers it is one list box, with a partition per option.
  */
 import { useRef } from 'preact/hooks';
+import { outOfSync } from '../../base/status-layout.ts';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { isFailed, isLagging, isUnavailable, knownLag } from '../cluster/health.ts';
@@ -114,7 +115,7 @@ function cell(partition: Partition, node: string, down: readonly string[]) {
   if (replicaState(replica, down) === 'down') return <span class="cell down" />;
   const kind = isFailed(replica)
     ? 'failed'
-    : isLagging(replica) && replica.role !== 'learner'
+    : (isLagging(replica) && replica.role !== 'learner') || outOfSync(partition).includes(replica.nodeId)
       ? 'lagging'
       : replica.role;
   const lag = knownLag(partition, replica) ?? 0;

@@ -26,6 +26,11 @@ export class NodeGauges {
       };
     };
     this.#updaters = [
+      gauge(
+        'links_broken',
+        'links between running nodes that are down, as far as this node knows.',
+        ({ brokenLinks }) => brokenLinks,
+      ),
       gauge('ready', '1 or 0: whether /readyz reports the node as ready.', ({ ready }) => (ready ? 1 : 0)),
       total(
         'elections_started',

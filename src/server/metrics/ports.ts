@@ -130,6 +130,7 @@ export interface NodeReadings {
   readonly featureLevels: { readonly active: number; readonly supported: number };
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly survival: Survival;
+  readonly brokenLinks: number;
   /** By the id of each connected peer. */
   readonly roundTripsMs: Readonly<Record<string, number>>;
   readonly unfitToLead: readonly { readonly nodeId: string; readonly cause: string }[];

@@ -11,6 +11,7 @@ import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
 import { EventLog, type EventLogPorts } from '../../cluster/admin/event-log.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
 import type { NodeMeasurements } from '../../cluster/admin/node-stats.ts';
+import { registerRelay } from '../../cluster/admin/relay.ts';
 import { statusRpc } from '../../cluster/admin/status.ts';
 import type { FormationResult } from '../../cluster/bootstrap/formation.ts';
 import { encodeBootstrapList, parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
@@ -245,6 +246,7 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
   monitor.register(server);
   announcements?.register(server);
   registerTable(server, statusRpc, () => host.statuses());
+  registerRelay(server, subsystems.ports.transport);
   registerLeaving(server, parts.identity, (peer) => host.peers.markLeaving(peer));
   return server;
 }

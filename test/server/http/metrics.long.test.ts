@@ -264,6 +264,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
       zones: [{ zone: 'a', down: false, mayFail: false, stops: { partitions: 1, metadata: true } }],
     },
     roundTripsMs: { n2: 80 },
+    brokenLinks: 0,
     unfitToLead: [{ nodeId: 'n2', cause: 'slow' }],
     backups: { succeededAt: 0, storedAt: 0, isContinuousRequested: false, open: 0 },
     featureLevels: { active: 1, supported: 2 },

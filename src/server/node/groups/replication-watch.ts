@@ -95,6 +95,19 @@ export class ReplicationWatch {
     });
   }
 
+  /** Whether the link has been down for a while, and is not just coming up or late after a pause of this node. */
+  isAway(peer: NodeId): boolean {
+    return (this.#downMs.get(peer) ?? this.#runningMs) > this.#options.electionMs;
+  }
+
+  /** The nodes through which a member may be reached while the link to it is down. None once all have lost it. */
+  detoursTo(peer: NodeId): readonly NodeId[] {
+    const { peers, transport } = this.#options;
+    if (transport.linked(peer) || !peers.members.includes(peer)) return [];
+    const hasLost = (via: NodeId): boolean => this.notices.received.get(via)?.unlinked.includes(peer) === true;
+    return peers.members.filter((via) => transport.linked(via) && !peers.leaving.has(via) && !hasLost(via));
+  }
+
   /** Adds the findings to the reports of running replicas. */
   annotate(reports: readonly ReplicaStatus[]): ReplicaStatus[] {
     const { replicas, peers, transport } = this.#options;
@@ -169,7 +182,7 @@ export class ReplicationWatch {
       if (nodeId === undefined) continue;
       const pace = paces.get(follower.replicaId) ?? new FollowerPace();
       paces.set(follower.replicaId, pace);
-      pace.sample(follower, { commitIndex, isAway: this.#isAway(nodeId) });
+      pace.sample(follower, { commitIndex, isAway: this.isAway(nodeId) });
       if (pace.at(follower, commitIndex) === 'lagging') lagging.push(nodeId);
     }
     return lagging;
@@ -183,14 +196,9 @@ export class ReplicationWatch {
     return led;
   }
 
-  /** A link that is only just coming up, is being redialed, or seems late after a pause of this node does not count. */
-  #isAway(peer: NodeId): boolean {
-    return (this.#downMs.get(peer) ?? this.#runningMs) > this.#options.electionMs;
-  }
-
   #tell(receivers: readonly NodeId[]): void {
     const { nodeId, peers, transport } = this.#options;
-    const unlinked = peers.members.filter((peer) => this.#isAway(peer));
+    const unlinked = peers.members.filter((peer) => this.isAway(peer));
     // The others need not hear of each group in which a node that is down falls behind.
     const reachable = this.#lagging.filter((one) => one.nodeId === nodeId || transport.linked(one.nodeId));
     for (const peer of receivers) {

@@ -1,5 +1,5 @@
 /** Collects a node's current readings for its metrics. */
-import { localSurvival, peerRoundTrips } from '../../../cluster/admin/local-view.ts';
+import { countBrokenLinks, localSurvival, peerRoundTrips } from '../../../cluster/admin/local-view.ts';
 import { replicationStatus } from '../../../cluster/admin/status.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { WiredServices } from './services.ts';
@@ -11,6 +11,8 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
   const finished = map.splits.filter(({ phase }) => phase === 'done').length;
   const splitsAbandoned = { cancelled: 0, disk: 0 };
   for (const { cause } of map.abandoned) if (cause !== undefined) splitsAbandoned[cause] += 1;
+  const peers = transport.statistics?.() ?? [];
+  const troubles = host.replication.troubles();
   return {
     ready: admin.readiness().ready,
     partitions: map.partitions.length + 1,
@@ -40,7 +42,8 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     },
     featureLevels: levels.report(),
     replication: replicationStatus(map),
-    survival: localSurvival(subsystems, host.replication.troubles()),
+    survival: localSurvival(subsystems, troubles),
+    brokenLinks: countBrokenLinks(subsystems, { peers, troubles }),
     roundTripsMs: peerRoundTrips(subsystems),
     unfitToLead: host.fitness.verdicts(),
     restoredKeys: services.restores.importedKeys,
@@ -52,7 +55,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
       auditSuppressed: audit.suppressed,
     },
     sentToPeers: transport.sent?.() ?? { messages: 0, writes: 0, bytes: 0 },
-    peers: (transport.statistics?.() ?? []).map((peer) => ({
+    peers: peers.map((peer) => ({
       ...peer,
       queuedBytes: peer.queuedBytes + peer.bulkQueuedBytes,
     })),

@@ -4,9 +4,10 @@ import { Announcements } from '../../../cluster/addresses/announcements.ts';
 import type { EventLog } from '../../../cluster/admin/event-log.ts';
 import { HistoryBuffer } from '../../../cluster/admin/history-buffer.ts';
 import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
-import { peerRoundTrips } from '../../../cluster/admin/local-view.ts';
+import { missingConnections, peerRoundTrips } from '../../../cluster/admin/local-view.ts';
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
+import { relaying } from '../../../cluster/admin/relay.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
@@ -18,6 +19,7 @@ import { LeaderHints } from '../../../cluster/routing/hints.ts';
 import { Router } from '../../../cluster/routing/router.ts';
 import { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
+import type { Caller } from '../../../network/rpc/rpc.ts';
 import { requestingTables } from '../../../network/rpc/tables.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
@@ -116,7 +118,10 @@ export function buildRouting(groups: Groups) {
   const { nodeId, map, hints, history, quotas, host } = groups;
   const { config, clock, identity } = groups.parts;
   const reachable = memberTransport(groups, host);
-  const ports = { nodeId, map, hints, replicas: host.replicas, transport: reachable, clock, limits: config.limits };
+  const { replicas, replication } = host;
+  const detourTo = (peer: NodeId): NodeId | undefined =>
+    replication.isAway(peer) ? replication.detoursTo(peer)[0] : undefined;
+  const ports = { nodeId, map, hints, replicas, transport: reachable, detourTo, clock, limits: config.limits };
   const termStamp = (): number => host.termStamp;
   const router = new Router({ ...ports, termStamp, learnSplits: (children) => map.learnSplits(children) });
   const { frameBytesMax } = config.transport;
@@ -149,9 +154,10 @@ export function buildControl(base: Routing) {
   const { disks, records, host, ports, router, transfers } = base;
   const { config, logger, clock, identity, supportedLevel, onFailure } = parts;
   const { statusTimeoutMs } = config.limits;
-  const tables = requestingTables(ports.transport);
-  const reports = (): Promise<StatusReports> =>
-    collectStatus({ nodeId, map, transport: tables, statusTimeoutMs, local: () => host.statuses() });
+  const relayed = { ...ports.transport, ...relaying(ports.transport, (peer) => host.replication.detoursTo(peer)) };
+  const collectOver = (caller: Caller): Promise<StatusReports> =>
+    collectStatus({ nodeId, map, transport: requestingTables(caller), statusTimeoutMs, local: () => host.statuses() });
+  const reports = (): Promise<StatusReports> => collectOver(relayed);
   const figures = (): NodeMeasurements | undefined => {
     const measured = parts.figures?.();
     const roundTripsMs = peerRoundTrips(base);
@@ -168,6 +174,7 @@ export function buildControl(base: Routing) {
         disk: disks.space,
         transactions,
         roundTripsMs,
+        missingConnections: missingConnections(map, transport.statistics?.() ?? []),
         ...(unfitToLead.length > 0 && { unfitToLead }),
         ...(overdue[0] && { overdueScrubs: { count: overdue.length, ...overdue[0] } }),
         auth: metadata.auth.figures(),
@@ -177,7 +184,7 @@ export function buildControl(base: Routing) {
   const { activity } = parts;
   const samples =
     activity && new HistoryBuffer({ clock, events, activity, partitionCounts: () => host.replicas.counters.counts() });
-  const monitor = new ClusterMonitor({ ...ports, statusTimeoutMs, events, figures, samples });
+  const monitor = new ClusterMonitor({ ...ports, transport: relayed, statusTimeoutMs, events, figures, samples });
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadata: MetadataHost = new MetadataHost({
@@ -188,10 +195,11 @@ export function buildControl(base: Routing) {
     state: records,
     groups: host.groups,
     local: { replicas: host.replicas, storage: parts.storage, onFailure: (error) => host.fail(error) },
-    knowledge: ports,
+    knowledge: { ...ports, transport: relayed },
     transfers,
     fitness: host.fitness,
-    reports,
+    // The controller acts on a node that has reported, for which it needs a link of its own.
+    reports: () => collectOver(ports.transport),
     splitDelay: parts.splitDelay,
     identity,
     knownTokens: parts.knownTokens,

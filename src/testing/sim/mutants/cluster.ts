@@ -77,6 +77,11 @@ export const clusterMutants = {
     storyOnly: true,
     edits: [{ file: 'cluster/addresses/announcements', find: 'return isNewestStart &&', replace: 'return' }],
   },
+  'status-ignores-cuts': {
+    description: 'The status says that a node may fail, although the voters that would remain cannot reach each other.',
+    storyOnly: true,
+    edits: [{ file: 'base/group-survival', find: 'return cut === undefined ||', replace: 'return true ||' }],
+  },
   'in-doubt-until-restart': {
     description:
       "A replica's quarantine is kept only in memory, so after a restart it votes and acknowledges despite having " +
