@@ -110,6 +110,15 @@ const networkFaults = {
     rig.cutOff(victim, 'out');
     return `from ${victim.nodeId}`;
   }),
+  firewall: network((rig, victim, random) => {
+    const dials = random.pick(['dropped', 'reset'] as const);
+    const isOutgoing = random.chance(0.5);
+    for (const { nodeId } of rig.others(victim)) {
+      if (isOutgoing) rig.links.set(victim.nodeId, nodeId, { dials });
+      else rig.links.set(nodeId, victim.nodeId, { dials });
+    }
+    return `connections ${isOutgoing ? 'from' : 'to'} ${victim.nodeId} are ${dials}`;
+  }),
   'partial partition': network((rig, victim, random) => {
     const other = random.pick(rig.others(victim));
     rig.links.set(victim.nodeId, other.nodeId, { lost: true });

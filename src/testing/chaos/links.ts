@@ -8,12 +8,14 @@ export interface Condition {
   readonly delayMs: number;
   /** The bandwidth limit, or Infinity. */
   readonly bytesPerSecond: number;
+  /** What a firewall does to the connections that the first node dials, in both of their directions. */
+  readonly dials: 'allowed' | 'dropped' | 'reset';
 }
 
 /** Applied once to the next bytes: flips a bit, or delivers half of them and closes the connection. */
 export type Corruption = 'flip' | 'cut';
 
-const healthy: Condition = { lost: false, delayMs: 0, bytesPerSecond: Infinity };
+const healthy: Condition = { lost: false, delayMs: 0, bytesPerSecond: Infinity, dials: 'allowed' };
 
 export class Links {
   readonly #conditions = new Map<string, Condition>();

@@ -5,6 +5,9 @@ import type { Links } from './links.ts';
 /** Above this many buffered bytes the sender is paused, as by a full receive window. */
 const waitingBytesMax = 1 << 20;
 
+/** A thin link delivers a chunk in parts that take this long, as a real one does in packets. */
+const partMs = 20;
+
 interface Chunk {
   readonly bytes: Buffer;
   /** The earliest delivery time, in milliseconds. */
@@ -16,6 +19,7 @@ export class Pipe {
   readonly #target: Socket;
   readonly #links: Links;
   readonly #route: readonly [string, string];
+  readonly #isDropped: () => boolean;
   readonly #unsubscribe: () => void;
   #waiting: Chunk[] = [];
   #waitingBytes = 0;
@@ -23,12 +27,13 @@ export class Pipe {
   #timer: NodeJS.Timeout | undefined;
   #sourceEnded = false;
 
-  /** `route` is the sending and the receiving node. */
-  constructor(source: Socket, target: Socket, links: Links, route: readonly [string, string]) {
+  /** `route` is the sending and the receiving node. `isDropped` adds a loss that affects only this connection. */
+  constructor(source: Socket, target: Socket, links: Links, route: readonly [string, string], isDropped = () => false) {
     this.#source = source;
     this.#target = target;
     this.#links = links;
     this.#route = route;
+    this.#isDropped = isDropped;
     this.#unsubscribe = links.onChange(() => this.#pump());
     source.on('data', (bytes: Buffer) => this.push(bytes));
     source.on('end', () => {
@@ -54,7 +59,8 @@ export class Pipe {
 
   #pump(): void {
     clearTimeout(this.#timer);
-    const { lost, bytesPerSecond } = this.#links.condition(...this.#route);
+    const { lost: isLinkLost, bytesPerSecond } = this.#links.condition(...this.#route);
+    const lost = isLinkLost || this.#isDropped();
     while (!lost) {
       const [next] = this.#waiting;
       if (next === undefined) break;
@@ -64,10 +70,12 @@ export class Pipe {
         this.#timer = setTimeout(() => this.#pump(), Math.ceil(at - now));
         return;
       }
-      this.#waiting.shift();
-      this.#waitingBytes -= next.bytes.length;
-      this.#freeAt = now + (1000 * next.bytes.length) / bytesPerSecond;
-      this.#pass(next.bytes);
+      const part = next.bytes.subarray(0, Math.ceil((bytesPerSecond * partMs) / 1000));
+      if (part.length === next.bytes.length) this.#waiting.shift();
+      else this.#waiting[0] = { ...next, bytes: next.bytes.subarray(part.length) };
+      this.#waitingBytes -= part.length;
+      this.#freeAt = now + (1000 * part.length) / bytesPerSecond;
+      this.#pass(part);
     }
     if (this.#waitingBytes <= waitingBytesMax / 2) this.#source.resume();
     // A FIN is a packet too, so it is not delivered while packets are dropped.

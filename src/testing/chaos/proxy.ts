@@ -5,7 +5,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { decodeFrame } from '../../network/transport/frames.ts';
 import { frameHeaderBytes } from '../../network/transport/wire.ts';
-import type { Links } from './links.ts';
+import type { Condition, Links } from './links.ts';
 import { Pipe } from './pipe.ts';
 import type { SourceAddresses } from './source-addresses.ts';
 
@@ -87,10 +87,17 @@ export class PeerProxy {
 
   #relay(socket: Socket, dialer: string, hello: Buffer): void {
     const { nodeId, target, links } = this.#options;
+    const dials = (): Condition['dials'] => links.condition(dialer, nodeId).dials;
+    if (dials() === 'reset') return reset(socket);
     const upstream = connect({ host: '127.0.0.1', port: target });
-    const there = new Pipe(socket, upstream, links, [dialer, nodeId]);
-    const back = new Pipe(upstream, socket, links, [nodeId, dialer]);
+    const isDropped = (): boolean => dials() === 'dropped';
+    const there = new Pipe(socket, upstream, links, [dialer, nodeId], isDropped);
+    const back = new Pipe(upstream, socket, links, [nodeId, dialer], isDropped);
+    const unsubscribe = links.onChange(() => {
+      if (dials() === 'reset') relay.reset();
+    });
     const ended = (): void => {
+      unsubscribe();
       this.#relays.delete(relay);
       there.close();
       back.close();
