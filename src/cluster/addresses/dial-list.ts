@@ -13,11 +13,12 @@ export interface DialTarget extends HostAndPort {
 
 /**
  * Prefers the address that a member has announced, then the configured ones, then the recorded one. All of them are
- * kept, so that an override left over from an earlier move cannot cut a member off.
+ * kept, so that an override left over from an earlier move cannot cut a member off. A node that has announced itself
+ * but is not in the map is dialed too, to fetch the map from it.
  */
 export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' | 'bootstrap'>): DialTarget[] {
   const overrides = new Map(Object.entries(peer.addresses ?? {}));
-  return memberNodes(map).map(({ nodeId, peer: current }) => {
+  const members = memberNodes(map).map(({ nodeId, peer: current }) => {
     const listed = bootstrap?.nodes.find((node) => node.nodeId === nodeId)?.peer;
     // An entry that differs from the stored bootstrap list was edited for a move.
     const edited = listed === map.initial.node(nodeId)?.peer ? undefined : listed;
@@ -25,4 +26,9 @@ export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' 
     const [first = current, ...others] = new Set(candidates.filter((address) => address !== undefined));
     return { nodeId, ...hostAndPort(first), fallbacks: others.map(hostAndPort) };
   });
+  const unlisted = map.unlistedPeers().flatMap((nodeId) => {
+    const announced = map.announced(nodeId);
+    return announced === undefined ? [] : [{ nodeId, ...hostAndPort(announced.peer) }];
+  });
+  return [...members, ...unlisted];
 }

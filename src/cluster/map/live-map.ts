@@ -17,6 +17,9 @@ import { compareText } from '../placement/ring.ts';
 import type { Announced, NodeAddresses, PartitionDescriptor } from './descriptors.ts';
 import { childOf, narrowed, type SplitRecord } from './split-records.ts';
 
+/** Any one member can supply the map, so a few are enough. */
+const unlistedPeersMax = 8;
+
 export class LiveMap implements PartitionMap {
   /** The bootstrap map, which never changes. */
   readonly initial: PartitionMap;
@@ -126,6 +129,11 @@ export class LiveMap implements PartitionMap {
 
   announced(nodeId: NodeId): Announced | undefined {
     return this.#announced.get(nodeId);
+  }
+
+  /** The nodes that have announced their addresses but are not in this map: see `MapExchange`. */
+  unlistedPeers(): readonly NodeId[] {
+    return [...this.#announced.keys()].filter((nodeId) => this.node(nodeId) === undefined).slice(-unlistedPeersMax);
   }
 
   /** Announcements are kept in memory only, and are not passed on: see `addresses/announcements.ts`. */

@@ -1,6 +1,18 @@
 /**
  * Spreads the partition map. The metadata leader announces a newer one, and the other nodes fetch what they lack. Each
  * node also polls, because an announcement may be lost. The map only routes, so a stale one costs only time.
+ *
+ * A node that was away may know no current member. The members still dial it and announce their addresses, so it dials
+ * such an unlisted peer back, and takes its map if that shows the peer to be a member.
+ *
+ * Safety: this trusts no peer that could not already send Raft messages and requests to this node.
+ * - An announcement counts only after a handshake that named this cluster (`addresses/announcements.ts`). A node of
+ *   another cluster is refused, and one that waits to join names none, whatever token it has.
+ * - With TLS, both handshakes need an unrevoked certificate from the cluster's CA that names the peer.
+ * - A node that this map lists as removed is refused. One that joined and was removed since returns no map if it knows
+ *   that. Otherwise its records are old but true, and the newer ones replace them.
+ * - The peer's own record must be newer than this map. Revisions grow with a forced recovery, so a node from the lost
+ *   side cannot bring its members back.
  */
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -83,7 +95,7 @@ export class MapExchange {
   }
 
   peerUp(peer: NodeId): void {
-    if (this.#pendingFetches.delete(peer)) void this.#fetch(peer);
+    if (this.#pendingFetches.delete(peer) || this.#ports.map.unlistedPeers().includes(peer)) void this.#fetch(peer);
   }
 
   register(server: RpcRegistry): void {
@@ -102,11 +114,12 @@ export class MapExchange {
 
   /**
    * Asks each node of the metadata group in turn, and then one other member. The group may have moved to nodes that
-   * neither this node nor its former hosts know, and whose announcements therefore cannot be followed.
+   * neither this node nor its former hosts know, and whose announcements may have been lost.
    */
   #poll(): void {
     const { map, nodeId, transport } = this.#ports;
     const isReachable = (peer: NodeId): boolean => peer !== nodeId && transport.connected(peer);
+    for (const peer of map.unlistedPeers().filter(isReachable)) void this.#fetch(peer);
     const hosts = map.metadata.replicas.map((replica) => replica.nodeId).filter(isReachable);
     const others = memberNodes(map)
       .map((node) => node.nodeId)
@@ -121,6 +134,13 @@ export class MapExchange {
     const { map, transport, limits } = this.#ports;
     // After a failure, the next poll asks again.
     const change = await tryCall(transport, peer, mapSinceRpc, { epoch: map.epoch }, limits.mapTimeoutMs);
-    if (change && !this.#stopped) map.merge(change);
+    if (!change || this.#stopped) return;
+    if (map.node(peer) === undefined && !this.#showsMembership(peer, change)) return map.setAnnounced(peer, undefined);
+    map.merge(change);
+  }
+
+  #showsMembership(peer: NodeId, change: MapChange): boolean {
+    const own = change.nodes.find(({ record }) => record.nodeId === peer);
+    return own !== undefined && own.record.standing !== 'removed' && own.revision > this.#ports.map.epoch;
   }
 }

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { MapExchange } from '../../../src/cluster/map/map-exchange.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
+import { encodeMapChange, type MapChange } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
 import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../metadata/samples.ts';
@@ -128,6 +129,51 @@ describe('the announcement of a newer map', () => {
     await world.clock.advance(0);
     expect(world.asked).toEqual(['n1>n2 map.newer', 'n1>n3 map.newer', 'n1>n4 map.newer']);
     expect(world.epochs()).toEqual([9, 10, 9, 9]);
+  });
+});
+
+describe('a peer that is not in the map and has announced its address', () => {
+  const n5 = 'n5' as NodeId;
+
+  /** n1 has dialed n5 back, which responds with `offered`. */
+  async function offer(offered: MapChange, known?: MapChange) {
+    const world = new World();
+    const { map, exchange } = world.node('n1');
+    if (known !== undefined) map.merge(known);
+    world.down.delete(n5);
+    world.fault = () => overTheWire(encodeMapChange(offered));
+    map.setAnnounced(n5, nodeRecord('n5'));
+    exchange.peerUp(n5);
+    await world.clock.advance(0);
+    return { map };
+  }
+
+  test('supplies its map if that lists it as a member', async () => {
+    const { map } = await offer(change);
+    expect(map.changesSince(0)).toEqual(change);
+    expect(map.unlistedPeers()).toEqual([]);
+  });
+
+  test.each<[string, MapChange]>([
+    ['is not in it', ofNodes([nodeRecord('n6'), 30])],
+    ['is removed in it', ofNodes([nodeRecord('n5', { standing: 'removed' }), 30], [nodeRecord('n6'), 31])],
+    ['joined before a forced recovery', ofNodes([nodeRecord('n5'), 19], [nodeRecord('n6'), 31])],
+  ])('supplies no map, and is no longer dialed, if it %s', async (_, offered) => {
+    const known = ofNodes([nodeRecord('n2'), 20]);
+    const { map } = await offer(offered, known);
+    expect(map.changesSince(0)).toEqual(known);
+    expect(map.unlistedPeers()).toEqual([]);
+  });
+
+  test('is asked again at the next poll if its response was lost', async () => {
+    const world = new World();
+    const { map, exchange } = world.node('n1');
+    map.setAnnounced(n5, nodeRecord('n5'));
+    exchange.peerUp(n5);
+    exchange.start();
+    world.down.delete(n5);
+    await world.clock.advance(limits.mapPollMs);
+    expect(world.asked).toContain('n1>n5 map.since');
   });
 });
 

@@ -34,6 +34,8 @@ export interface NodesOptions {
   readonly replicationFactor?: number;
   /** Default 1. The helpers below that name no partition use the first. */
   readonly partitions?: number | 'auto';
+  /** See `World.announces`. */
+  readonly announces?: boolean;
   /** The checkers follow splits. */
   readonly splits?: boolean;
   /** Nodes that start with an older build, and its feature level. */
@@ -146,6 +148,7 @@ export class Nodes {
       digests: this.#digests(),
       watches,
       ...(splits && { splits }),
+      announces: options.announces ?? false,
       violated: (violation) => (this.#broken ??= violation),
     };
     this.#nodes = founders.map((nodeId, number) => this.#machine(nodeId, number, false));

@@ -352,6 +352,7 @@ export class SimNode {
       disk: this.disk.space,
       admission,
       startTransport,
+      ...(world.announces === true && { advertised: { http: `http://${nodeId}:1`, peer: `${nodeId}:1` } }),
       keepsBootstrapPlacement: world.keepsBootstrapPlacement,
       drawClusterId: () => random.hex(32),
       onFailure,

@@ -42,4 +42,6 @@ export interface World {
   readonly prefetch?: (clock: Clock) => PrefetchOptions;
   /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
+  /** Nodes announce their addresses, as `ID:1`, on each connection. */
+  readonly announces?: boolean;
 }
