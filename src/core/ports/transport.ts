@@ -75,6 +75,8 @@ export interface TransportHandlers {
   onPeerRefused(peer: NodeId): void;
   /** An attempt to dial the main lane failed. If the peer refused the handshake, `reason` includes its explanation. */
   onDialFailed?(peer: NodeId, reason: string): void;
+  /** A node of this cluster has dialed this one only to deliver a removal notice. */
+  onDismissed?(peer: NodeId, notice: string): void;
 }
 
 /** The peers that a node refuses. Each function returns the reason, or undefined. The result may change at any time. */

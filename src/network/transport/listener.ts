@@ -2,6 +2,7 @@
 import type { Server, Socket } from 'node:net';
 import { AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
+import { findRemovalNotice } from '../../base/removal-notice.ts';
 import type { Address } from '../sockets/dial.ts';
 import { listen } from '../sockets/listen.ts';
 import { readInPlace } from '../sockets/read-in-place.ts';
@@ -275,8 +276,14 @@ export class Listener {
         connection.sendPong();
         connection.flush();
         return;
-      case 'hello':
       case 'refusal':
+        // Safety: only a peer that could send Raft messages may tell this node that it was removed.
+        if (!inbound.carriesRaft || findRemovalNotice(frame.reason) === undefined) {
+          return this.#closeForBadFrame(inbound, 'unexpected refusal frame');
+        }
+        connection.close(frame.reason);
+        return handlers.onDismissed?.(peer, frame.reason);
+      case 'hello':
       case 'pong':
       case 'response':
       case 'failure':

@@ -220,7 +220,11 @@ export class Outbound {
   #finishHandshake(hello: Hello): void {
     this.#pings.answered();
     const { address, lane, context, handlers } = this.#options;
-    const refusal = this.#helloMismatch(hello) ?? refusalOf(hello, context);
+    const mismatch = this.#helloMismatch(hello);
+    const isOfCluster = mismatch === undefined && carriesRaft(context.self(), hello);
+    const notice = isOfCluster ? context.exclusions?.ofNode(hello) : undefined;
+    if (notice !== undefined) return this.#connection.refuse(notice);
+    const refusal = mismatch ?? refusalOf(hello, context);
     if (refusal !== undefined) return this.#refused(refusal);
     // Verifying a restarted peer's hello may have changed its address, which closes this connection.
     if (this.#phase === 'ended') return;

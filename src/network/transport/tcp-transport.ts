@@ -8,7 +8,7 @@ import type { SentTotals } from './connection.ts';
 import type { TransportContext, TransportSelf } from './context.ts';
 import { LimitedLog } from './limited-log.ts';
 import { Listener } from './listener.ts';
-import type { PeerAddress } from './outbound.ts';
+import { Outbound, type PeerAddress } from './outbound.ts';
 import { Peer } from './peer.ts';
 import { systemSockets, type PeerSockets } from './peer-sockets.ts';
 import type { PeerTls } from './peer-tls.ts';
@@ -65,6 +65,8 @@ export interface TcpTransport extends Transport {
   setClusterId(clusterId: string): void;
   /** Closes the connections that `exclusions` would refuse now. `setPeers` closes those dialed to a removed node. */
   dropExcluded(): void;
+  /** Dials a node that `exclusions` refuses, once, and sends it the reason after the handshake. */
+  dismiss(address: PeerAddress): void;
   statistics(): readonly PeerStatistics[];
   /** To all peers, since the start. */
   sent(): SentTotals;
@@ -83,6 +85,7 @@ class TcpNodeTransport implements TcpTransport {
   readonly #context: TransportContext;
   readonly #listener: Listener;
   readonly #peers = new Map<NodeId, Peer>();
+  readonly #dismissals = new Set<Outbound>();
   #self: TransportSelf;
   #port = 0;
   #closed = false;
@@ -157,6 +160,17 @@ class TcpNodeTransport implements TcpTransport {
     for (const peer of this.#peers.values()) peer.dropRevoked();
   }
 
+  dismiss(address: PeerAddress): void {
+    if (this.#closed || this.#peers.has(address.nodeId)) return;
+    const end = (): void => {
+      this.#dismissals.delete(outbound);
+      outbound.close('the node is not a peer');
+    };
+    const handlers = { onUp: end, onEnded: end };
+    const outbound = new Outbound({ address, lane: 'main', context: this.#context, handlers });
+    this.#dismissals.add(outbound);
+  }
+
   send(to: NodeId, partition: PartitionId, message: PeerMessage): void {
     this.#peers.get(to)?.send(partition, message);
   }
@@ -210,6 +224,7 @@ class TcpNodeTransport implements TcpTransport {
     this.#cancelBeat();
     for (const peer of this.#peers.values()) peer.close('this node is shutting down');
     this.#peers.clear();
+    for (const outbound of this.#dismissals) outbound.close('this node is shutting down');
     await this.#listener.close();
   }
 
@@ -242,6 +257,9 @@ class TcpNodeTransport implements TcpTransport {
       },
       onPeerRefused: (peer) => {
         if (!this.#closed) handlers.onPeerRefused(peer);
+      },
+      onDismissed: (peer, notice) => {
+        if (!this.#closed) handlers.onDismissed?.(peer, notice);
       },
       onDialFailed: (peer, reason) => {
         if (!this.#closed) handlers.onDialFailed?.(peer, reason);

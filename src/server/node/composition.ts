@@ -65,6 +65,8 @@ export interface NodeTransport extends Transport {
   setPeers(peers: readonly DialTarget[]): void;
   /** Closes the connections that the binding's `exclusions` would refuse now. */
   dropExcluded?(): void;
+  /** Sends a removed node its notice, if it listens at this address. */
+  dismiss?(target: DialTarget): void;
   close(): Promise<void>;
   statistics?(): readonly PeerStatistics[];
   sent?(): SentTotals;

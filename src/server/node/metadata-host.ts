@@ -28,6 +28,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { clusterIdOf } from './lifecycle/exclusions.ts';
 import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
+import { RemovalNotices, type RemovalNoticesPorts } from './lifecycle/removal-notices.ts';
 import { joinStateRpc } from '../../cluster/metadata/join-messages.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { LevelExchange } from '../../cluster/features/level-exchange.ts';
@@ -69,6 +70,7 @@ export interface MetadataHostOptions {
   readonly ownSerial: () => string | undefined;
   /** Connects to a node that is not in the map yet. An undefined address drops that contact. */
   readonly contact: (nodeId: NodeId, peer: string | undefined) => void;
+  readonly dismiss: RemovalNoticesPorts['dismiss'];
 }
 
 export class MetadataHost {
@@ -102,6 +104,7 @@ export class MetadataHost {
     this.#members = new GroupMembers({ questions: this.#leaderCalls, replicas, groups });
     const levelExchange = new LevelExchange({ ...options, transport, limits: config.limits });
     this.#levelExchange = levelExchange;
+    const notices = new RemovalNotices({ ...options, isUp: (peer) => peer === nodeId || transport.linked(peer) });
     this.#exchange = new MapExchange({
       nodeId,
       map,
@@ -111,6 +114,7 @@ export class MetadataHost {
       onPoll: () => {
         options.checkUnplaced();
         levelExchange.poll();
+        if (this.#controller.leads()) notices.poll();
       },
     });
     this.splits = new SplitHost({

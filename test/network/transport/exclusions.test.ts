@@ -3,17 +3,22 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { removalNotice } from '../../../src/base/removal-notice.ts';
 import { canonicalSerial } from '../../../src/base/serial-numbers.ts';
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Exclusions } from '../../../src/core/ports/transport.ts';
 import { issue, openCertificates, warningLog, writePem } from '../sockets/pki.ts';
+import { FrameType } from '../../../src/network/transport/wire.ts';
+import { RawPeer } from './raw-peer.ts';
 import { TestBed } from './test-bed.ts';
-import { addressOf, nodeA, nodeB, quickConfig, until } from './world.ts';
+import { addressOf, clusterId, helloFrom, nodeA, nodeB, quickConfig, until } from './world.ts';
 
 const bed = TestBed.forEachTest();
 const ca = await createCa();
 const config = { ...quickConfig, silenceTimeoutMs: 30_000, handshakeTimeoutMs: 30_000 };
+
+const notice = removalNotice({ nodeId: nodeB, clusterId, revision: 7 });
 
 async function secure(nodeId: NodeId) {
   const issued = await issue(ca, nodeId);
@@ -63,6 +68,25 @@ it('closes and refuses the connections of a removed node, and tells it why', asy
   await until('b was refused', () => /refused by the peer: removed/.test(b.statistics()[0]!.failures.join()));
   expect(b.statistics()).toMatchObject([{ connected: false, bulkConnected: false }]);
   expect(verifyHello).not.toHaveBeenCalled();
+});
+
+it('tells a removed node that dials no member of its removal, and does not become its peer', async () => {
+  const exclusions: Exclusions = { ofNode: () => notice, ofCertificate: () => undefined };
+  const verifyHello = vi.fn(() => undefined);
+  const a = await bed.start(nodeA, { ...(await secure(nodeA)).options, exclusions, verifyHello });
+  const b = await bed.start(nodeB, (await secure(nodeB)).options);
+  a.dismiss(addressOf(nodeB, b));
+  await until('b is told', () => bed.witnessB.notices.length > 0);
+  expect(bed.witnessB.notices).toEqual([notice]);
+  expect([a.statistics(), bed.witnessA.peerEvents, verifyHello.mock.calls]).toEqual([[], [], []]);
+});
+
+it('takes no removal notice from a node that names no cluster', async () => {
+  const b = await bed.start(nodeB, { config });
+  const joining = await RawPeer.shakeHands(b.port, helloFrom(nodeA, nodeB, { clusterId: undefined }));
+  joining.send(FrameType.refusal, Buffer.from(notice));
+  await until('it is closed', () => joining.closed);
+  expect(bed.witnessB.notices).toEqual([]);
 });
 
 it('does not blame a certificate for a reset, and warns only if resets continue', async () => {

@@ -74,6 +74,7 @@ export class Witness implements TransportHandlers {
   /** The peers reported as refusing connections. */
   readonly refused: NodeId[] = [];
   readonly inboundChanges: NodeId[] = [];
+  readonly notices: string[] = [];
   readonly requests: { from: NodeId; kind: string; payload: unknown; lane: Lane }[] = [];
   answer: (kind: string, payload: unknown) => Promise<unknown> = (_, payload) => Promise.resolve(payload);
 
@@ -96,6 +97,10 @@ export class Witness implements TransportHandlers {
 
   onInboundChanged(peer: NodeId): void {
     this.inboundChanges.push(peer);
+  }
+
+  onDismissed(_peer: NodeId, notice: string): void {
+    this.notices.push(notice);
   }
 
   onPeerRefused(peer: NodeId): void {

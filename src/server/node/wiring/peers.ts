@@ -62,6 +62,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
         listeners()?.host.peerGone(peer);
       },
       onDialFailed: (_peer, reason) => takeRemovalNotice(map, identity, reason),
+      onDismissed: (_peer, notice) => takeRemovalNotice(map, identity, notice),
     },
     exclusions: exclusionsOf(map, identity),
     verifyHello: (hello) => {

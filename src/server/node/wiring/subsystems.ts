@@ -213,6 +213,7 @@ export function buildControl(base: Routing) {
     freeBytes: () => disks.freeBytes,
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => dialer.contact(peer, address),
+    dismiss: (target) => transport.dismiss?.(target),
   });
   host.setRemovalRequester((request, deadlineAt) => metadata.control.leave(request, deadlineAt));
   host.onSplitStep((partition) => metadata.splits.review(partition));

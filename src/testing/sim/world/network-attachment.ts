@@ -59,6 +59,7 @@ export class Attachment {
         }
       },
       dropExcluded: () => this.#network.dropExcluded(this),
+      dismiss: ({ nodeId }) => this.#dismiss(nodeId),
       close: () => {
         this.#network.leave(this);
         return Promise.resolve();
@@ -78,6 +79,19 @@ export class Attachment {
       return false;
     const { exclusions, verifyHello } = this.endpoint.binding;
     return (exclusions?.ofNode(hello) ?? verifyHello(hello)) === undefined;
+  }
+
+  #dismiss(to: NodeId): void {
+    const { nodeId, binding } = this.endpoint;
+    const peer = this.#network.attachment(to);
+    if (peer === undefined || peer.clusterId !== this.clusterId || !this.#network.mayDial(nodeId, to)) return;
+    const notice = binding.exclusions?.ofNode(peer.hello(nodeId));
+    if (notice === undefined) return;
+    this.#network.carry({ from: nodeId, to, lane: 'main', reliable: true }, () =>
+      peer.endpoint.deliver(() => {
+        if (peer.accepts(this.hello(to))) peer.endpoint.binding.handlers.onDismissed?.(nodeId, notice);
+      }),
+    );
   }
 
   /** No news crosses a blocked link, so this end trusts it until its own connection breaks. */
