@@ -336,6 +336,10 @@ export class Replica implements Driven {
     return this.#parts.raft.removed;
   }
 
+  get isQuiesced(): boolean {
+    return this.#parts.raft.quiesced;
+  }
+
   get isUnverified(): boolean {
     return this.#parts.raft.isUnverified;
   }

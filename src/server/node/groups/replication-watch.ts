@@ -30,6 +30,8 @@ export interface ReplicationWatchOptions {
 interface LedVoters {
   readonly term: number;
   readonly paces: Map<ReplicaId, FollowerPace>;
+  /** At the last sample, the group was quiesced and no voter lagged. That holds until it wakes. */
+  isAtRest: boolean;
 }
 
 export class ReplicationWatch {
@@ -166,7 +168,8 @@ export class ReplicationWatch {
     };
     for (const partition of quarantined()) add(nodeId, partition);
     for (const replica of replicas.all()) {
-      if (replica.leads) for (const follower of this.#sampleVoters(replica)) add(follower, replica.partition);
+      if (!replica.leads || (replica.isQuiesced && this.#led.get(replica)?.isAtRest === true)) continue;
+      for (const follower of this.#sampleVoters(replica)) add(follower, replica.partition);
     }
     this.#lagging = Array.from(lagging, ([node, partitions]) => ({ nodeId: node, partitions }));
     this.#tell(peers.members);
@@ -174,8 +177,9 @@ export class ReplicationWatch {
 
   /** Returns the nodes of the voters that lag. A learner is expected to, and is in no quorum. */
   #sampleVoters(replica: Replica): readonly NodeId[] {
-    const { term, commitIndex, configuration, progress } = replica.status();
-    const { paces } = this.#votersLedBy(replica, term);
+    const { term, quiesced, commitIndex, configuration, progress } = replica.status();
+    const led = this.#votersLedBy(replica, term);
+    const { paces } = led;
     const lagging: NodeId[] = [];
     for (const follower of votersAmong(progress, configuration)) {
       const nodeId = replica.hostOf(follower.replicaId);
@@ -185,13 +189,14 @@ export class ReplicationWatch {
       pace.sample(follower, { commitIndex, isAway: this.isAway(nodeId) });
       if (pace.at(follower, commitIndex) === 'lagging') lagging.push(nodeId);
     }
+    led.isAtRest = quiesced && lagging.length === 0;
     return lagging;
   }
 
   #votersLedBy(replica: Replica, term: number): LedVoters {
     const known = this.#led.get(replica);
     if (known?.term === term) return known;
-    const led = { term, paces: new Map<ReplicaId, FollowerPace>() };
+    const led = { term, paces: new Map<ReplicaId, FollowerPace>(), isAtRest: false };
     this.#led.set(replica, led);
     return led;
   }
