@@ -4,11 +4,14 @@
  */
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
+import { survives } from '../../base/group-survival.ts';
+import { votersOf } from '../../base/status-layout.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { CertificateStatus, ChangeOptions, ClusterChangeOutcome, Revocation } from '../admin/change-types.ts';
+import { metadataStatus, partitionStatuses, type StatusReports } from '../admin/status.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { allGroups, memberNodes } from '../map/partition-map.ts';
 import type { MetadataState } from './state.ts';
@@ -21,6 +24,7 @@ export interface RevocationsPorts {
   readonly state: Pick<MetadataState, 'revocations' | 'moves'>;
   readonly writer: Pick<MetadataWriter, 'write'>;
   readonly transport: Pick<Transport, 'request'>;
+  readonly reports: () => Promise<StatusReports>;
   readonly clock: Pick<Clock, 'wallMs'>;
   readonly limits: Pick<LimitsConfig, 'statusTimeoutMs'>;
   /** The serial number of the certificate that this node presents to peers now. Undefined without peer TLS. */
@@ -69,14 +73,15 @@ export class Revocations {
     if (revoked.size >= revokedMax) {
       return { type: 'refused', detail: `${revokedMax} certificates are already revoked: replace the CA instead` };
     }
-    const { nodes } = await this.status();
+    const [{ nodes }, reports] = await Promise.all([this.status(), this.#ports.reports()]);
     if (nodes.every((node) => node.serial === null)) {
       return { type: 'refused', detail: 'the nodes do not use certificates with each other: set tls.peer to required' };
     }
     const holders = nodes.filter((node) => node.serial === serial).map(({ nodeId }) => nodeId);
     // A member with a certificate that was revoked a moment ago may still respond.
     const staying = nodes.filter((node) => node.reachable && node.serial !== serial && !revoked.has(node.serial ?? ''));
-    const lost = this.#losingMajority(holders, new Set(staying.map(({ nodeId }) => nodeId)));
+    const outvoted = this.#losingMajority(holders, new Set(staying.map(({ nodeId }) => nodeId)));
+    const lost = [...new Set([...outvoted, ...this.#dependingOn(holders, reports)])].sort((a, b) => a - b);
     const loss = `without ${holders.join(', ')}, partitions ${lost.join(', ')} have no majority`;
     if (lost.length > 0 && !force) {
       const advice = 'Install a new certificate there first, start the nodes that are down, or force the revocation';
@@ -91,6 +96,16 @@ export class Revocations {
     const added = { serial, nodeId: holders[0] ?? null, revokedAtMs: Math.floor(clock.wallMs()) };
     const record = { type: 'revocations', record: { certificates: [...certificates, added] } } as const;
     return (await writer.write([{ type: 'put', record, revision }], deadlineAt)) === 'written' ? accepted : notWritten;
+  }
+
+  /** The groups whose other voters run, but are out of sync or cut off from each other. An election is no obstacle. */
+  #dependingOn(holders: readonly NodeId[], reports: StatusReports): readonly PartitionId[] {
+    const { map } = this.#ports;
+    return [metadataStatus(map, reports), ...partitionStatuses(map, reports)].flatMap((group) => {
+      const voters = { ...votersOf(group), isLeaderless: false };
+      const isAffected = holders.some((nodeId) => voters.healthy.includes(nodeId));
+      return isAffected && !survives(voters, new Set(holders)) ? group.id : [];
+    });
   }
 
   /** A group that is moving needs a majority of both its present and its future members. */
