@@ -28,7 +28,7 @@ export class NodeGauges {
     this.#updaters = [
       gauge(
         'links_broken',
-        'links between running nodes that are down, as far as this node knows.',
+        'links: down between nodes that this node knows to be running.',
         ({ brokenLinks }) => brokenLinks,
       ),
       gauge('ready', '1 or 0: whether /readyz reports the node as ready.', ({ ready }) => (ready ? 1 : 0)),
