@@ -131,6 +131,23 @@ groups:
           description: The whole cluster restarts before its scrubs end. Raise scrub.bytesPerSecondMax.
           runbook: docs/operations/recovery.md#a-scrub-is-overdue
 
+      # A new metadata leader needs 30 seconds to see that a move has stalled, hence the range.
+      - alert: FlotillaChangeWaiting
+        expr: max by (job, type, cause) (max_over_time(flotilla_changes_waiting[2m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A cluster change ({{ $labels.type }}) is getting nowhere: {{ $labels.cause }}.'
+          description: >-
+            {{ if eq $labels.cause "node_down" }}Start the node that is down, or add one.
+            {{- else if eq $labels.cause "disk_space" }}Free disk space, or add a node.
+            {{- else if eq $labels.cause "no_node" }}Add a node.
+            {{- else if eq $labels.cause "no_leader" }}Bring back a majority of the partition's nodes.
+            {{- else if eq $labels.cause "no_link" }}Repair the network between the leader and the new replica.
+            {{- else if eq $labels.cause "too_slow" }}Raise the move rate, or write less.
+            {{- else }}Read the logs of the nodes involved.{{ end }} "flotilla ops" has the details.
+          runbook: docs/operations/cluster.md#when-a-change-waits
+
       - alert: FlotillaDiskFull
         expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
         labels: { severity: critical }

@@ -119,6 +119,7 @@ const modules = {
       'base/round-trip-text',
       'base/status-layout',
       'base/survival',
+      'base/waiting-text',
       'base/zone-advice',
       'api/limits',
       'api/scan-limit',

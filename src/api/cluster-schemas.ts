@@ -173,6 +173,22 @@ const operation = object(
   { blockedBy: text },
 );
 
+/** `type` and `cause` are no enums, so that clients which validate responses accept later additions. */
+const waitingChange = object(
+  {
+    type: { ...text, description: '`drain`, `removal`, `join`, `repair`, `replicas`, `move` or `split`.' },
+    subject: { ...text, description: 'Names the change, like "the drain of n2".' },
+    partitions: list(count),
+    cause: {
+      ...text,
+      description: '`node_down`, `disk_space`, `no_node`, `no_leader`, `no_link`, `snapshot`, `too_slow` or `other`.',
+    },
+    detail: { ...text, description: 'The cause in words.' },
+    remedy: text,
+  },
+  { node: { ...name, description: 'The node that drains, is removed or joins.' } },
+);
+
 const split = object(
   {
     partition: count,
@@ -265,7 +281,16 @@ export const clusterSchemas = {
   partitions: list(partition),
   leader: object({ id: count, leader: name, term: count }),
   plan,
-  operations: object({ operations: list(operation) }, { partitioning }),
+  operations: object(
+    { operations: list(operation) },
+    {
+      partitioning,
+      waiting: {
+        ...list(waitingChange),
+        description: 'The changes that are getting nowhere. Earlier releases omit it.',
+      },
+    },
+  ),
   certificates,
   upgrade,
   ...restoreSchemas,

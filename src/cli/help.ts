@@ -80,7 +80,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     console: ['flotilla console --data ./app-data'],
     events: ['flotilla events'],
     history: ['flotilla history', 'flotilla history --last 30m --json'],
-    ops: ['flotilla ops'],
+    ops: ['flotilla ops', 'flotilla ops --waiting --json'],
     locate: [`flotilla locate user/1 '{user/1}/cart'`],
   },
   'Change the cluster': {
@@ -88,6 +88,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla node ls',
       'flotilla node add n4 --http http://10.0.0.4:7001 --peer 10.0.0.4:7101 --label zone=a',
       'flotilla node drain n2 --dry-run',
+      'flotilla node drain n2 --cancel',
       'flotilla node readmit n2',
     ],
     partition: [

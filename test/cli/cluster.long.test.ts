@@ -193,6 +193,42 @@ describe('the lists', () => {
   });
 });
 
+describe('a drain that waits', () => {
+  const texts = { subject: 'the drain of n2', detail: 'n4 is down', remedy: 'Start n4.' };
+  const waiting = [{ type: 'drain', node: 'n2', partitions: [1, 2], cause: 'node_down', ...texts }];
+  const blocked: Script = () => ok({ operations: [], waiting });
+
+  it('is named by ops, in place of "nothing moves"', async () => {
+    const { stdout } = await flotilla(['ops'], blocked);
+    expect(stdout).toBe('the drain of n2 waits in partitions 1, 2: n4 is down\n  Start n4.\n');
+    expect(JSON.parse((await flotilla(['ops', '--waiting', '--json'], blocked)).stdout)).toEqual(waiting);
+  });
+
+  it('is explained by --wait, which returns once the node is removed', async () => {
+    let state = 'draining';
+    const ran = await flotilla(['node', 'drain', 'n2', '--wait'], (request) => {
+      const { pathname } = request.url;
+      if (pathname === '/v1/cluster') return ok({ nodes: [{ nodeId: 'n2', state }] });
+      if (pathname === '/v1/cluster/partitions') return ok([]);
+      if (pathname !== '/v1/cluster/operations') return { ...ok({ plan }), status: 202 };
+      state = 'removed';
+      return ok({ operations: [], waiting });
+    });
+    expect(ran).toMatchObject({
+      code: 0,
+      stderr: 'flotilla: the drain of n2 waits in partitions 1, 2: n4 is down. Start n4.\n',
+    });
+    expect(ran.stdout).toContain('n2 was removed.');
+  });
+
+  it('can be cancelled, unless the nodes run an earlier release', async () => {
+    const words = ['node', 'drain', 'n2', '--cancel'];
+    expect(await flotilla(words, planned)).toMatchObject({ ...done, asked: ['POST /v1/cluster/drains/n2/cancel'] });
+    const { stderr } = await flotilla(words, () => refusal('route_not_found'));
+    expect(stderr).toContain('cannot cancel a drain');
+  });
+});
+
 it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
   const status: Script = ({ url }) => {

@@ -225,6 +225,14 @@ it.each<[string, Changes]>([
   expect(problems(changes)).toEqual([]);
 });
 
+it('names a change that waits, with its remedy', () => {
+  const texts = { subject: 'the drain of n2', detail: 'n4 is down', remedy: 'Start n4.' };
+  const waiting = [{ type: 'drain', partitions: [0, 3], cause: 'node_down', ...texts }];
+  expect(problems({ all: { progress: { operations: [], partitioning: undefined, waiting } } })).toEqual([
+    'warn changes: the drain of n2 waits in partition 3 and the metadata group: n4 is down | Start n4.',
+  ]);
+});
+
 it.each([
   ['route_not_found', 'Upgrade'],
   ['forbidden', 'monitor role'],

@@ -267,6 +267,25 @@ tests:
               runbook: docs/operations/recovery.md#free-disk-space
       - { alertname: FlotillaDiskFull, eval_time: 12m, exp_alerts: [] }
 
+  - name: a drain waits for a node, across a change of the metadata leader
+    interval: 1m
+    input_series:
+      - series: 'flotilla_changes_waiting{job="flotilla",instance="n1",type="drain",cause="node_down"}'
+        values: 1x5 stale
+      - series: 'flotilla_changes_waiting{job="flotilla",instance="n2",type="drain",cause="node_down"}'
+        values: _x6 1x9 stale
+    alert_rule_test:
+      - { alertname: FlotillaChangeWaiting, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaChangeWaiting
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, type: drain, cause: node_down }
+            exp_annotations:
+              summary: 'A cluster change (drain) is getting nowhere: node_down.'
+              description: Start the node that is down, or add one. "flotilla ops" has the details.
+              runbook: docs/operations/cluster.md#when-a-change-waits
+      - { alertname: FlotillaChangeWaiting, eval_time: 20m, exp_alerts: [] }
+
   - name: a split is cancelled, and later one runs out of disk space
     interval: 1m
     input_series:

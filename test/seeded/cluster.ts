@@ -10,7 +10,7 @@ import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
 import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
 import { fourNodes } from '../cluster/metadata/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/metadata/move-world.ts';
-import { names, withFactor } from '../cluster/metadata/samples.ts';
+import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
@@ -148,6 +148,22 @@ export const stories: readonly Story[] = [
     },
     without: 0,
     planted: 2,
+  },
+  {
+    bug: 'removed-while-voting',
+    title: 'a drained node is down while a moving group, whose members are unknown, has no leader',
+    run: async () => {
+      const world = await fourNodes();
+      const [partition, group] = [...world.groups].findLast(([, one]) => !one.hosts().includes('n4'))!;
+      world.silent.add(partition);
+      await world.record({ type: 'move', record: moveRecord(partition, group.hosts(), { reason: 'repair' }) });
+      world.up.delete('n4');
+      await world.remove('n4');
+      await world.rest(40_000);
+      return world.standing('n4');
+    },
+    without: 'draining',
+    planted: 'removed',
   },
   {
     bug: 'address-from-old-start',

@@ -36,6 +36,18 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
     },
   },
   {
+    path: '/v1/cluster/drains/{id}/cancel',
+    operations: {
+      post: change('cancelDrain', 'Cancel the drain of a node', {
+        description:
+          'The node stays a member, and gets its share of replicas back. Safe to repeat. It is refused once the node ' +
+          'has given up its last replica.',
+        of: 'nodeId',
+        problem: ['not_found', 'feature_not_enabled'],
+      }),
+    },
+  },
+  {
     path: '/v1/cluster/certificates',
     operations: {
       get: {
@@ -116,7 +128,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         responses: [
           {
             status: 200,
-            description: 'The moves and splits known to the metadata leader.',
+            description: 'The moves and splits known to the metadata leader, and the changes that are getting nowhere.',
             content: { type: 'json', schema: 'operations' },
           },
         ],

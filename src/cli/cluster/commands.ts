@@ -3,10 +3,11 @@ import { Argument, InvalidArgumentError, Option, type Command } from 'commander'
 import { eventsDefault, eventsMax } from '../../api/limits.ts';
 import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
 import type { RevokeFlags } from './certificates-run.ts';
+import type { DrainFlags } from './drain-run.ts';
 import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 import { partitionCount } from './partition-count.ts';
-import type { AddFlags, ChangeFlags, EventsFlags, HistoryFlags } from './run.ts';
+import type { AddFlags, ChangeFlags, EventsFlags, HistoryFlags, OperationsFlags } from './run.ts';
 import type { ReplicasFlags } from './replicas-run.ts';
 import type { SplitFlags } from './split-run.ts';
 
@@ -82,8 +83,10 @@ function addNodeDrain(node: Command): void {
     .description('move all replicas off a node, then remove it from the cluster; prints the plan')
     .argument('<nodeId>')
     .addOption(dryRunOption())
-    .action(async (nodeId: string, flags: ChangeFlags) => {
-      const { runNodeDrain } = await import('./run.ts');
+    .addOption(new Option('--wait', 'return once the node is removed, and say what blocks that').conflicts('dryRun'))
+    .addOption(new Option('--cancel', 'cancel the drain instead, so that the node stays').conflicts('wait'))
+    .action(async (nodeId: string, flags: DrainFlags) => {
+      const { runNodeDrain } = await import('./drain-run.ts');
       await runNodeDrain(nodeId, flags);
     });
 }
@@ -193,7 +196,8 @@ function addReplicas(program: Command): void {
 function addOperations(program: Command): void {
   clientCommand(program, 'ops')
     .description('list replica moves and splits in progress, and what blocks them')
-    .action(async (flags: ClientFlags) => {
+    .option('--waiting', 'list only the changes that are getting nowhere, with their causes and remedies')
+    .action(async (flags: OperationsFlags) => {
       const { runOperations } = await import('./run.ts');
       await runOperations(flags);
     });

@@ -4,6 +4,7 @@ import { exitCodes, printLines, printNotice, withStore } from '../session/sessio
 import { Poller, pollMs } from './poller.ts';
 import { replicationLine, singleCopyWarning } from './status-lines.ts';
 import { explainOldNode, oldNodeAdvice, printPlan, type ChangeFlags } from './run.ts';
+import { WaitingReporter } from './waiting.ts';
 import { usageExitCode } from '../terminal/report.ts';
 
 export interface ReplicasFlags extends ChangeFlags {
@@ -41,6 +42,7 @@ async function awaitFactor(
   onProgress: (replication: ReplicationStatus) => void,
 ): Promise<StoreStatus> {
   const poller = new Poller({ hasResponse: factor !== undefined, report: printNotice });
+  const reporter = new WaitingReporter(store);
   let previous: ReplicationStatus | undefined;
   for (; ; await sleep(pollMs)) {
     const status = await poller.read(() => store.status());
@@ -51,6 +53,7 @@ async function awaitFactor(
     if (replication.pending !== previous?.pending) onProgress(replication);
     if (replication.pending === 0) return status;
     previous = replication;
+    await reporter.update();
   }
 }
 

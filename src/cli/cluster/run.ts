@@ -5,8 +5,9 @@ import { FlotillaError } from '../../client/flotilla-error.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { historyLines } from './history-lines.ts';
 import { eventLines, metadataLines, nodeLines, operationLines, partitionLines, planLines } from './lines.ts';
-import { growthLines, partitioningLines } from './split-lines.ts';
+import { growthLines } from './split-lines.ts';
 import { upgradeLines } from './upgrade-lines.ts';
+import { waitingLines } from './waiting.ts';
 
 export interface ChangeFlags extends ClientFlags {
   readonly dryRun?: boolean;
@@ -17,6 +18,10 @@ export interface AddFlags extends ChangeFlags {
   readonly peer: string;
   readonly label: Readonly<Record<string, string>>;
   readonly weight?: number;
+}
+
+export interface OperationsFlags extends ClientFlags {
+  readonly waiting?: boolean;
 }
 
 export interface EventsFlags extends ClientFlags {
@@ -43,13 +48,6 @@ export async function runNodeAdd(nodeId: string, flags: AddFlags): Promise<void>
     const node = { nodeId, http, peer, labels, ...(weight === undefined ? {} : { weight }) };
     const plan = await cluster.addNode(node, { dryRun: flags.dryRun === true });
     return printPlan(plan, flags, `${nodeId} is joining.`);
-  });
-}
-
-export async function runNodeDrain(nodeId: string, flags: ChangeFlags): Promise<void> {
-  await withStore(flags, async ({ cluster }) => {
-    const plan = await cluster.removeNode(nodeId, { dryRun: flags.dryRun === true });
-    return printPlan(plan, flags, `${nodeId} is draining and will leave the cluster once it holds no replicas.`);
   });
 }
 
@@ -93,14 +91,22 @@ export async function runPartitionTransfer(
   });
 }
 
-export async function runOperations(flags: ClientFlags): Promise<void> {
+export async function runOperations(flags: OperationsFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
-    const { operations, partitioning } = await ClusterCalls.progressOf(cluster);
-    const onlySplits = operations.length === 0 && partitioning !== undefined && partitioning.splits.length > 0;
-    const lines = onlySplits
-      ? partitioningLines(partitioning)
-      : [...operationLines(operations), ...growthLines(partitioning)];
-    return printLines(flags, operations, lines);
+    if (flags.waiting === true) {
+      const waiting = await cluster.waiting();
+      return printLines(flags, waiting, waiting.length === 0 ? ['nothing waits'] : waitingLines(waiting));
+    }
+    const { operations, partitioning, waiting = [] } = await ClusterCalls.progressOf(cluster);
+    const isSplitting = partitioning !== undefined && partitioning.splits.length > 0;
+    const hasNoTable = operations.length === 0 && (isSplitting || waiting.some(({ type }) => type !== 'split'));
+    const lines = [
+      ...(hasNoTable ? [] : operationLines(operations)),
+      ...growthLines(partitioning),
+      ...(waiting.length === 0 ? [] : ['', ...waitingLines(waiting)]),
+    ];
+    // Each later part begins with an empty line.
+    return printLines(flags, operations, hasNoTable ? lines.slice(1) : lines);
   });
 }
 

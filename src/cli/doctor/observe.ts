@@ -11,7 +11,7 @@ import {
   type StoreStatus,
   type UpgradeStatus,
 } from '../../client/connect.ts';
-import { ClusterCalls } from '../../client/admin/cluster.ts';
+import { ClusterCalls, type Progress } from '../../client/admin/cluster.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 import { observeQueues, type QueueObservation } from './queue-check.ts';
@@ -33,7 +33,8 @@ export interface Observation {
   /** An error if the nodes are of the first release, or the token lacks the `monitor` role. */
   readonly stats: readonly NodeStats[] | FlotillaError;
   readonly upgrade: UpgradeStatus | FlotillaError;
-  readonly partitioning?: Partitioning | FlotillaError;
+  readonly partitioning?: Partitioning | FlotillaError | undefined;
+  readonly progress?: Progress | FlotillaError;
   /** The last five minutes. */
   readonly history: ClusterHistory | FlotillaError;
   /** The nodes read their clocks at some time within this duration. */
@@ -60,14 +61,15 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   const status = await statusWithMetadata(store);
   const members = status.nodes.filter(({ state }) => state !== 'removed');
   const startedAtMs = performance.now();
-  const [probes, [stats, statsTookMs], upgrade, history, partitioning] = await Promise.all([
+  const [probes, [stats, statsTookMs], upgrade, history, progress] = await Promise.all([
     Promise.all(members.map(async ({ nodeId, http }) => [nodeId, await probe(http, options)] as const)),
     orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
     orError(store.cluster.upgradeStatus()),
     orError(store.cluster.history({ last: '5m' })),
-    orError(store.cluster.partitioning({ timeoutMs: partitioningTimeoutMs })),
+    orError(ClusterCalls.progressOf(store.cluster, { timeoutMs: partitioningTimeoutMs })),
   ]);
-  const figures = { stats, upgrade, history, partitioning, statsTookMs, nowMs: Date.now() };
+  const partitioning = progress instanceof FlotillaError ? progress : progress.partitioning;
+  const figures = { stats, upgrade, history, partitioning, progress, statsTookMs, nowMs: Date.now() };
   // Its many requests come last, so that they do not delay the readings of the clocks.
   const queues = await observeQueues(store, status);
   return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues };

@@ -4,6 +4,7 @@ import { credentialsOf } from '../session/credentials.ts';
 import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { capacity } from './capacity-check.ts';
+import { changes } from './changes-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
 import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
@@ -32,6 +33,7 @@ const checks = {
   zones,
   leaders,
   partitions,
+  changes,
   versions,
   certificates: withTrust(certificates),
   tokens,

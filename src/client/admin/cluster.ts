@@ -23,6 +23,7 @@ import type {
   Plan,
   RevokeCertificateOptions,
   UpgradeStatus,
+  WaitingChange,
 } from '../options/cluster.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
@@ -56,6 +57,16 @@ export class ClusterCalls {
     optionCheckers.removeNode.check(options);
     checkNodeId(nodeId);
     return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
+  }
+
+  /** Keeps a draining node in the cluster. Safe to retry. Fails with `change_refused` once it holds no replica. */
+  async cancelDrain(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
+    optionCheckers.cancelDrain.check(options);
+    checkNodeId(nodeId);
+    const path = `/v1/cluster/drains/${encodeURIComponent(nodeId)}/cancel`;
+    return this.#change({ method: 'POST', path, newRoute: true }, options).catch((error: unknown) => {
+      throw error instanceof FlotillaError && error.code === 'route_not_found' ? tooOld(cannotCancelDrain) : error;
+    });
   }
 
   /** Lets a removed node id join again, with an empty data directory. Members refuse it until then. */
@@ -171,6 +182,14 @@ export class ClusterCalls {
     return (await ClusterCalls.progressOf(this, options)).operations;
   }
 
+  /** Lists the changes that are getting nowhere, and why. Fails with `feature_not_enabled` before an upgrade. */
+  async waiting(options: CallOptions = {}): Promise<WaitingChange[]> {
+    optionCheckers.waiting.check(options);
+    const { waiting } = await ClusterCalls.progressOf(this, options);
+    if (waiting === undefined) throw tooOld(cannotListWaiting);
+    return waiting;
+  }
+
   /** Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded. */
   async stats(options: CallOptions = {}): Promise<NodeStats[]> {
     optionCheckers.stats.check(options);
@@ -220,13 +239,15 @@ export class ClusterCalls {
     return jsonOf(await this.#caller.call({ ...call, repeatable: true, newRoute: true }), 'unknown') as UpgradeBody;
   }
 
-  /** The moves and the splits in one request. A cluster of an earlier release reports no `partitioning`. */
+  /** The moves and the splits in one request. A cluster of an earlier release omits the later fields. */
   static async progressOf(calls: ClusterCalls, options: CallOptions = {}): Promise<Progress> {
     const call = { method: 'GET', path: '/v1/cluster/operations', ...calls.#limitsOf(options) } as const;
-    const { operations, partitioning } = jsonOf(await calls.#caller.call(call), 'not_applied') as OperationsBody;
+    const body = jsonOf(await calls.#caller.call(call), 'not_applied') as OperationsBody;
+    const { operations, partitioning, waiting } = body;
     return {
       operations: operations.map((one) => ({ ...one, since: new Date(one.since), blockedBy: one.blockedBy })),
       partitioning: partitioning && withDates(partitioning),
+      waiting: waiting && [...waiting],
     };
   }
 
@@ -293,6 +314,9 @@ const cannotSplit = 'The cluster runs a release without splits. Upgrade every no
 const cannotCancel =
   'The cluster runs a release that cannot cancel splits. Upgrade every node, then run "flotilla upgrade finalize".';
 
+const cannotCancelDrain = 'The nodes run a release that cannot cancel a drain. Upgrade them first.';
+const cannotListWaiting = 'A node runs a release that does not report what waits. Upgrade every node first.';
+
 function tooOld(detail: string): FlotillaError {
   return new FlotillaError({ code: 'feature_not_enabled', detail, outcome: 'not_applied', retryable: false });
 }
@@ -308,8 +332,15 @@ type ClusterBody = Documented<
   'partitions' | 'epoch' | 'metadata.epoch' | 'metadata.incarnation'
 >;
 type PartitionsBody = Documented<'partitions', PartitionStatus, 'epoch' | 'incarnation'>;
-type OperationsBody = Documented<'operations', { operations: Operation[]; partitioning?: Partitioning }>;
-type Progress = { readonly operations: Operation[]; readonly partitioning: Partitioning | undefined };
+type OperationsBody = Documented<
+  'operations',
+  { operations: Operation[]; partitioning?: Partitioning; waiting?: WaitingChange[] }
+>;
+export type Progress = {
+  readonly operations: Operation[];
+  readonly partitioning: Partitioning | undefined;
+  readonly waiting: WaitingChange[] | undefined;
+};
 type LocateBody = Documented<'locate', KeyLocation, 'key' | 'keyBase64'>;
 type StatsBody = Documented<'clusterStats', { nodes: NodeStats[] }>;
 type HistoryBody = Documented<'clusterHistory', ClusterHistory>;

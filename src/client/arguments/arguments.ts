@@ -335,6 +335,7 @@ export const optionCheckers = {
   confirmBackup: optionsOf<Options.CallOptions>('confirmBackup', change),
   addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
   removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
+  cancelDrain: optionsOf<ChangeOptions>('cancelDrain', { dryRun, ...call }),
   readmitNode: optionsOf<ChangeOptions>('readmitNode', { dryRun, ...call }),
   revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag(), dryRun, ...call }),
   certificates: optionsOf<Options.CallOptions>('certificates', call),
@@ -351,6 +352,7 @@ export const optionCheckers = {
   moveLeader: optionsOf<Options.CallOptions>('moveLeader', change),
   locate: optionsOf<Options.CallOptions>('locate', call),
   operations: optionsOf<Options.CallOptions>('operations', call),
+  waiting: optionsOf<Options.CallOptions>('waiting', call),
   stats: optionsOf<Options.CallOptions>('stats', call),
   history: optionsOf<HistoryOptions>('history', {
     last: rule('a number of seconds or a duration such as "5m"', ttl.accepts, 'span', 'duration'),

@@ -121,6 +121,23 @@ export interface Operation {
   readonly blockedBy: string | undefined;
 }
 
+/** A change of the cluster that is getting nowhere. */
+export interface WaitingChange {
+  /** `drain`, `removal`, `join`, `repair`, `replicas`, `move` or `split`. Later releases may add types. */
+  readonly type: string;
+  /** Names the change, like "the drain of n2". */
+  readonly subject: string;
+  /** The node that drains, is removed or joins. */
+  readonly node?: string;
+  /** The partitions in which it waits. 0 is the metadata group. */
+  readonly partitions: readonly number[];
+  /** `node_down`, `disk_space`, `no_node`, `no_leader`, `no_link`, `snapshot`, `too_slow` or `other`. */
+  readonly cause: string;
+  /** The cause in words. */
+  readonly detail: string;
+  readonly remedy: string;
+}
+
 export interface LeaderMoved {
   readonly leader: string;
   readonly term: number;

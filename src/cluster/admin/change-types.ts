@@ -35,6 +35,7 @@ export interface CertificateStatus {
 export type ClusterChange =
   | { readonly type: 'add_node'; readonly node: NodeAddition }
   | { readonly type: 'remove_node'; readonly nodeId: NodeId }
+  | { readonly type: 'cancel_drain'; readonly nodeId: NodeId }
   | { readonly type: 'readmit_node'; readonly nodeId: NodeId }
   | ({ readonly type: 'revoke_certificate' } & Revocation)
   | { readonly type: 'set_replicas'; readonly factor: number }
@@ -141,6 +142,16 @@ export interface Obstacle {
   readonly remedy: string;
 }
 
+/** A cluster change that is getting nowhere. A controller of a later release may add types and causes. */
+export interface WaitingChange extends Obstacle {
+  readonly type: 'drain' | 'removal' | 'join' | 'repair' | 'replicas' | 'move' | 'split';
+  /** Names the change, like "the drain of n2". */
+  readonly subject: string;
+  /** The node that drains, is removed or joins. */
+  readonly node?: NodeId | undefined;
+  readonly partitions: readonly PartitionId[];
+}
+
 export interface SplitOperation {
   readonly partition: PartitionId;
   readonly child: PartitionId;
@@ -180,6 +191,8 @@ export type Operations = {
   readonly operations: readonly OperationStatus[];
   /** Undefined if the controller runs a release without splits. */
   readonly partitioning: PartitioningStatus | undefined;
+  /** Undefined if the controller runs a release that neither reports this nor cancels drains. */
+  readonly waiting?: readonly WaitingChange[] | undefined;
 };
 
 export type OperationsOutcome =

@@ -137,7 +137,8 @@ export class EventLog {
     for (const { record, revision } of this.#map.changesSince(0).nodes) {
       const { nodeId: node, standing } = record;
       if (before.get(node) === standing) continue;
-      const detail = `${node} ${standingDetails[standing]}`;
+      const isCancel = before.get(node) === 'draining' && standing === 'up';
+      const detail = isCancel ? `the drain of ${node} was cancelled` : `${node} ${standingDetails[standing]}`;
       this.#record({ id: `member ${node} ${revision}`, type: 'member', node, detail });
     }
   }

@@ -20,9 +20,11 @@ import type { Transport } from '../../core/ports/transport.ts';
 import type { GroupMembers } from '../admin/group-members.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import type { NodeAddition } from '../admin/change-types.ts';
+import type { NodeAddition, Obstacle } from '../admin/change-types.ts';
 import { BackgroundSteps } from './background-steps.ts';
+import { Holdups } from './holdups.ts';
 import { joinAdmitRpc, joinStateRpc, type JoinState, type Tombstone } from './join-messages.ts';
+import { nodeDown, noLeader, unexplained } from './obstacles.ts';
 import { allPartitions, groupsOn, placementOf, placementWithout } from './placements.ts';
 import { memberNodes, onlyCopiesOn } from '../map/partition-map.ts';
 import { incarnationOf, levelKey, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../map/records.ts';
@@ -70,11 +72,13 @@ function taken(nodeId: NodeId): string {
 const concurrentViewsMax = 16;
 
 export class Admission {
+  readonly holdups: Holdups;
   readonly #ports: AdmissionPorts;
   readonly #steps = new BackgroundSteps<NodeId>();
 
   constructor(ports: AdmissionPorts) {
     this.#ports = ports;
+    this.holdups = new Holdups(ports.clock);
   }
 
   /** Contacts the node and checks whether it may join. Changes nothing. */
@@ -193,36 +197,52 @@ export class Admission {
 
   /** Starts a step for each joining node whose last one has ended, and resolves when those have. */
   async step(): Promise<void> {
-    await Promise.all(this.#joining().map((node) => this.#steps.run(node.record.nodeId, () => this.#stepOf(node))));
+    const joining = this.#joining();
+    this.holdups.retain(joining.map(({ record }) => record.nodeId));
+    const steps = joining.map((node) => {
+      const { nodeId } = node.record;
+      return this.#steps.run(nodeId, async () => this.holdups.set(nodeId, await this.#stepOf(node)));
+    });
+    await Promise.all(steps);
   }
 
   #joining(): readonly Revised<NodeRecord>[] {
     return [...this.#ports.state.nodes.values()].filter(({ record }) => record.standing === 'joining');
   }
 
-  async #stepOf(node: Revised<NodeRecord>): Promise<void> {
+  /** Returns what keeps the node from being admitted, other than the moves that remove it from its groups. */
+  async #stepOf(node: Revised<NodeRecord>): Promise<Obstacle | undefined> {
     const { clock, limits, cluster, logger, transport } = this.#ports;
     const { record } = node;
     const { nodeId, stay } = record;
     const deadlineAt = clock.monotonicMs() + limits.stepTimeoutMs;
     const wasHere = stay > 0;
-    if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return;
-    if (!transport.connected(nodeId)) return;
-    const state = await this.#stateOf(nodeId, deadlineAt);
-    if (state === undefined) return;
+    if (wasHere && !(await this.#purged(nodeId, deadlineAt))) return undefined;
+    const state = transport.connected(nodeId) ? await this.#stateOf(nodeId, deadlineAt) : undefined;
+    if (state === undefined) {
+      const down = nodeDown([nodeId]);
+      return { ...down, remedy: `${down.remedy} To give up on it, run "flotilla node drain ${nodeId}".` };
+    }
     if (state.phase === 'member') {
       // The controller that admitted the node was deposed before it recorded that.
       if (state.clusterId === cluster.clusterId() && state.incarnation > incarnationOf(stay))
         await this.#recordAsUp(node, deadlineAt);
-      return;
+      return unexplained(`${nodeId} runs with the data of another membership`, nodeId);
     }
-    if (state.nonce !== record.nonce) return this.#renew(node, state.nonce, deadlineAt);
+    if (state.nonce !== record.nonce) {
+      await this.#renew(node, state.nonce, deadlineAt);
+      return unexplained(`${nodeId} keeps restarting`, nodeId);
+    }
     const tombstones = wasHere ? await this.#tombstones(nodeId, deadlineAt) : [];
     // The node may have restarted with an older build, or a raise may have begun, since it was checked.
-    if (this.#levelRefusal(nodeId, state) !== undefined) return;
-    if (tombstones === undefined || !(await this.#admit(record, tombstones, deadlineAt))) return;
+    const tooOldDetail = this.#levelRefusal(nodeId, state);
+    if (tooOldDetail !== undefined) return { cause: 'other', detail: tooOldDetail, remedy: `Upgrade ${nodeId}.` };
+    if ('cause' in tombstones) return tombstones;
+    if (!(await this.#admit(record, tombstones, deadlineAt)))
+      return unexplained(`${nodeId} does not accept its admission`, nodeId);
     logger.info({ peer: nodeId, stay }, 'node admitted');
     await this.#recordAsUp(node, deadlineAt);
+    return undefined;
   }
 
   /**
@@ -258,25 +278,29 @@ export class Admission {
     return true;
   }
 
-  /** Reads every group's committed configuration. Undefined if one is unavailable or still includes the node. */
-  async #tombstones(nodeId: NodeId, deadlineAt: number): Promise<readonly Tombstone[] | undefined> {
-    const { map, members } = this.#ports;
+  /** Reads every group's committed configuration, unless one is unavailable or still includes the node. */
+  async #tombstones(nodeId: NodeId, deadlineAt: number): Promise<readonly Tombstone[] | Obstacle> {
+    const { map, members, transport, nodeId: self } = this.#ports;
     const waiting = allPartitions({ map }).values();
     const found: Tombstone[] = [];
-    const work = async (): Promise<boolean> => {
+    const work = async (): Promise<Obstacle | undefined> => {
       for (const partition of waiting) {
         const view = await members.view(partition, deadlineAt);
-        if (isUnanswered(view) || !view.committed) return false;
-        if ([...view.configuration.hosts.values()].includes(nodeId)) {
-          await removeUnlistedMember(this.#ports, { partition, nodeId }, deadlineAt);
-          return false;
+        if (isUnanswered(view)) {
+          const obstacle = noLeader({ map, isUp: (peer) => peer === self || transport.connected(peer) }, partition);
+          return { ...obstacle, detail: `in ${nameGroup(partition)}, ${obstacle.detail}` };
+        }
+        const isMember = [...view.configuration.hosts.values()].includes(nodeId);
+        if (view.committed && isMember) await removeUnlistedMember(this.#ports, { partition, nodeId }, deadlineAt);
+        if (!view.committed || isMember) {
+          return unexplained(`${nameGroup(partition)} has not committed its members without ${nodeId}`, self);
         }
         found.push({ partition, configuration: view.configuration });
       }
-      return true;
+      return undefined;
     };
-    const completed = await Promise.all(Array.from({ length: concurrentViewsMax }, work));
-    return completed.every(Boolean) ? found : undefined;
+    const obstacles = await Promise.all(Array.from({ length: concurrentViewsMax }, work));
+    return obstacles.find((obstacle) => obstacle !== undefined) ?? found;
   }
 
   /** The node has restarted. That begins a new membership, because its previous start may have been admitted. */

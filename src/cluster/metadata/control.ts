@@ -3,7 +3,7 @@ import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
   ChangeOptions,
@@ -17,6 +17,7 @@ import type {
   OperationStatus,
   PlannedMove,
   PlanSummary,
+  WaitingChange,
 } from '../admin/change-types.ts';
 import type { Controller } from './controller.ts';
 import {
@@ -35,6 +36,13 @@ interface ChangeRequest extends Fields {
   readonly change: ClusterChange;
   readonly dryRun: boolean;
 }
+
+const cannotCancelDrains: ClusterChangeOutcome = {
+  type: 'feature_not_enabled',
+  detail:
+    'The leader of the metadata group runs a release that cannot cancel a drain. Upgrade that node, or make an ' +
+    'upgraded one the leader with "flotilla partition transfer 0 <nodeId>".',
+};
 
 export class Control {
   readonly #leaderCalls: LeaderCalls;
@@ -71,6 +79,12 @@ export class Control {
   }
 
   async change(change: ClusterChange, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
+    if (change.type === 'cancel_drain') {
+      // An older controller drops a change that it does not know, which would look like an unknown outcome.
+      const reported = await this.operations(deadlineAt);
+      if (reported.type === 'no_leader') return reported;
+      if (reported.waiting === undefined) return cannotCancelDrains;
+    }
     const response = await this.#leaderCalls.ask(this.#change, {
       partition: metadataPartition,
       payload: { change, dryRun },
@@ -127,6 +141,7 @@ function decodeChange(change: Fields): ClusterChange | undefined {
     case 'revoke_certificate':
       return isSerial(serial) ? { type, serial, force: force === true } : undefined;
     case 'remove_node':
+    case 'cancel_drain':
     case 'readmit_node':
       return isNodeId(nodeId) ? { type, nodeId } : undefined;
     case 'add_node': {
@@ -193,11 +208,15 @@ function decodeMove(move: unknown): PlannedMove | undefined {
   return { partition, from: isNodeId(from) ? from : undefined, to: isNodeId(to) ? to : undefined, bytes };
 }
 
-function decodeOperations({ operations, partitioning }: Fields): Operations | undefined {
+function decodeOperations({ operations, partitioning, waiting }: Fields): Operations | undefined {
   if (!Array.isArray(operations)) return undefined;
   const decoded = operations.map(decodeOperation);
   return decoded.every((operation) => operation !== undefined)
-    ? { operations: decoded, partitioning: decodePartitioning(partitioning) }
+    ? {
+        operations: decoded,
+        partitioning: decodePartitioning(partitioning),
+        waiting: decodeAll(waiting, decodeWaiting),
+      }
     : undefined;
 }
 
@@ -218,6 +237,14 @@ function decodeOperation(operation: unknown): OperationStatus | undefined {
     sinceMs,
     blockedBy: typeof blockedBy === 'string' ? blockedBy : undefined,
   };
+}
+
+function decodeWaiting(change: unknown): WaitingChange | undefined {
+  const { type, subject, node, partitions, cause, detail, remedy } = fieldsOf(change);
+  const texts = { type, subject, cause, detail, remedy };
+  if (!Object.values(texts).every((text) => typeof text === 'string') || !isListOf(partitions, isPartitionId))
+    return undefined;
+  return { ...texts, partitions, ...(isNodeId(node) && { node }) } as WaitingChange;
 }
 
 function areNodes(value: unknown): value is readonly NodeId[] {

@@ -23,6 +23,7 @@ import type {
   ClusterChangeOutcome,
   NodeAddition,
   Operations,
+  WaitingChange,
 } from '../admin/change-types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
 import { Admission, type AdmissionPorts } from './admission.ts';
@@ -50,6 +51,7 @@ import { metadataPartition } from '../map/records.ts';
 import { cancelSplits } from './split-cancel.ts';
 import { Splits, type SplitsPorts } from './splits.ts';
 import { TeamsGoal, type TeamsGoalPorts } from './teams-goal.ts';
+import { waitingChanges } from './waiting.ts';
 import type { RecordChange } from './writer.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../features/level-raiser.ts';
 
@@ -119,12 +121,14 @@ export class Controller {
     this.#teams = new TeamsGoal(ports, this.#goal);
     this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
+    const downMs = (nodeId: NodeId): number => ports.clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
     this.#removals = new Removals({
       ...ports,
-      moves: this.#moves,
+      moves: this.#moves.tracker,
       admission: this.#admission,
       cluster: () => this.#cluster(),
-      downMs: (nodeId) => ports.clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity),
+      downMs,
+      confirm: (deadlineAt) => this.#confirm(deadlineAt),
       deadline: () => this.#deadline(),
     });
     this.#labels = new LabelRecorder(ports);
@@ -136,7 +140,12 @@ export class Controller {
       splits: this.#splits,
     });
     this.#plans = new Plans(ports);
-    this.#moveStarter = new MoveStarter({ ...ports, plans: this.#plans, moves: this.#moves, splits: this.#splits });
+    this.#moveStarter = new MoveStarter({
+      ...ports,
+      plans: this.#plans,
+      moves: this.#moves.tracker,
+      splits: this.#splits,
+    });
     this.#leaders = new LeaderBalancer({ ...ports, isAuto: () => this.isAuto() });
   }
 
@@ -173,7 +182,26 @@ export class Controller {
   }
 
   operations(): Operations {
-    return { operations: this.#moves.status(), partitioning: this.#partitioning.status(this.#cluster()) };
+    const partitioning = this.#partitioning.status(this.#cluster());
+    return { operations: this.#moves.status(), partitioning, waiting: this.waiting() };
+  }
+
+  /** The changes that are getting nowhere. None on a follower, or before the first pass of a term. */
+  waiting(): readonly WaitingChange[] {
+    const { replicas, state } = this.#ports;
+    if (!this.leads() || replicas.leader(metadataPartition)?.term !== this.#confirmedTerm || !state.loaded) return [];
+    const cluster = this.#cluster();
+    return waitingChanges({
+      cluster,
+      state,
+      plans: this.#plans,
+      moves: this.#moves.tracker,
+      moveStarter: this.#moveStarter,
+      splits: this.#splits,
+      partitioning: this.#partitioning.status(cluster),
+      joins: this.#admission.holdups.lasting(),
+      removals: this.#removals.holdups.lasting(),
+    });
   }
 
   /** Returns undefined, with nothing started, unless this node leads the metadata group. */
@@ -220,6 +248,8 @@ export class Controller {
         return this.#add(change.node, options);
       case 'remove_node':
         return this.#serialized(options, () => this.#removals.remove(change.nodeId, options));
+      case 'cancel_drain':
+        return this.#serialized(options, () => this.#removals.cancel(change.nodeId, options));
       case 'readmit_node':
         return this.#serialized(options, () => this.#removals.readmit(change.nodeId, options));
       case 'revoke_certificate':
@@ -335,7 +365,7 @@ export class Controller {
       ({ record }) => record.standing === 'joining' || record.standing === 'draining',
     );
     const movesLeaders = (state.balance !== undefined && !this.#leadersStuck) || this.#leaders.isGathering;
-    const advancing = this.#moves.advancing().length + this.#splits.advancing().length;
+    const advancing = this.#moves.tracker.advancing().length + this.#splits.advancing().length;
     return advancing > 0 || movesLeaders || hasNodeInTransition;
   }
 
@@ -348,7 +378,10 @@ export class Controller {
     if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     this.#observeNodes();
     await this.#teams.step(this.#deadline());
-    await this.#admission.startPurges(config.placement.movesMax - this.#moves.advancing().length, this.#deadline());
+    await this.#admission.startPurges(
+      config.placement.movesMax - this.#moves.tracker.advancing().length,
+      this.#deadline(),
+    );
     this.#admission.step().catch(onFailure);
     await recordAddresses(this.#ports, this.#cluster().isUp, this.#deadline());
     await this.#labels.step(this.#deadline());
@@ -357,12 +390,12 @@ export class Controller {
     this.#splits.step(this.#deadline());
     // Repairs come before splits, and splits before balancing, because smaller partitions balance with less copying.
     const requiredMove = await this.#moveStarter.startRequired(this.#cluster(), this.#deadline());
-    const hasStalledMove = (id: PartitionId): boolean => this.#moves.isStalled(id);
+    const hasStalledMove = (id: PartitionId): boolean => this.#moves.tracker.isStalled(id);
     await this.#partitioning.grow(this.#cluster(), { requiredMove, hasStalledMove, deadlineAt: this.#deadline() });
     await this.#moveStarter.startBalancing(this.#cluster(), this.#deadline());
     this.#leadersStuck = false;
     this.#moves.step().catch(onFailure);
-    if (this.#moves.advancing().length > 0) return;
+    if (this.#moves.tracker.advancing().length > 0) return;
     // Moves that wait for a split or for a stalled move do not hold up the leaders.
     const isAboutToStart = ({ partition }: Target): boolean => !state.moves.has(partition);
     if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#cluster()).some(isAboutToStart)) return;
@@ -384,7 +417,7 @@ export class Controller {
       this.#confirmedTerm = term;
       // A node that was down in an earlier term may have been up since.
       this.#downSince.clear();
-      this.#moves.reset();
+      this.#moves.tracker.reset();
       this.#labels.reset();
       this.#partitioning.reset();
       this.#leaders.postpone();

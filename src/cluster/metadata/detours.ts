@@ -7,7 +7,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { MoveObstacle } from './move-progress.ts';
-import type { StalledMove } from './moves.ts';
+import type { StalledMove } from './move-tracker.ts';
 import { destinationsOf, isLeaving, placementOf, planFor, targetsOf, type Cluster, type Target } from './placements.ts';
 
 /** Long enough for a destination to restart. */

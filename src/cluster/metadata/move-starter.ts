@@ -11,7 +11,7 @@ import type { Obstacle } from '../admin/change-types.ts';
 import type { MoveRecord } from '../map/records.ts';
 import { Detours } from './detours.ts';
 import { firstHop } from './first-hop.ts';
-import type { Moves } from './moves.ts';
+import type { MoveTracker } from './move-tracker.ts';
 import { lowOnSpace } from './obstacles.ts';
 import {
   allPartitions,
@@ -29,7 +29,7 @@ import type { MetadataWriter, Written } from './writer.ts';
 
 export interface MoveStarterPorts extends SurveyPorts {
   readonly plans: Plans;
-  readonly moves: Pick<Moves, 'advancing' | 'stalled' | 'reset'>;
+  readonly moves: Pick<MoveTracker, 'advancing' | 'stalled' | 'reset'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly writer: MetadataWriter;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;

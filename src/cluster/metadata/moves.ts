@@ -16,12 +16,11 @@ import type { LeaderTransfers } from '../admin/leader-transfer.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../admin/change-types.ts';
 import { BackgroundSteps } from './background-steps.ts';
-import { Headway, type Marks } from './headway.ts';
 import type { LeaderFitness } from './leader-fitness.ts';
 import { preferredNodes } from './leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
-import { awaitsSnapshot, learnersOf, marksOf, obstacleOf, type MoveObstacle } from './move-progress.ts';
-import { noLeader } from './obstacles.ts';
+import { activeVotersOf, obstacleOf } from './move-progress.ts';
+import { MoveTracker, type MoveProgress, type TrackedMove } from './move-tracker.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
 import type { MetadataWriter, RecordChange } from './writer.ts';
@@ -43,152 +42,32 @@ export interface MovesPorts {
   readonly logger: Logger;
 }
 
-interface MoveProgress {
-  readonly step: MoveStep;
-  readonly progress: number;
-  readonly lag: number;
-  readonly blockedBy: string | undefined;
-}
-
-/** What this controller has seen of a move. It outlasts a redirect, so that changing plans do not look like progress. */
-interface TrackedMove {
-  /** The partition's epoch, which the end of the move raises. */
-  readonly epoch: number | undefined;
-  /** On the monotonic clock, like `steppedAt`. */
-  readonly startedAt: number;
-  readonly headway: Headway;
-  steppedAt: number;
-  /** As of the last step. */
-  progress?: MoveProgress;
-  /** The last view that a leader gave, and the revision of the move at that time. */
-  seen?: { readonly view: GroupView; readonly revision: number };
-  isLeaderless?: boolean;
-}
-
-export interface StalledMove {
-  readonly record: MoveRecord;
-  readonly obstacle: MoveObstacle;
-  readonly idleMs: number;
-  /** A leader of an earlier release is sending a snapshot, and does not report how far it has come. */
-  readonly mayBeCopying: boolean;
-}
-
-/** A snapshot whose bytes are not reported is taken to advance for this multiple of its time at the full move rate. */
-const unreportedCopySlack = 4;
+/** A new leader needs a moment to reach the learner. */
+const leaderTrialMs = 10_000;
 
 export class Moves {
+  readonly tracker: MoveTracker;
   readonly #ports: MovesPorts;
-  readonly #moves = new Map<PartitionId, TrackedMove>();
   readonly #steps = new BackgroundSteps<PartitionId>();
 
   constructor(ports: MovesPorts) {
     this.#ports = ports;
+    this.tracker = new MoveTracker(ports);
   }
 
   /** Starts a step of each move whose last one has ended, and resolves when those have. Stalled moves step less often. */
   async step(): Promise<void> {
-    const { state, clock, limits } = this.#ports;
-    for (const id of this.#moves.keys()) if (!state.moves.has(id)) this.#moves.delete(id);
-    const steps = [...state.moves].map(async ([id, move]) => {
-      const tracked = this.#tracked(id) ?? this.#track(id);
+    const { clock, limits } = this.#ports;
+    const steps = this.tracker.refresh().map(async ([move, tracked]) => {
       if (tracked.headway.isStalled && clock.monotonicMs() < tracked.steppedAt + limits.idleStepMs) return;
       tracked.steppedAt = clock.monotonicMs();
-      await this.#steps.run(id, () => this.#stepOf(move, tracked));
+      await this.#steps.run(move.record.partition, () => this.#stepOf(move, tracked));
     });
     await Promise.all(steps);
   }
 
-  /** Forgets what was seen of one move, which then has the full time to advance, or in a new term of all. */
-  reset(id?: PartitionId): void {
-    if (id === undefined) this.#moves.clear();
-    else this.#moves.delete(id);
-  }
-
-  isStalled(id: PartitionId): boolean {
-    return this.#ports.state.moves.has(id) && this.#tracked(id)?.headway.isStalled === true;
-  }
-
-  /** The moves in flight that are not stalled. Only these count against `placement.movesMax`. */
-  advancing(): readonly MoveRecord[] {
-    return [...this.#ports.state.moves].flatMap(([id, { record }]) => (this.isStalled(id) ? [] : [record]));
-  }
-
-  stalled(): readonly StalledMove[] {
-    const { state, limits, isLow, isUp } = this.#ports;
-    return [...state.moves].flatMap(([id, { record }]): StalledMove[] => {
-      const { headway, seen, progress, isLeaderless } = this.#tracked(id) ?? {};
-      if (headway?.isStalled !== true) return [];
-      const { idleMs } = headway;
-      if (seen === undefined || isLeaderless === true) {
-        return [{ record, idleMs, obstacle: noLeader(this.#ports, id), mayBeCopying: false }];
-      }
-      const { view } = seen;
-      const obstacle = obstacleOf(view, { ...record, blockedBy: progress?.blockedBy }, { ...limits, isLow, isUp });
-      const mayBeCopying = view.reportsSnapshots !== true && learnersOf(view).some(awaitsSnapshot);
-      return [{ record, idleMs, obstacle, mayBeCopying }];
-    });
-  }
-
-  /**
-   * The moving groups that have, or may get, a member on the node. A move that was redirected may have left one that
-   * neither the directory nor its target lists, so a group counts until its committed members have been seen.
-   */
-  involving(nodeId: NodeId): readonly PartitionId[] {
-    return [...this.#ports.state.moves].flatMap(([id, { record, revision }]) => {
-      const seen = this.#tracked(id)?.seen;
-      const isKnown = seen?.revision === revision && seen.view.committed;
-      return isKnown && ![...record.target, ...seen.view.configuration.hosts.values()].includes(nodeId) ? [] : [id];
-    });
-  }
-
   status(): readonly OperationStatus[] {
-    const { map, state } = this.#ports;
-    return [...state.moves.values()].map(({ record }) => {
-      const seen = this.#tracked(record.partition)?.progress;
-      return {
-        partition: record.partition,
-        reason: record.reason,
-        from: map.partition(record.partition)?.replicas.map(({ nodeId }) => nodeId) ?? [],
-        to: record.target,
-        step: seen?.step ?? 'waiting',
-        progress: seen?.progress ?? 0,
-        lag: seen?.lag ?? 0,
-        sinceMs: record.sinceMs,
-        blockedBy: seen?.blockedBy,
-      };
-    });
-  }
-
-  #tracked(id: PartitionId): TrackedMove | undefined {
-    const tracked = this.#moves.get(id);
-    return tracked?.epoch === this.#ports.map.partition(id)?.epoch ? tracked : undefined;
-  }
-
-  #track(id: PartitionId): TrackedMove {
-    const { map, clock } = this.#ports;
-    const now = clock.monotonicMs();
-    const tracked = { epoch: map.partition(id)?.epoch, startedAt: now, steppedAt: now, headway: new Headway(clock) };
-    this.#moves.set(id, tracked);
-    return tracked;
-  }
-
-  /** A snapshot counts as advancing while it waits for its turn, and for a while if its leader reports no bytes. */
-  #presumedMarks({ startedAt }: TrackedMove, view: GroupView): Marks {
-    const { clock, limits } = this.#ports;
-    const waiting = learnersOf(view).filter((learner) => awaitsSnapshot(learner) && !learner.snapshot?.sentBytes);
-    if (waiting.length === 0) return {};
-    const elapsedMs = clock.monotonicMs() - startedAt;
-    if (view.reportsSnapshots !== true) {
-      return { time: Math.min(elapsedMs, (1000 * unreportedCopySlack * view.bytes) / limits.moveBytesPerSecondMax) };
-    }
-    const ends = [view.configuration.hosts.get(view.leader), ...waiting.map(({ nodeId }) => nodeId)];
-    const isQueued = [...this.#moves.values()].some(({ headway, seen }) => {
-      if (seen === undefined || headway.isStalled) return false;
-      const sender = seen.view.configuration.hosts.get(seen.view.leader);
-      const receivers = learnersOf(seen.view).filter(({ snapshot }) => (snapshot?.sentBytes ?? 0) > 0);
-      return receivers.some(({ nodeId }) => ends.includes(nodeId) || ends.includes(sender));
-    });
-    return isQueued ? { time: elapsedMs } : {};
+    return this.tracker.status();
   }
 
   async #stepOf(move: Revised<MoveRecord>, tracked: TrackedMove): Promise<void> {
@@ -204,18 +83,38 @@ export class Moves {
       return;
     }
     const view = await members.view(id, deadlineAt);
-    tracked.isLeaderless = isUnanswered(view);
+    this.tracker.observe(move, tracked, isUnanswered(view) ? undefined : view);
     if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
-    tracked.seen = { view, revision: move.revision };
-    tracked.headway.observe({ ...marksOf(view, target), ...this.#presumedMarks(tracked, view) });
     const next = nextStep(view, target, { ...limits, isLow, isUp });
-    if (next.type === 'wait') return this.#setProgress(id, next);
+    if (next.type === 'wait') {
+      this.#setProgress(id, next);
+      return tracked.headway.isStalled ? this.#tryAnotherLeader(move.record, { tracked, view }) : undefined;
+    }
     if (next.type === 'done') {
       this.#setProgress(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
       return this.#record(move, view, deadlineAt);
     }
     if (!(await this.#ports.confirm()) || state.moves.get(id)?.revision !== move.revision) return;
     return this.#change(id, next, { view, target, deadlineAt });
+  }
+
+  /** If only the leader is cut off from the destination, another voter can make the copy. Each is tried once. */
+  async #tryAnotherLeader(
+    { partition, target }: MoveRecord,
+    { tracked, view }: { readonly tracked: TrackedMove; readonly view: GroupView },
+  ): Promise<void> {
+    const { transfers, clock, limits, logger, isLow, isUp } = this.#ports;
+    const now = clock.monotonicMs();
+    const { cause, detail } = obstacleOf(view, { target, blockedBy: undefined }, { ...limits, isLow, isUp });
+    if (cause !== 'no_link' || now < (tracked.cutOff?.retryAt ?? now)) return;
+    const leader = view.configuration.hosts.get(view.leader) as NodeId;
+    const leaders = [...new Set([...(tracked.cutOff?.leaders ?? []), leader])];
+    const untried = activeVotersOf(view).filter((nodeId) => !leaders.includes(nodeId));
+    const to = untried.find((nodeId) => target.includes(nodeId)) ?? untried[0];
+    if (to === undefined) return;
+    logger.info({ partition, to, cause: detail }, 'trying another leader for a stalled replica move');
+    const { type } = await transfers.transfer({ partition, to, deadlineAt: now + limits.stepTimeoutMs });
+    tracked.cutOff = { leaders: type === 'done' ? leaders : [...leaders, to], retryAt: now + leaderTrialMs };
   }
 
   async #change(
@@ -228,7 +127,7 @@ export class Moves {
     }: { readonly view: GroupView; readonly target: readonly NodeId[]; readonly deadlineAt: number },
   ): Promise<void> {
     const { map, members, transfers, limits, logger } = this.#ports;
-    const last = this.#tracked(id)?.progress;
+    const last = this.tracker.of(id)?.progress;
     // A preferred node that cannot take over must not block the move.
     const hasFailed = last?.step === step && last.blockedBy !== undefined;
     const preferred = hasFailed ? undefined : preferredNodes(map, limits.leaderZones);
@@ -284,7 +183,7 @@ export class Moves {
     seen: Omit<MoveProgress, 'blockedBy'> & { readonly blockedBy?: string | undefined; readonly why?: string },
   ): void {
     const { step, progress, lag } = seen;
-    const tracked = this.#tracked(id);
+    const tracked = this.tracker.of(id);
     if (tracked !== undefined) tracked.progress = { step, progress, lag, blockedBy: seen.blockedBy ?? seen.why };
   }
 }

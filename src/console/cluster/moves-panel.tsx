@@ -22,7 +22,7 @@ const steps: Readonly<Record<string, string>> = {
 };
 const rowsMax = 20;
 
-type Moves = Polled<ResponseBody<'operations'>>;
+export type Moves = Polled<ResponseBody<'operations'>>;
 
 /** Without progress, the new replica has not answered the leader, and `lag` is the length of the whole log. */
 function lagText({ lag, progress }: { readonly lag: number; readonly progress: number }): string {

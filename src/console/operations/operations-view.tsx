@@ -4,6 +4,7 @@ import { useCluster } from '../cluster/cluster-state.ts';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
 import { SplitsPanel, type Split } from '../cluster/splits-panel.tsx';
+import { WaitingPanel } from '../cluster/waiting-panel.tsx';
 import { useAccess } from '../session/access.ts';
 import { Button, Note, PageHead } from '../ui/parts.tsx';
 import { BackupPanel } from './backup-panel.tsx';
@@ -31,13 +32,22 @@ export function OperationsView() {
     moves.refresh();
   }
 
-  const drainButton = ({ nodeId, state }: Member) =>
-    state !== 'draining' &&
-    state !== 'removed' && (
+  function drainButton({ nodeId, state }: Member) {
+    if (state === 'removed') return false;
+    return state === 'draining' ? (
+      <Button
+        kind="small"
+        label={`Cancel drain of ${nodeId}`}
+        onClick={() => setDialog({ type: 'cancelDrain', nodeId })}
+      >
+        Cancel drain…
+      </Button>
+    ) : (
       <Button kind="small" label={`Drain ${nodeId}`} onClick={() => setDialog({ type: 'drain', nodeId })}>
         Drain…
       </Button>
     );
+  }
 
   return (
     <>
@@ -47,6 +57,7 @@ export function OperationsView() {
       </PageHead>
       {message !== undefined && <Note tone="good">{message}</Note>}
       <NodesPanel rowAction={isAdmin ? drainButton : undefined} />
+      <WaitingPanel moves={moves} />
       <MovesPanel moves={moves} />
       {moves.error === undefined && moves.data?.partitioning && (
         <SplitsPanel partitioning={moves.data.partitioning} onCancel={isAdmin ? cancel : undefined} />
@@ -56,7 +67,7 @@ export function OperationsView() {
         <TransferDialog initialPartition={1} onTransferred={setMessage} onClose={close} />
       )}
       {dialog?.type === 'cancel' && <CancelSplitsDialog split={dialog.split} onCancelled={onStarted} onClose={close} />}
-      {(dialog?.type === 'drain' || dialog?.type === 'rebalance') && (
+      {(dialog?.type === 'drain' || dialog?.type === 'cancelDrain' || dialog?.type === 'rebalance') && (
         <PlanDialog change={dialog} onStarted={onStarted} onClose={close} />
       )}
     </>

@@ -1,4 +1,4 @@
-/** Shows the dry-run plan of a drain or a rebalance, and makes the change only once the user has seen it. */
+/** Shows the dry-run plan of a drain, its cancel or a rebalance, and makes the change only once the user has seen it. */
 import { useEffect, useState } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
@@ -9,7 +9,9 @@ import { FormDialog } from '../ui/dialog.tsx';
 import { ErrorNote, Note, Table } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 
-export type ClusterChange = { readonly type: 'rebalance' } | { readonly type: 'drain'; readonly nodeId: string };
+export type ClusterChange =
+  | { readonly type: 'rebalance' }
+  | { readonly type: 'drain' | 'cancelDrain'; readonly nodeId: string };
 
 interface PlanDialogProps {
   readonly change: ClusterChange;
@@ -17,17 +19,19 @@ interface PlanDialogProps {
   readonly onClose: () => void;
 }
 
+interface ChangeForm {
+  readonly title: string;
+  readonly method: 'POST' | 'DELETE';
+  readonly path: string;
+  readonly submit: string;
+  readonly effect: string;
+  readonly started: string;
+}
+
 const rowsMax = 200;
 
 export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
-  const isDrain = change.type === 'drain';
-  const [title, method, path] = isDrain
-    ? ([
-        `Drain and remove ${change.nodeId}`,
-        'DELETE',
-        `/v1/cluster/nodes/${encodeURIComponent(change.nodeId)}`,
-      ] as const)
-    : (['Rebalance the cluster', 'POST', '/v1/cluster/rebalance'] as const);
+  const { title, method, path, submit, effect, started } = formOf(change);
   const send = async (query: string): Promise<Plan> =>
     (await requestJson<ResponseBody<'plan'>>(path + query, { method })).plan;
   const [plan, setPlan] = useState<Plan>();
@@ -36,20 +40,18 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
 
   async function start(): Promise<void> {
     const { moves } = await send('');
-    onStarted(
-      `${isDrain ? `Draining ${change.nodeId}` : 'Rebalancing'} has started, with ${plural(moves.length, 'move')}.`,
-    );
+    onStarted(`${started}, with ${plural(moves.length, 'move')}.`);
   }
 
-  const submit = plan && (isDrain ? `Drain ${change.nodeId}` : 'Rebalance');
   return (
-    <FormDialog title={title} submit={submit} isDestructive={isDrain} onSubmit={start} onClose={onClose}>
-      <p class="muted">
-        {isDrain
-          ? 'Its replicas move to other nodes, and it then leaves the cluster. '
-          : 'Replicas are spread evenly, and leaders follow the setting placement.leaders. '}
-        This is a dry run: nothing has changed yet.
-      </p>
+    <FormDialog
+      title={title}
+      submit={plan && submit}
+      isDestructive={change.type === 'drain'}
+      onSubmit={start}
+      onClose={onClose}
+    >
+      <p class="muted">{effect} This is a dry run: nothing has changed yet.</p>
       <ErrorNote error={dryRun.error} />
       <p role="status">{dryRun.error === undefined && (plan === undefined ? 'Planning…' : summary(plan))}</p>
       {plan?.survival && <p>Afterwards, {plan.survival.summary}.</p>}
@@ -74,6 +76,38 @@ export function PlanDialog({ change, onStarted, onClose }: PlanDialogProps) {
       )}
     </FormDialog>
   );
+}
+
+function formOf(change: ClusterChange): ChangeForm {
+  switch (change.type) {
+    case 'rebalance':
+      return {
+        title: 'Rebalance the cluster',
+        method: 'POST',
+        path: '/v1/cluster/rebalance',
+        submit: 'Rebalance',
+        effect: 'Replicas are spread evenly, and leaders follow the setting placement.leaders.',
+        started: 'Rebalancing has started',
+      };
+    case 'drain':
+      return {
+        title: `Drain and remove ${change.nodeId}`,
+        method: 'DELETE',
+        path: `/v1/cluster/nodes/${encodeURIComponent(change.nodeId)}`,
+        submit: `Drain ${change.nodeId}`,
+        effect: 'Its replicas move to other nodes, and it then leaves the cluster.',
+        started: `Draining ${change.nodeId} has started`,
+      };
+    case 'cancelDrain':
+      return {
+        title: `Cancel the drain of ${change.nodeId}`,
+        method: 'POST',
+        path: `/v1/cluster/drains/${encodeURIComponent(change.nodeId)}/cancel`,
+        submit: `Keep ${change.nodeId}`,
+        effect: 'It stays in the cluster, and gets its share of the replicas back.',
+        started: `The drain of ${change.nodeId} is cancelled`,
+      };
+  }
 }
 
 function summary({ moves, bytes, fraction }: Plan): string {

@@ -2,6 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { HealthText } from '../cluster/health-parts.tsx';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
+import { WaitingPanel } from '../cluster/waiting-panel.tsx';
 import { NodesPanel } from '../cluster/nodes-panel.tsx';
 import { isSplitting, SplitsPanel } from '../cluster/splits-panel.tsx';
 import { formatBytes, plural } from '../format.ts';
@@ -97,6 +98,7 @@ function CurrentMoves() {
   const { operations = [], partitioning } = moves.data ?? {};
   return (
     <>
+      <WaitingPanel moves={moves} />
       {operations.length > 0 && <MovesPanel moves={moves} />}
       {partitioning && isSplitting(partitioning) && <SplitsPanel partitioning={partitioning} />}
     </>

@@ -2,6 +2,7 @@
 import { Counter, Gauge, type Registry } from 'prom-client';
 import { authGauges } from './auth-gauges.ts';
 import { backupGauges } from './backup-gauges.ts';
+import { changeGauges } from './change-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
 import { scrubGauges } from './scrub-gauges.ts';
@@ -128,6 +129,7 @@ export class NodeGauges {
       gauge('splits_running', 'splits: in progress in the whole cluster.', ({ splits }) => splits.running),
       total('splits', 'splits: finished in the whole cluster since it was created.', ({ splits }) => splits.finished),
       splitsAbandoned(registry),
+      changeGauges(registry),
       gauge('lock_waiters', 'requests: trying or waiting for a lock on this node.', ({ lockWaiters }) => lockWaiters),
       total('lock_grants', 'requests: granted a lock by this node.', ({ lockGrants }) => lockGrants),
       restoreMetrics(registry),

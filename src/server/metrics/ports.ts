@@ -91,6 +91,8 @@ export interface NodeReadings {
   readonly splits: { readonly running: number; readonly finished: number };
   /** In the whole cluster, by cause. */
   readonly splitsAbandoned: { readonly cancelled: number; readonly disk: number };
+  /** In the whole cluster. Empty unless this node leads the metadata group. */
+  readonly waitingChanges: readonly { readonly type: string; readonly cause: string }[];
   /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
   readonly replicas: readonly ReplicaStatus[];
   /** A partition that no operation has reached is absent. */

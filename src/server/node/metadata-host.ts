@@ -3,6 +3,7 @@ import type { LeadershipPorts } from '../../cluster/split/leadership.ts';
 import { SplitHost } from '../../cluster/split/split-host.ts';
 import type { Config } from '../../config/config.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { WaitingChange } from '../../cluster/admin/change-types.ts';
 import { GroupMembers, type LocalGroups } from '../../cluster/admin/group-members.ts';
 import type { LeaderSources } from '../../cluster/routing/best-leader.ts';
 import { LeaderCalls } from '../../cluster/routing/leader-calls.ts';
@@ -190,6 +191,11 @@ export class MetadataHost {
     if (partition !== metadataPartition || !this.#controller.leads()) return;
     this.#exchange.announce();
     this.#controller.wake();
+  }
+
+  /** The cluster changes that are getting nowhere, if this node is the controller. */
+  waitingChanges(): readonly WaitingChange[] {
+    return this.#controller.waiting();
   }
 
   peerUp(peer: NodeId): void {

@@ -155,6 +155,8 @@ function auditedAs(change: ClusterChange): { readonly action: string; readonly t
       return { action: 'node.add', target: change.node.nodeId };
     case 'remove_node':
       return { action: 'node.remove', target: change.nodeId };
+    case 'cancel_drain':
+      return { action: 'drain.cancel', target: change.nodeId };
     case 'readmit_node':
       return { action: 'node.readmit', target: change.nodeId };
     case 'revoke_certificate':

@@ -80,6 +80,8 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   confirmBackup: (options) => store.confirmBackup(options),
   abortRestore: (options) => store.abortRestore(options),
   addNode: (options) => store.cluster.addNode(newNode, options),
+  cancelDrain: (options) => store.cluster.cancelDrain('n3', options),
+  waiting: (options) => store.cluster.waiting(options),
   readmitNode: (options) => store.cluster.readmitNode('n3', options),
   revokeCertificate: (options) => store.cluster.revokeCertificate('AB', options),
   certificates: (options) => store.cluster.certificates(options),

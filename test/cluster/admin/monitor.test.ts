@@ -5,7 +5,7 @@ import { EventLog } from '../../../src/cluster/admin/event-log.ts';
 import { eventsRpc, mergeEvents, onLocalClock, type Observation } from '../../../src/cluster/admin/events.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
 import { Nodes, p1 } from '../../server/node/world.ts';
@@ -69,6 +69,23 @@ test('replacing a node lists each step once', async () => {
     'partition 0 moved from n1 to n4',
     'partition 0 moved from n2 to n1',
     'partition 1 moved from n2 to n4',
+  ]);
+});
+
+test('a cancelled drain is not listed as a join', async () => {
+  const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3, partitions: 4 });
+  const dead = nodes.all.find((node) => node.replica(0 as PartitionId) === undefined)!;
+  const drained = nodes.all.find((node) => node.replica(0 as PartitionId)?.status().role === 'follower')!.nodeId;
+  dead.kill();
+  await nodes.run(3000);
+  for (const type of ['remove_node', 'cancel_drain'] as const) {
+    const options = { dryRun: false, deadlineAt: nodes.node(drained).admin()!.nowMs() + 5000 };
+    await ask(nodes, drained, (admin) => admin.changeCluster({ type, nodeId: drained }, options));
+    await nodes.run(1000);
+  }
+  expect(await details(nodes, drained, 'member')).toEqual([
+    `the drain of ${drained} was cancelled`,
+    `${drained} is draining`,
   ]);
 });
 

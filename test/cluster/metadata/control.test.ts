@@ -9,6 +9,7 @@ import type {
   ClusterChangeOutcome,
   OperationStatus,
   PlanSummary,
+  WaitingChange,
 } from '../../../src/cluster/admin/change-types.ts';
 import type { LeaderHint, NodeId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
@@ -48,6 +49,8 @@ class World {
   leader: LeaderHint | undefined = hint('n2', 3);
   outcome: ClusterChangeOutcome = { type: 'accepted', plan };
   operations: readonly OperationStatus[] = [operation];
+  /** Undefined for a controller of an earlier release. */
+  waiting: readonly WaitingChange[] | undefined;
   /** The requests that controllers received: node, change and `dryRun`. */
   readonly asked: [string, ClusterChange, boolean][] = [];
   fault: (deliver: () => Promise<unknown>) => Promise<unknown> = (deliver) => deliver();
@@ -94,7 +97,7 @@ class World {
     const leads = (): boolean => this.leader?.nodeId === nodeId;
     return {
       leads,
-      operations: () => ({ operations: this.operations }),
+      operations: () => ({ operations: this.operations, ...(this.waiting && { waiting: this.waiting }) }),
       change: (change: ClusterChange, { dryRun }: { readonly dryRun: boolean }) => {
         if (!leads()) return Promise.resolve(undefined);
         this.asked.push([nodeId, change, dryRun]);
@@ -192,6 +195,21 @@ describe('a change', () => {
     world.fault = () => Promise.resolve({ type: 'answer', answer });
     expect(await world.change('n1', rebalance)).toMatchObject({ type: 'unknown' });
   });
+});
+
+test('a drain is cancelled only by a controller whose release can do that', async () => {
+  const world = new World();
+  const cancel: ClusterChange = { type: 'cancel_drain', nodeId: 'n3' as NodeId };
+  expect([await world.change('n1', cancel), world.asked]).toMatchObject([{ type: 'feature_not_enabled' }, []]);
+  world.waiting = [];
+  expect([await world.change('n1', cancel), world.asked]).toEqual([world.outcome, [['n2', cancel, false]]]);
+});
+
+test('the changes that wait are reported to any node', async () => {
+  const world = new World();
+  const texts = { subject: 'the drain of n3', detail: 'n4 is down', remedy: 'Start n4.' };
+  world.waiting = [{ type: 'drain', node: 'n3' as NodeId, partitions: [id(0)], cause: 'node_down', ...texts }];
+  expect(await world.operationsAt('n1')).toMatchObject({ waiting: world.waiting });
 });
 
 describe('moves in flight', () => {

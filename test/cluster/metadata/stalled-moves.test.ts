@@ -124,7 +124,7 @@ describe('beside a stalled repair', () => {
 
   test('leaders are balanced, except that of the moving partition', async () => {
     const world = unhurried(new ControllerWorld(6));
-    cutOff(world, 1);
+    world.group(1).hinder = () => receiving(5);
     await dropReplicas(world, 'n3', [1]);
     for (const group of world.groups.values()) {
       group.leader = [...group.voters].find(([, host]) => host === 'n1')?.[0] ?? 0;
@@ -180,6 +180,14 @@ describe('a stalled move', () => {
     if (how === 'low on disk space') world.low.add(first);
     await world.rest(70_000);
     expect([group.voters.size, group.hosts().includes(first), world.astray()]).toEqual([3, false, []]);
+  });
+
+  test('tries each other voter once as its leader, if the destination does not respond', async () => {
+    const world = unhurried(new ControllerWorld(1));
+    cutOff(world, 1);
+    await dropReplicas(world, 'n3', [1]);
+    await world.rest(90_000);
+    expect(world.transferred).toHaveLength(1);
   });
 
   test('for balance is given up, so that its partition can be split, and is tried again later', async () => {

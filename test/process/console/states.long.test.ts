@@ -145,6 +145,32 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.panel('Replica moves').waitFor({ state: 'detached' });
   });
 
+  it('names a change that waits, with its remedy', async () => {
+    const texts = { subject: 'the drain of n2', detail: '<b>n3</b> is down', remedy: 'Start n3.' };
+    const waiting = [{ type: 'drain', partitions: [1 as PartitionId], cause: 'node_down', ...texts }] as const;
+    front.node.operationsOutcome = () => ({ type: 'operations', operations: [], waiting });
+    await open('');
+    expect(await row('Start n3.').innerText()).toContain('The drain of n2 waits in partition 1: <b>n3</b> is down.');
+    await tab.expectAccessible();
+    front.node.operationsOutcome = () => ({ type: 'operations', operations: [], waiting: [] });
+    await tab.panel('Waiting changes').waitFor({ state: 'detached' });
+  });
+
+  it('cancels a drain', async () => {
+    const status = await front.node.clusterStatus();
+    const nodes = status.nodes.map((node) => (node.nodeId === 'n2' ? { ...node, state: 'draining' as const } : node));
+    front.node.clusterStatus = () => Promise.resolve({ ...status, nodes });
+    await open('#/operations');
+    await tab.press('Cancel drain of n2');
+    await tab.press('Keep n2');
+    await sees('The drain of n2 is cancelled');
+    const change = { type: 'cancel_drain', nodeId: 'n2' };
+    expect(front.node.seenChanges).toMatchObject([
+      { change, dryRun: true },
+      { change, dryRun: false },
+    ]);
+  });
+
   it('names the zones that must not fail, as text', async () => {
     const status = await front.node.clusterStatus();
     const nodes = status.nodes.map((node) => ({ ...node, labels: { zone: `<b>${node.nodeId}` } }));

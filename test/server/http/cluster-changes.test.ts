@@ -77,6 +77,11 @@ describe.each([
       (query = '', headers = {}) => send(front.baseUrl, { method: 'POST', path: `${rebalance}${query}`, headers }),
     ],
     ['cancelling splits', cancel],
+    [
+      'cancelling a drain',
+      (query = '', headers = {}) =>
+        send(front.baseUrl, { method: 'POST', path: `/v1/cluster/drains/n2/cancel${query}`, headers }),
+    ],
   ];
 
   it('cancels all splits only if no partition is sent', async () => {

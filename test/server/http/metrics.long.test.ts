@@ -212,6 +212,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     partitions: 13,
     splits: { running: 0, finished: 0 },
     splitsAbandoned: { cancelled: 0, disk: 0 },
+    waitingChanges: [{ type: 'drain', cause: 'node_down' }],
     replicas: partitions.map((id) => ({
       partition: id as PartitionId,
       nodeId: 'n1' as NodeId,

@@ -23,6 +23,7 @@ const addNode = endpoint({ ...planned, body: 'addNode' }, (request) => {
 });
 
 const removeNode = endpoint(planned, (request) => changeNode(request, 'remove_node'));
+const cancelDrain = endpoint(planned, (request) => changeNode(request, 'cancel_drain'));
 const readmitNode = endpoint(planned, (request) => changeNode(request, 'readmit_node'));
 const rebalance = endpoint(planned, (request) => change(request, { type: 'rebalance' }));
 
@@ -75,6 +76,7 @@ export const clusterChangeRoutes = [
   route('/v1/cluster/nodes', 'join', 'change_cluster', { POST: addNode }),
   route('/v1/cluster/nodes/', 'admin', 'change_cluster', { DELETE: removeNode }),
   route('/v1/cluster/nodes/{id}/readmit', 'admin', 'change_cluster', { POST: readmitNode }),
+  route('/v1/cluster/drains/{id}/cancel', 'admin', 'change_cluster', { POST: cancelDrain }),
   route('/v1/cluster/rebalance', 'admin', 'change_cluster', { POST: rebalance }),
   route('/v1/cluster/replicas', 'admin', 'change_cluster', { PUT: setReplicas }),
   route('/v1/cluster/certificates/revoke', 'admin', 'change_cluster', { POST: revokeCertificate }),
@@ -109,7 +111,10 @@ function parseCancelled(sent: string | undefined): PartitionId | undefined | Fai
 const nodeIdShape = new RegExp(nodeIdPattern);
 
 /** A change that needs only the node id in the path. */
-async function changeNode(request: PlannedRequest, type: 'remove_node' | 'readmit_node'): Promise<Reply> {
+async function changeNode(
+  request: PlannedRequest,
+  type: 'remove_node' | 'cancel_drain' | 'readmit_node',
+): Promise<Reply> {
   const nodeId = percentDecode(request.variable)?.toString('latin1') ?? '';
   if (!nodeIdShape.test(nodeId)) return failure('not_found', 'There is no node with this id.');
   return change(request, { type, nodeId: nodeId as NodeId });

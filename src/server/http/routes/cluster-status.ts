@@ -63,10 +63,11 @@ const listOperations = endpoint({ timed: true }, async ({ admin, principal, dead
   const outcome = await admin.operations(principal, deadlineAt);
   if (isRefusal(outcome)) return outcome;
   if (outcome.type === 'no_leader') return unavailable(outcome.type, outcome.detail, metadataPartition);
-  const { operations, partitioning } = outcome;
+  const { operations, partitioning, waiting } = outcome;
   return json('operations', {
     operations: operations.map(operationInJson),
     partitioning: partitioning && partitioningInJson(partitioning),
+    waiting,
   });
 });
 

@@ -18,6 +18,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     partitions: map.partitions.length + 1,
     splits: { running: map.splits.length - finished, finished },
     splitsAbandoned,
+    waitingChanges: subsystems.metadata.waitingChanges(),
     ...host.readings(),
     partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),

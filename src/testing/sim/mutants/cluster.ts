@@ -61,6 +61,13 @@ export const clusterMutants = {
       'never deleted.',
     edits: [{ file: 'cluster/metadata/removals', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
   },
+  'removed-while-voting': {
+    description:
+      'A dead, draining node is removed although a stalled move has made it a voter, so its return cannot restore the ' +
+      "group's majority.",
+    storyOnly: true,
+    edits: [{ file: 'cluster/metadata/removals', find: '!isEmpty && moving !== undefined', replace: 'false' }],
+  },
   'shrink-to-dead': {
     description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
     edits: [{ file: 'cluster/metadata/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' }],
