@@ -7,6 +7,7 @@ const explanations: Readonly<Record<string, { readonly symptom: string; readonly
   stalls: { symptom: 'keeps stalling', remedy: 'Check its machine for CPU limits, swapping and pauses.' },
   disconnects: { symptom: 'keeps disconnecting', remedy: 'Check its log for restarts, and its network.' },
   loses_leaderships: { symptom: 'keeps losing its leaderships', remedy: 'Check its disk and its network.' },
+  cut_link: { symptom: 'has no link to a node that others reach', remedy: 'Repair that link.' },
   slow: {
     symptom: 'responds much more slowly than its peers',
     remedy: 'Check its network. If it is meant to be distant, give it a zone label of its own.',

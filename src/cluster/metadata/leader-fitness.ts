@@ -1,11 +1,11 @@
 /**
- * Decides which nodes are unfit to lead: those that keep stalling, disconnecting or losing their leaderships, and those
- * that are much slower than their peers.
+ * Decides which nodes are unfit to lead: those that keep stalling, disconnecting or losing their leaderships, those
+ * that are much slower than their peers, and those at a cut link.
  *
  * Every node keeps its own record of its peers, and sends them the penalties in it. A node is unfit while a majority of
  * the other members penalize it. All nodes therefore reach the same verdict, the unfit one too, and neither a restart
- * nor a change of controller loses it. A node with a bad network penalizes all its peers, but is outvoted. A healthy
- * cluster sends nothing.
+ * nor a change of controller loses it. A node with a bad network penalizes all its peers, but is outvoted. A cut link
+ * needs only one witness, because both of its ends have reported it. A healthy cluster sends nothing.
  *
  * Safety does not depend on this module. Neither does liveness: an unfit node still campaigns and votes.
  */
@@ -15,14 +15,16 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { CutLinks, type UnlinkedByPeer } from './cut-links.ts';
 import { incidentRpc, penaltiesRpc } from './leader-fitness-messages.ts';
-import { forgivenAfterMs, Penalties, type Penalty, type UnfitCause } from './leader-penalties.ts';
+import { forgivenAfterMs, Penalties, penaltyMsMin, type Penalty, type UnfitCause } from './leader-penalties.ts';
 import { SlowPeers, type SlownessPorts } from './leader-slowness.ts';
 
 export interface LeaderFitnessPorts extends SlownessPorts {
   readonly transport: Pick<Transport, 'request' | 'connected' | 'linked' | 'roundTripMs'>;
   /** The other members, and those that have announced their shutdown. */
   readonly peers: { readonly members: readonly NodeId[]; readonly leaving: ReadonlySet<NodeId> };
+  readonly unlinkedByPeer: () => UnlinkedByPeer;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logger: Logger;
 }
@@ -45,6 +47,9 @@ export class LeaderFitness {
   readonly #ports: LeaderFitnessPorts;
   readonly #penalties: Penalties;
   readonly #slowPeers: SlowPeers;
+  readonly #cutLinks = new CutLinks();
+  /** Until when each node at a cut link is unfit, by the latest word of any witness. */
+  readonly #cutUntil = new Map<NodeId, number>();
   /** By the penalized node, and then by the node that penalizes it. */
   readonly #votes = new Map<NodeId, Map<NodeId, Vote>>();
   /** When each member, including this node, was first checked. */
@@ -85,7 +90,12 @@ export class LeaderFitness {
       return { nodeId, cause: deciding.cause, remainingMs: Math.ceil(deciding.endsAt - now) };
     });
     // Trouble that most nodes have is the cluster's, and no choice of leaders avoids it.
-    return 2 * verdicts.length > members.length ? [] : verdicts;
+    const voted = 2 * verdicts.length > members.length ? [] : verdicts;
+    const cut = members.flatMap((nodeId): Penalty[] => {
+      const remainingMs = Math.ceil((this.#cutUntil.get(nodeId) ?? now) - now);
+      return remainingMs > 0 ? [{ nodeId, cause: 'cut_link', remainingMs }] : [];
+    });
+    return [...cut, ...voted.filter(({ nodeId }) => !cut.some((one) => one.nodeId === nodeId))];
   }
 
   register(server: RpcRegistry): void {
@@ -110,12 +120,15 @@ export class LeaderFitness {
     for (const peer of this.#slowPeers.check(peers.members)) this.#penalties.incident(peer, 'slow');
     // A node that stays down needs no further reports.
     const penalties = this.#penalties.running().filter((penalty) => transport.connected(penalty.nodeId));
+    for (const end of this.#cutLinks.check(this.#ports.unlinkedByPeer())) {
+      penalties.push({ nodeId: end, cause: 'cut_link', remainingMs: penaltyMsMin });
+    }
     this.#count(nodeId, penalties);
     if (penalties.length > 0 && now >= this.#sendAt) {
       this.#sendAt = now + resendEveryMs;
       for (const peer of peers.members) void tryCall(transport, peer, penaltiesRpc, penalties, callTimeoutMs);
     }
-    if (this.#votes.size > 0) this.#decide();
+    if (this.#votes.size + this.#cutUntil.size > 0) this.#decide();
   }
 
   /** This node has stalled or lost a leadership, which its peers cannot always see. */
@@ -160,6 +173,10 @@ export class LeaderFitness {
     const { map, clock } = this.#ports;
     for (const { nodeId, cause, remainingMs } of penalties) {
       if (nodeId === voter || map.node(nodeId) === undefined) continue;
+      if (cause === 'cut_link') {
+        this.#cutUntil.set(nodeId, clock.monotonicMs() + remainingMs);
+        continue;
+      }
       const votes = this.#votes.get(nodeId) ?? new Map<NodeId, Vote>();
       votes.set(voter, { cause, endsAt: clock.monotonicMs() + remainingMs });
       this.#votes.set(nodeId, votes);

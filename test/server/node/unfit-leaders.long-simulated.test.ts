@@ -210,3 +210,22 @@ test('an unfit node leads if no other can', async () => {
   nodes.node(other).start();
   await nodes.until(() => nodes.leaders().join() === 'n3');
 });
+
+test('leaders leave both ends of a cut link, so that every replica keeps up, and return once it works', async () => {
+  const nodes = await start();
+  for (const [from, to] of [
+    ['n1', 'n3'],
+    ['n3', 'n1'],
+  ] as [NodeId, NodeId][]) {
+    nodes.network.block(from, to, new Set());
+  }
+  await nodes.run(15_000);
+  expect(verdicts(nodes).toSorted()).toEqual(['n1 cut_link', 'n3 cut_link']);
+  expect(led(nodes, 'n2')).toEqual([0, 1, 2, 3]);
+  await expectNoLeadership(nodes, 'n1', 3 * penaltyMsMin);
+
+  nodes.network.heal();
+  await nodes.run(2 * penaltyMsMin);
+  expect(verdicts(nodes)).toEqual([]);
+  expect(led(nodes, 'n1')).not.toEqual([]);
+});

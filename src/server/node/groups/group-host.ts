@@ -3,6 +3,7 @@ import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
+import type { UnlinkedByPeer } from '../../../cluster/metadata/cut-links.ts';
 import { LeaderFitness } from '../../../cluster/metadata/leader-fitness.ts';
 import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
 import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';
@@ -142,7 +143,8 @@ export class GroupHost {
     });
 
     // Keeping leaders off unfit nodes.
-    const fitness = new LeaderFitness({ nodeId, map, transport, peers, clock, logger });
+    const unlinkedByPeer = (): UnlinkedByPeer => this.replication.troubles();
+    const fitness = new LeaderFitness({ nodeId, map, transport, peers, unlinkedByPeer, clock, logger });
     this.fitness = fitness;
     this.#leaderships = new OwnLeaderships({ ...options, replicas: this.replicas, peers, fitness });
 

@@ -17,7 +17,7 @@ import type { PeerLiveness } from './peer-liveness.ts';
 export interface OwnLeadershipsOptions {
   readonly nodeId: NodeId;
   readonly config: Pick<Config, 'raft' | 'placement'>;
-  readonly map: Pick<PartitionMap, 'nodes' | 'forming'>;
+  readonly map: Pick<PartitionMap, 'nodes'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
   readonly replicas: Pick<HostedReplicas, 'replica'>;
@@ -78,19 +78,17 @@ export class OwnLeaderships {
     if (this.#shouldHaveKept(replica)) fitness.ownIncident('loses_leaderships');
   }
 
-  /** Call about once per second. */
+  /** Call about once per second. A transfer restarts the copy of a move or split, which might never end here. */
   shedIfUnfit(): void {
     const { nodeId, map, config, replicas, peers, fitness, clock } = this.#options;
     if (!fitness.unfit.has(nodeId)) return;
     const excluded = [...fitness.unfit, ...peers.leaving, ...peers.disconnected()];
     const preferred = preferredNodes(map, config.placement.leaderZones);
-    // A split's copy starts again whenever its parent's leader changes.
-    const splitting = new Set(map.forming.flatMap(({ id, parent }) => [id, parent]));
     const now = clock.monotonicMs();
     let transfers = 0;
     for (const [partition, tenure] of this.#tenures) {
       const replica = replicas.replica(partition);
-      if (replica === undefined || now < tenure.keptUntil || splitting.has(partition)) continue;
+      if (replica === undefined || now < tenure.keptUntil) continue;
       if (this.#maybeTransfer(replica, tenure, { excluded, preferred })) transfers += 1;
       if (transfers === transfersPerCheckMax) return;
     }
