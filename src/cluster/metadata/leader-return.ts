@@ -35,7 +35,7 @@ export interface LeaderReturnPorts extends LeaderBalancerPorts {
   readonly state: Pick<MetadataState, 'moves'>;
   readonly replicas: Pick<LocalReplicas, 'leader'>;
   /** A peer that has announced its shutdown does not count as connected. */
-  readonly transport: Pick<Transport, 'request' | 'connected'>;
+  readonly transport: Pick<Transport, 'request' | 'linked'>;
   readonly fitness: Pick<LeaderFitness, 'unfit' | 'isSuspect' | 'transferFailed'>;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
@@ -205,6 +205,6 @@ export class LeaderReturn {
   }
 
   #isUp(node: NodeId): boolean {
-    return node === this.#ports.nodeId || this.#ports.transport.connected(node);
+    return node === this.#ports.nodeId || this.#ports.transport.linked(node);
   }
 }
