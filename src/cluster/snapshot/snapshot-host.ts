@@ -12,6 +12,7 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SnapshotId, SnapshotProgress, SnapshotWanted } from '../../core/ports/snapshot.ts';
+import { RepeatedSnapshots } from './repeated-snapshots.ts';
 import type { TransferLimits } from './send-window.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
@@ -42,6 +43,7 @@ export class SnapshotHost {
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
   readonly #failures: TransferFailures;
+  readonly #repeats: RepeatedSnapshots;
   /** The number of finished outgoing transfers, by outcome. */
   readonly #ended = { installed: 0, not_needed: 0, busy: 0, refused: 0, failed: 0, unreadable: 0, cancelled: 0 };
   #installed = 0;
@@ -58,6 +60,7 @@ export class SnapshotHost {
     };
     this.#options = options;
     this.#failures = new TransferFailures(clock, options.logger);
+    this.#repeats = new RepeatedSnapshots(clock, (partition) => options.replica(partition)?.status());
     this.#sender = new SnapshotSender({
       clock,
       limits,
@@ -84,20 +87,25 @@ export class SnapshotHost {
 
   /** A follower of a local leader needs entries that were compacted. */
   due(due: SnapshotDue): void {
-    const { replica, onFailure } = this.#options;
+    const { replica, logger, onFailure } = this.#options;
     const { partition, to } = due;
     this.#failures.started(partition, to.nodeId);
+    if (this.#repeats.started(due)) {
+      const reason = this.#repeats.describe(partition, to.nodeId);
+      logger.warn({ partition, to: to.nodeId, reason }, 'a follower needs another snapshot');
+    }
     this.#sender.send(due, (outcome) => {
       this.#ended[outcome.type] += 1;
       this.#failures.ended(partition, to.nodeId, outcome);
+      if (outcome.type === 'installed') this.#repeats.installed(due);
       if (outcome.type === 'unreadable') onFailure(outcome.error);
       else replica(partition)?.snapshotEnded(to.replicaId);
     });
   }
 
-  /** Describes the transfer to a node if it keeps failing. */
+  /** Describes the transfer to a node if it keeps failing, or if the replica needs one snapshot after another. */
   failureOf(partition: PartitionId, to: NodeId): string | undefined {
-    return this.#failures.describe(partition, to);
+    return this.#failures.describe(partition, to) ?? this.#repeats.describe(partition, to);
   }
 
   /** The progress of the running or resumable transfer to a follower of a local leader, if there is one. */
@@ -112,6 +120,7 @@ export class SnapshotHost {
   /** Cancels the outgoing transfers. The next leader sends its own. */
   leadershipLost(partition: PartitionId): void {
     this.#failures.forget(partition);
+    this.#repeats.forget(partition);
     this.#sender.cancelPartition(partition);
   }
 
@@ -131,10 +140,13 @@ export class SnapshotHost {
 
   readings(): SnapshotReadings {
     const { bytesSent, transfers } = this.#sender.status();
+    const onlyRepeated = this.#repeats
+      .all()
+      .filter(({ partition, to }) => this.#failures.describe(partition, to.nodeId) === undefined);
     return {
       sending: transfers.filter(({ phase }) => phase !== 'resumable').length,
       receiving: this.#receiver.status().length,
-      failing: this.#failures.count,
+      failing: this.#failures.count + onlyRepeated.length,
       sentBytes: bytesSent,
       ended: { ...this.#ended },
       installed: this.#installed,
@@ -148,6 +160,7 @@ export class SnapshotHost {
   /** Resolves once storage may be closed. */
   async stop(): Promise<void> {
     this.#receiver.stop();
+    this.#repeats.forget();
     await this.#sender.stop();
   }
 

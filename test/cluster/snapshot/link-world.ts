@@ -38,6 +38,8 @@ export class LinkWorld {
   readonly clock = new VirtualClock();
   /** When each partition's snapshot was installed, in ms since the start. */
   readonly installedAt = new Map<number, number>();
+  /** As every leader sees it. Their logs end at 500. */
+  follower = { state: 'replicate', matchIndex: 500 };
   stagingMs = 3;
   snapshotsOpened = 0;
   readonly #startedAt = this.clock.monotonicMs();
@@ -75,7 +77,7 @@ export class LinkWorld {
         return Promise.resolve('installed');
       },
       snapshotEnded: () => this.installedAt.has(partition) || this.send(this.#transfers.get(partition)!),
-      status: () => ({ progress: [] }),
+      status: () => ({ lastIndex: 500, progress: [{ replicaId: 2, ...this.follower }] }),
     });
     const storage = {
       openSnapshot: (partition: PartitionId) => this.#open(this.#transfers.get(partition)!),
