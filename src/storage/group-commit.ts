@@ -11,6 +11,7 @@ import type {
   LogWrite,
   RecoveredGroup,
   RemovedReplica,
+  StagedPrefix,
   StateSnapshot,
   StateBarrier,
   StateView,
@@ -53,6 +54,8 @@ export interface GroupCommitOptions {
   /** The node's start counter. */
   readonly incarnation: number;
   readonly after: Clock['after'];
+  /** How long a snapshot that the previous run was receiving can be resumed. Default: it is deleted at once. */
+  readonly snapshotResumeMs?: number | undefined;
   /**
    * Runs its callback after the replicas that were just notified of a durable log batch have run, so that their new
    * writes join the next batch. If omitted, the next batch starts immediately.
@@ -181,11 +184,13 @@ export class GroupCommit implements OfflineStorage {
       after: options.after,
       onFailure,
     });
+    const { snapshotResumeMs = 0 } = options;
+    const deferSweep = snapshotResumeMs > 0 ? (sweep: () => void) => options.after(snapshotResumeMs, sweep) : undefined;
     for (const stored of recovered.groups) {
       const group = this.#open(stored, hasLog(stored));
       this.#groups.set(stored.partition, group);
       if (stored.tombstone === undefined) {
-        group.staging.recover(stored);
+        group.staging.recover(stored, deferSweep);
         if (group.state.hasHeader) this.#cacheWarmer.add(group.state);
       } else
         this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#pushDestruction)).catch(
@@ -324,13 +329,17 @@ export class GroupCommit implements OfflineStorage {
     return barrier;
   }
 
-  beginSnapshot(partition: PartitionId): Promise<void> {
+  beginSnapshot(partition: PartitionId, onProgress?: () => void): Promise<void> {
     const group = this.#group(partition);
     // Recovery treats a state without a log as data loss, so the group's first log write must come first.
     if (!group.initialized) {
       this.appendLog({ partition, hardState: undefined, truncateFrom: undefined, entries: [] }, () => undefined);
     }
-    return group.staging.begin();
+    return group.staging.begin(onProgress);
+  }
+
+  resumeSnapshot(partition: PartitionId, onProgress?: () => void): Promise<StagedPrefix | undefined> {
+    return this.#group(partition).staging.resume(onProgress);
   }
 
   stageSnapshotChunk(partition: PartitionId, records: Buffer): Promise<void> {

@@ -43,6 +43,8 @@ export interface LevelStorageOptions {
   readonly incarnation: number;
   /** Called once, if a batch cannot be made durable. The node must stop. */
   readonly onFailure: (error: unknown) => void;
+  /** See `GroupCommitOptions`. */
+  readonly snapshotResumeMs?: number;
   readonly logger?: Logger;
   readonly meter?: StorageMeter | undefined;
 }
@@ -123,6 +125,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       incarnation: options.incarnation,
       after,
       afterTurn: setImmediate,
+      snapshotResumeMs: options.snapshotResumeMs,
       hashSecret: [randomInt(2 ** 32), randomInt(2 ** 32)],
       onFailure,
       onBulkDelete: (name, partition) => (name === 'log' ? log : state).reclaim(partition),

@@ -26,6 +26,7 @@ import {
   stage,
   stateOf,
   transferFrom,
+  value,
 } from '../storage/building.ts';
 import type { Story } from './story.ts';
 
@@ -88,6 +89,32 @@ export const stories: readonly Story[] = [
     },
     without: 'put again',
     planted: 'put',
+  },
+  {
+    bug: 'snapshot-resumed-uncompared',
+    title: "a restarted follower mixes the start of one leader's snapshot with the rest of the next one's",
+    run: async () => {
+      const limits = { logKeepEntries: 10, compactEntriesMin: 3 };
+      const slow = { chunkBytes: 200, bytesPerSecondMax: 2000 };
+      const world = await World.start(undefined, limits, slow, () => ({ snapshotResumeMs: 30_000 }));
+      await world.elect('n1');
+      world.cut.add(n3);
+      for (let i = 0; i < 50; i += 1) world.put('n1', `k${i}`, 'old', 60_000);
+      await world.settle();
+      await world.ticks(26);
+      world.cut.delete(n3);
+      await world.ticks(4);
+      await world.kill('n3');
+      world.put('n1', 'k0', 'new');
+      await world.ticks(6);
+      world.node('n1').leadership.transfer(n2);
+      await world.elect('n2');
+      world.host(n3);
+      await world.ticks(60);
+      return value(world.storage('n3'), p1, 'k0');
+    },
+    without: 'new',
+    planted: 'old',
   },
   {
     bug: 'dedup-not-in-snapshot',

@@ -43,7 +43,8 @@ export class RepeatedSnapshots {
   }
 
   describe(partition: PartitionId, to: NodeId): string | undefined {
-    const { needed } = this.#repeated().find(({ target }) => target.partition === partition && target.to.nodeId === to) ?? {};
+    const { needed } =
+      this.#repeated().find(({ target }) => target.partition === partition && target.to.nodeId === to) ?? {};
     if (needed === undefined) return undefined;
     return (
       `the replica has needed ${needed} snapshots in a row, because the leader's log moves on before it catches up; ` +

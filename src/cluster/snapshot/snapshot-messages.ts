@@ -2,7 +2,8 @@
  * The messages of a snapshot transfer, and the validation of what a peer sends.
  *
  * Safety: a snapshot is identified by (from, term, index). One leader's state at one index is a fixed sequence of
- * records, so a transfer may resume from data staged under the same three values, and from no other.
+ * records, so a transfer may resume from data staged under the same three values, and from no other. The exception
+ * is data that the receiver found after a restart, if its digest is that of the sender's records up to the same key.
  */
 import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotId } from '../../core/ports/snapshot.ts';
@@ -20,8 +21,19 @@ export interface SnapshotBegin extends SnapshotId {
   readonly configurationIndex: LogIndex;
   readonly configuration: Uint8Array;
   readonly machineState: MachineState;
-  /** The sender can have several messages in flight. Nodes of an earlier version neither send nor read it. */
+  /**
+   * The sender can have several messages in flight, and knows the responses `preparing` and `compare`. Nodes of an
+   * earlier version neither send nor read it.
+   */
   readonly pipelined?: boolean;
+  /** Follows a `compare` response. */
+  readonly prefix?: PrefixDigest;
+}
+
+/** The digest of a snapshot's records up to and including the key `last`. */
+export interface PrefixDigest {
+  readonly last: Uint8Array;
+  readonly digest: Uint8Array;
 }
 
 /** 'snapshot.chunk'. Unless the `go` response has a window, the next message follows the response to this one. */
@@ -79,6 +91,10 @@ export interface Go {
 
 export type BeginResponse =
   | Go
+  /** The receiver is making progress at clearing or reading its staging area. Send the request again. */
+  | { readonly type: 'preparing' }
+  /** The receiver has found records up to `last` after a restart. Send the request again, with their digest. */
+  | { readonly type: 'compare'; readonly last: Uint8Array }
   /** The receiving replica has caught up by itself. */
   | { readonly type: 'not_needed' }
   /** The receiver is at its limit of concurrent transfers. Retry later. */
@@ -97,6 +113,11 @@ export interface Staged {
 export type ChunkResponse = Staged | Refused;
 
 export type EndResponse = { readonly type: 'installed' } | { readonly type: 'not_needed' } | Refused;
+
+/** How often one end tells the other that it is still preparing the transfer. */
+export function reminderMs({ chunkTimeoutMs }: { readonly chunkTimeoutMs: number }): number {
+  return chunkTimeoutMs / 5;
+}
 
 /** A configuration takes a few dozen bytes per member, so this allows more than a thousand. */
 const configurationBytesMax = 64 * 1024;
@@ -123,7 +144,8 @@ function snapshotRpc<Request, Response>(
 
 function decodeBegin(payload: unknown): SnapshotBegin | undefined {
   if (!isBetweenReplicas(payload)) return undefined;
-  const { snapshotTerm, configurationIndex, configuration, machineState } = payload;
+  const { snapshotTerm, configurationIndex, configuration, machineState, prefix } = payload;
+  if (prefix !== undefined && !isPrefixDigest(prefix)) return undefined;
   if (!isCount(snapshotTerm) || snapshotTerm > payload.term) return undefined;
   if (!isCount(configurationIndex) || configurationIndex > payload.index) return undefined;
   if (!isBytesUpTo(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
@@ -136,7 +158,12 @@ function decodeBegin(payload: unknown): SnapshotBegin | undefined {
     configuration,
     machineState: { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered },
     ...(payload['pipelined'] === true && { pipelined: true }),
+    ...(prefix !== undefined && { prefix: { last: prefix.last, digest: prefix.digest } }),
   };
+}
+
+function isPrefixDigest(value: unknown): value is PrefixDigest {
+  return isFields(value) && isBytes(value['last']) && isBytes(value['digest']);
 }
 
 export interface ChunkLimits {
@@ -179,8 +206,9 @@ function decodeEnd(payload: unknown): SnapshotEnd | undefined {
 
 function decodeBeginResponse(response: unknown): BeginResponse | undefined {
   if (!isFields(response)) return undefined;
-  const { type, after, sequence, windowBytes, offset, stagedBytes } = response;
-  if (type !== 'go') return typeOrRefusal(['not_needed', 'busy'])(response);
+  const { type, after, last, sequence, windowBytes, offset, stagedBytes } = response;
+  if (type === 'compare') return isBytes(last) ? { type, last } : undefined;
+  if (type !== 'go') return typeOrRefusal(['preparing', 'not_needed', 'busy'])(response);
   if (!isCount(sequence) || (after !== null && !(after instanceof Uint8Array))) return undefined;
   if (windowBytes === undefined) return { type, after, sequence };
   if (!isCount(windowBytes) || !isCount(offset) || !isCount(stagedBytes)) return undefined;

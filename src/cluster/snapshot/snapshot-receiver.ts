@@ -6,18 +6,18 @@
  * a slow chunk could land in the staging area of the next transfer.
  */
 import { unreachable } from '../../base/assert.ts';
-import type { Configuration } from '../../core/raft/types.ts';
 import { idOf } from '../../network/rpc/shapes.ts';
 import { OneAtATime } from './one-at-a-time.ts';
 import type { TransferLimits } from './send-window.ts';
-import { hasFreeSlot } from './transfer-slots.ts';
+import { Receptions } from './receptions.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { configurationOf, SnapshotReception, type SnapshotStaging } from './snapshot-reception.ts';
+import { configurationOf, type SnapshotReception, type SnapshotStaging } from './snapshot-reception.ts';
 import {
   isWithin,
   malformed,
+  reminderMs,
   shuttingDown,
   snapshotBeginRpc,
   snapshotChunkRpc,
@@ -52,13 +52,18 @@ export interface SnapshotReceiverOptions {
 
 export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
-  readonly #receptions = new Map<PartitionId, SnapshotReception>();
+  readonly #receptions: Receptions;
   /** The storage operations and installations in flight. */
   readonly #busy = new OneAtATime();
   #stopped = false;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
+    this.#receptions = new Receptions({
+      ...options,
+      isBusy: (partition) => this.#busy.has(partition),
+      onExpired: (reception) => this.#drop(reception),
+    });
   }
 
   register(server: RpcRegistry): void {
@@ -81,24 +86,26 @@ export class SnapshotReceiver {
 
   /** For metrics and status reports. `bytesStaged` counts records in their wire format. */
   status(): readonly { readonly snapshot: SnapshotId; readonly node: NodeId; readonly bytesStaged: number }[] {
-    return [...this.#receptions.values()].map(({ id, node, bytesStaged }) => ({ snapshot: id, node, bytesStaged }));
+    return this.#receptions.all().map(({ id, node, bytesStaged }) => ({ snapshot: id, node, bytesStaged }));
   }
 
   /** The replica has ended. Resolves once its transfer no longer uses storage; undefined if it does not now. */
   end(partition: PartitionId): Promise<void> | undefined {
     const reception = this.#receptions.get(partition);
-    if (reception !== undefined) this.#forget(reception);
+    if (reception !== undefined) this.#receptions.forget(reception);
     const busy = this.#busy.settled(partition);
     return busy?.then(() => this.end(partition));
   }
 
   stop(): void {
     this.#stopped = true;
-    for (const reception of this.#receptions.values()) reception.close();
-    this.#receptions.clear();
+    for (const reception of this.#receptions.all()) this.#receptions.forget(reception);
   }
 
-  async #begin(node: NodeId, begin: SnapshotBegin): Promise<BeginResponse> {
+  async #begin(node: NodeId, borrowed: SnapshotBegin): Promise<BeginResponse> {
+    // Buffers from the bulk lane are valid only until the response.
+    const { prefix, ...fields } = borrowed;
+    const begin = { ...fields, configuration: new Uint8Array(fields.configuration) };
     const { partition } = begin;
     const configuration = configurationOf(begin);
     if (configuration === undefined) return refused('unsupported configuration version');
@@ -106,19 +113,35 @@ export class SnapshotReceiver {
       const older = this.#receptions.get(partition);
       const settled = this.#maybeDecline(node, begin, older);
       if (settled !== undefined) return settled;
-      const busy = this.#busy.settled(partition);
-      if (busy !== undefined) {
+      if (this.#busy.has(partition)) {
+        if (await this.#takesLong(begin)) return { type: 'preparing' };
         // Check everything again: that operation, or another waiting begin, may have changed the outcome.
-        await busy;
         continue;
       }
+      const same = older?.is(node, begin) === true ? older : undefined;
       // An interrupted transfer would lose its progress if it had to wait for a slot.
-      if (older?.is(node, begin) !== true && !this.#hasSlot(node, partition)) return { type: 'busy' };
-      const noSpace = this.#options.spaceRefusal(this.#outstandingBytes(node, begin));
+      if (same === undefined && !this.#receptions.hasSlot(node, partition)) return { type: 'busy' };
+      const ownBytes = same?.outstandingBytes ?? begin.machineState.bytes;
+      const noSpace = this.#options.spaceRefusal(ownBytes + this.#receptions.outstandingBytesBeside(partition));
       if (noSpace !== undefined) return refused(noSpace);
-      if (older?.is(node, begin)) return older.touched().go();
-      return this.#startReception(node, begin, configuration);
+      if (same?.compare(prefix) === true) return same.touched().go();
+      const prepared = this.#prepare(this.#receptions.add({ node, begin, configuration }));
+      return (await this.#takesLong(begin)) ? { type: 'preparing' } : prepared;
     }
+  }
+
+  /**
+   * Waits for storage, whose work here grows with the data. Returns true instead if it is time to tell the sender of its
+   * progress. Without any, the sender's request times out.
+   */
+  async #takesLong({ partition, pipelined = false }: SnapshotBegin): Promise<boolean> {
+    const { clock, limits } = this.#options;
+    const remindAt = clock.monotonicMs() + reminderMs(limits);
+    while (this.#busy.has(partition)) {
+      if (pipelined && clock.monotonicMs() >= remindAt) return true;
+      await this.#busy.nextStep(partition);
+    }
+    return false;
   }
 
   /** The response if the snapshot should not be staged, and otherwise undefined. */
@@ -140,19 +163,16 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Starts a transfer from the beginning, and discards any earlier one of the partition. */
-  async #startReception(node: NodeId, begin: SnapshotBegin, configuration: Configuration): Promise<BeginResponse> {
-    const { clock, limits, storage } = this.#options;
-    const { partition } = begin;
-    this.#receptions.get(partition)?.close();
-    const reception = new SnapshotReception(clock, { node, begin, configuration, limits });
-    this.#receptions.set(partition, reception);
-    reception.expireAfter(limits.resumeMs, () => this.#expired(reception));
-    const started = async (): Promise<BeginResponse> => {
-      await storage.beginSnapshot(partition);
+  /** Reads the records that a restart has left in the staging area, and clears the area if there are none. */
+  #prepare(reception: SnapshotReception): Promise<BeginResponse> {
+    const { storage } = this.#options;
+    const { partition, pipelined = false } = reception.begin;
+    const prepared = async (onProgress: () => void): Promise<BeginResponse> => {
+      if (pipelined) reception.found = await storage.resumeSnapshot(partition, onProgress);
+      if (reception.found === undefined) await storage.beginSnapshot(partition, onProgress);
       return reception.touched().go();
     };
-    return this.#busy.run(partition, started, (reason) => this.#fail(reception, reason));
+    return this.#busy.run(partition, prepared, (reason) => this.#fail(reception, reason));
   }
 
   /** Handles the messages of a pipelined transfer in their order, in whatever order they arrive. */
@@ -218,7 +238,7 @@ export class SnapshotReceiver {
   #complete(reception: SnapshotReception, { total }: SnapshotEnd): Promise<EndResponse> {
     const { storage, install } = this.#options;
     const { partition, machineState, configurationIndex, configuration } = reception.begin;
-    const completed = async (): Promise<EndResponse> => {
+    const completed = async (onProgress: () => void): Promise<EndResponse> => {
       await storage.completeSnapshot(
         partition,
         machineState,
@@ -228,8 +248,8 @@ export class SnapshotReceiver {
       const type = await install(reception.stagedSnapshot());
       // There may be no time to clear the staged data, so it is left for the next begin.
       if (type === 'stopped') return this.#fail(reception, 'the replica has stopped');
-      if (type === 'not_needed') await storage.beginSnapshot(partition);
-      this.#forget(reception);
+      if (type === 'not_needed') await storage.beginSnapshot(partition, onProgress);
+      this.#receptions.forget(reception);
       return { type };
     };
     return this.#busy.run(partition, completed, (reason) => this.#fail(reception, reason));
@@ -237,50 +257,20 @@ export class SnapshotReceiver {
 
   /** The staging area may hold none or part of the chunk, so the next begin starts over. */
   #fail(reception: SnapshotReception, reason: string): Refused {
-    this.#forget(reception);
+    this.#receptions.forget(reception);
     return refused(`staging failed: ${reason}`);
-  }
-
-  #forget(reception: SnapshotReception): void {
-    reception.close();
-    const { partition } = reception.begin;
-    if (this.#receptions.get(partition) === reception) this.#receptions.delete(partition);
   }
 
   /** Forgets the transfer and clears its staging area. */
   #drop(reception: SnapshotReception): void {
     const { partition } = reception.begin;
-    this.#forget(reception);
+    this.#receptions.forget(reception);
     // If this fails, the next begin clears it.
     void this.#busy.run(
       partition,
-      () => this.#options.storage.beginSnapshot(partition),
+      (onProgress) => this.#options.storage.beginSnapshot(partition, onProgress),
       () => undefined,
     );
-  }
-
-  #expired(reception: SnapshotReception): void {
-    const { limits } = this.#options;
-    const leftMs = this.#busy.has(reception.begin.partition) ? limits.resumeMs : limits.resumeMs - reception.idleMs();
-    if (leftMs > 0) reception.expireAfter(leftMs, () => this.#expired(reception));
-    else this.#drop(reception);
-  }
-
-  /** The bytes still to be received, for this snapshot and all others in progress. */
-  #outstandingBytes(node: NodeId, begin: SnapshotBegin): number {
-    const isOther = (one: SnapshotReception): boolean => one.begin.partition !== begin.partition;
-    const older = this.#receptions.get(begin.partition);
-    const own = older?.is(node, begin) === true ? older.outstandingBytes : begin.machineState.bytes;
-    return [...this.#receptions.values()].filter(isOther).reduce((sum, one) => sum + one.outstandingBytes, own);
-  }
-
-  /** A transfer that has been idle for longer than the sender's chunk timeout is interrupted, and holds no slot. */
-  #hasSlot(node: NodeId, partition: PartitionId): boolean {
-    const { chunkTimeoutMs, transfersMax } = this.#options.limits;
-    const holders = [...this.#receptions]
-      .filter(([other, one]) => other !== partition && (this.#busy.has(other) || one.idleMs() < chunkTimeoutMs))
-      .map(([, one]) => ({ peer: one.node, isCrawling: one.throughput.isCrawling }));
-    return hasFreeSlot(holders, node, transfersMax);
   }
 }
 

@@ -1,4 +1,4 @@
-/** The progress of one incoming snapshot. It is kept only in memory, so a transfer starts over after a restart. */
+/** The progress of one incoming snapshot. It is kept only in memory, and derived from the staged records after a restart. */
 import { asBuffer } from '../../base/bytes.ts';
 import { ConfigurationFormatError, decodeConfiguration } from '../../core/raft/configuration.ts';
 import type { Configuration, InstallSnapshot } from '../../core/raft/types.ts';
@@ -6,7 +6,7 @@ import { idOf } from '../../network/rpc/shapes.ts';
 import type { SnapshotId, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Storage } from '../../core/ports/storage.ts';
+import type { StagedPrefix, Storage } from '../../core/ports/storage.ts';
 import { refused } from '../../network/rpc/refusal.ts';
 import { EarlyMessages } from './early-messages.ts';
 import type { TransferLimits } from './send-window.ts';
@@ -14,6 +14,7 @@ import type {
   BeginResponse,
   ChunkResponse,
   EndResponse,
+  PrefixDigest,
   SnapshotBegin,
   SnapshotChunk,
   SnapshotEnd,
@@ -24,13 +25,17 @@ import { Throughput } from './transfer-slots.ts';
 export interface ReceptionOptions {
   /** The sender. */
   readonly node: NodeId;
+  /** Its bytes must not be borrowed. */
   readonly begin: SnapshotBegin;
   /** `begin.configuration`, decoded. */
   readonly configuration: Configuration;
   readonly limits: TransferLimits;
 }
 
-export type SnapshotStaging = Pick<Storage, 'beginSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'>;
+export type SnapshotStaging = Pick<
+  Storage,
+  'beginSnapshot' | 'resumeSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'
+>;
 
 /** Earlier versions let a session's record hold a thousand transaction results of 2 MiB. */
 const fragmentedBytesMax = 2 ** 31;
@@ -54,13 +59,14 @@ export class SnapshotReception {
   #cancelExpiry: () => void = () => undefined;
   /** The response to 'snapshot.end', once that has arrived. */
   ending: Promise<EndResponse> | undefined;
+  /** Records from before a restart. No chunk is accepted until they are known to be this snapshot's. */
+  found: StagedPrefix | undefined;
   bytesStaged = 0;
 
   constructor(clock: Clock, { node, begin, configuration, limits }: ReceptionOptions) {
     this.#clock = clock;
     this.node = node;
-    // Buffers from the bulk lane are borrowed.
-    this.begin = { ...begin, configuration: new Uint8Array(begin.configuration) };
+    this.begin = begin;
     this.early = new EarlyMessages(limits.windowBytesMax);
     this.throughput = new Throughput(clock, limits);
     this.#windowBytes = limits.windowBytesMax;
@@ -91,8 +97,26 @@ export class SnapshotReception {
     return other.index < index || (other.index === index && !this.is(node, other));
   }
 
+  /**
+   * Continues after the found records if they are this snapshot's. Returns false if they are not.
+   *
+   * Safety: nothing is assumed about their origin, or about the writes that a power failure has spared. One digest
+   * covers all that the staging area holds, and the other all that the snapshot holds up to the same key. If they are
+   * equal, the area is exactly as if this transfer had filled it.
+   */
+  compare(prefix: PrefixDigest | undefined): boolean {
+    const { found } = this;
+    if (found === undefined || prefix === undefined) return true;
+    if (!sameKey(found.last, prefix.last) || !asBuffer(found.digest).equals(prefix.digest)) return false;
+    this.#last = found.last;
+    this.bytesStaged = found.bytes;
+    this.found = undefined;
+    return true;
+  }
+
   /** Begins another attempt. */
   go(): BeginResponse {
+    if (this.found !== undefined) return { type: 'compare', last: this.found.last };
     this.early.dismiss();
     const go = { type: 'go', after: this.#last, sequence: this.#nextSequence } as const;
     if (this.begin.pipelined !== true) return go;
@@ -116,7 +140,12 @@ export class SnapshotReception {
   }
 
   continuesAt(sequence: number, after: Uint8Array | null): boolean {
-    return this.ending === undefined && sequence === this.#nextSequence && sameKey(this.#last, after);
+    return (
+      this.found === undefined &&
+      this.ending === undefined &&
+      sequence === this.#nextSequence &&
+      sameKey(this.#last, after)
+    );
   }
 
   /** Fragments of different attempts may overlap, with the same bytes. The chunk's checksum covers all of them. */
@@ -158,7 +187,12 @@ export class SnapshotReception {
 
   isComplete({ last, keys, bytes }: SnapshotEnd): boolean {
     const { machineState } = this.begin;
-    return sameKey(this.#last, last) && keys === machineState.keys && bytes === machineState.bytes;
+    return (
+      this.found === undefined &&
+      sameKey(this.#last, last) &&
+      keys === machineState.keys &&
+      bytes === machineState.bytes
+    );
   }
 
   stagedSnapshot(): StagedSnapshot {

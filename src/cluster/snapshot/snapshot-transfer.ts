@@ -3,9 +3,11 @@ import type { LogIndex, Term } from '../../core/raft/types.ts';
 import { ChunkStream, type Delivered } from './chunk-stream.ts';
 import type { HeldSnapshot } from './held-snapshot.ts';
 import {
+  reminderMs,
   snapshotBeginRpc,
   snapshotEndRpc,
   type Go,
+  type PrefixDigest,
   type SnapshotBegin,
   type SnapshotEnd,
 } from './snapshot-messages.ts';
@@ -60,7 +62,36 @@ export class SnapshotTransfer {
       machineState,
       pipelined: true,
     };
-    return this.#link.call(snapshotBeginRpc, begin);
+    for (let request = begin; ;) {
+      const response = await this.#link.call(snapshotBeginRpc, request);
+      if (response.type !== 'preparing' && response.type !== 'compare') return response;
+      if (this.#link.isCancelled()) return cancelled;
+      if (response.type === 'compare') {
+        const digested = await this.#digest(begin, response.last);
+        if ('type' in digested) return digested;
+        request = { ...begin, prefix: digested };
+      }
+      this.#held.stagedAt = this.#ports.clock.monotonicMs();
+    }
+  }
+
+  /** This reads as much as the receiver has, so it repeats `begin` meanwhile, or the receiver would give up. */
+  async #digest(begin: SnapshotBegin, last: Uint8Array): Promise<PrefixDigest | SnapshotOutcome> {
+    const { clock, limits } = this.#ports;
+    let remindedAt = clock.monotonicMs();
+    let reminder: Promise<unknown> | undefined;
+    const onProgress = (): void => {
+      if (reminder !== undefined || clock.monotonicMs() - remindedAt < reminderMs(limits)) return;
+      remindedAt = clock.monotonicMs();
+      reminder = this.#link.call(snapshotBeginRpc, begin).then(() => (reminder = undefined));
+    };
+    try {
+      const prefix = await this.#held.digestThrough(last, onProgress);
+      await reminder;
+      return prefix ?? cancelled;
+    } catch (error) {
+      return { type: 'unreadable', error };
+    }
   }
 
   async #end({ last, total }: Delivered): Promise<SnapshotOutcome> {

@@ -116,7 +116,20 @@ export interface StateSnapshot {
    * Rejects with a StorageCorruption if a record fails verification. Also rejects after `close`.
    */
   read(after: Uint8Array | undefined, bytesMax: number, memory: Scratch): Promise<SnapshotChunk>;
+  /**
+   * The digest of the records up to and including the key `last`, for comparison with a `StagedPrefix`. It counts as a
+   * read. It asks `mayContinue` after each part, and returns undefined if that declines.
+   */
+  digestThrough(last: Uint8Array, mayContinue: () => boolean): Promise<Uint8Array | undefined>;
   close(): void;
+}
+
+/** The records that an earlier run left in a staging area. */
+export interface StagedPrefix {
+  readonly last: Uint8Array;
+  readonly digest: Uint8Array;
+  /** About their size in chunks. */
+  readonly bytes: number;
 }
 
 /** The next records in key order: about the requested number of bytes, and at least one record if any remain. */
@@ -329,9 +342,15 @@ export interface Storage {
   openBarrier(partition: PartitionId, index: LogIndex): StateBarrier | undefined;
   /**
    * Clears the staging area in bounded batches, even if it holds a complete snapshot. Resolves once that is durable.
-   * Concurrent calls share one result.
+   * Concurrent calls share one result. `onProgress` is called after each batch that it waits for.
    */
-  beginSnapshot(partition: PartitionId): Promise<void>;
+  beginSnapshot(partition: PartitionId, onProgress?: () => void): Promise<void>;
+  /**
+   * Instead of `beginSnapshot`, continues with the records that the previous run left in the staging area. Resolves with
+   * undefined if none were kept. Safety: they may be from any state, and a power failure may have lost some. Unless the
+   * caller finds that their digest is that of its snapshot, it must call `beginSnapshot`.
+   */
+  resumeSnapshot(partition: PartitionId, onProgress?: () => void): Promise<StagedPrefix | undefined>;
   /**
    * Verifies and stages one chunk, and resolves once it is durable. Duplicate chunks are allowed. If a record fails
    * verification, stages nothing and rejects with a SnapshotCorruption, which does not implicate the local disk. The caller

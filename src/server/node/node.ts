@@ -189,6 +189,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       directory: config.dataDir,
       config: config.storage,
       incarnation: identity.identity().incarnation,
+      snapshotResumeMs: config.snapshots.resumeMs,
       onFailure: failure.report,
       logger,
       meter: meterOf(admission, watch, options.meter),

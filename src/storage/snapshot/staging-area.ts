@@ -4,7 +4,7 @@ import { emptyMachineState } from '../../core/kv/machine.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { SnapshotPoint } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { StoredConfiguration } from '../../core/ports/storage.ts';
+import type { StagedPrefix, StoredConfiguration } from '../../core/ports/storage.ts';
 import { SnapshotCorruption } from '../corruption.ts';
 import type { Database, DatabaseBatch } from '../database.ts';
 import type { GroupState } from '../state/group-state.ts';
@@ -22,6 +22,7 @@ import {
 import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
 import type { StoredGroup } from '../recovery.ts';
 import { putRecord } from '../format/sealing.ts';
+import { digestPrefix } from './prefix-digest.ts';
 import { decodeChunk, type ChunkRecord } from './snapshot-chunk.ts';
 import { decodeUnswept, encodeStagedSnapshot, encodeUnswept, type StagedSnapshot } from '../format/state-records.ts';
 import { sealUnder } from '../format/value-record.ts';
@@ -49,6 +50,9 @@ export interface StagingQueue {
 
 type Phase =
   | { readonly type: 'idle' }
+  /** The previous run's records await their sweep, unless a transfer resumes with them. */
+  | { readonly type: 'kept'; readonly cancelSweep: () => void }
+  | { readonly type: 'resuming' }
   | { readonly type: 'emptying'; readonly emptied: Promise<void> }
   /** `last` is the highest staged key, and `counts` and `records` cover all records up to it. */
   | { readonly type: 'staging'; last: Buffer | undefined; counts: AreaCounts; records: number }
@@ -60,8 +64,8 @@ type Phase =
  * areas, and the old one is then swept: its records are deleted in the background.
  *
  * Safety: when the area becomes live it must hold nothing but the snapshot, or stale keys would reappear. Staging
- * therefore starts by clearing it. A sweep finds keys by scanning the database, so it starts only after all queued
- * writes to the area are durable.
+ * therefore starts by clearing it, or by a digest of all that it holds. Both scan the database, so they start only after
+ * all queued writes to the area are durable.
  */
 export class StagingArea {
   readonly #database: Database;
@@ -76,6 +80,7 @@ export class StagingArea {
   /** This run swept the whole area, or the previous one left no cleanup position, and nothing was staged since. */
   #empty: boolean;
   #destroyed = false;
+  #onProgress: (() => void) | undefined;
 
   constructor(options: {
     readonly database: Database;
@@ -97,15 +102,53 @@ export class StagingArea {
     this.#empty = unswept === undefined && rollForward === undefined;
   }
 
-  /** Resumes the previous run's work: an install that has committed in the log, or a sweep. */
-  recover({ rollForward, unswept }: StoredGroup): void {
-    if (rollForward !== undefined) this.#makeLive(rollForward);
-    else if (unswept !== undefined) this.#inBackground(() => this.#sweep(unswept));
+  /**
+   * Resumes the previous run's work: an install that has committed in the log, or a sweep. A sweep that had not begun
+   * may be that of an interrupted transfer, so `deferSweep` can schedule it for later.
+   */
+  recover({ rollForward, unswept }: StoredGroup, deferSweep?: (sweep: () => void) => () => void): void {
+    if (rollForward !== undefined) return this.#makeLive(rollForward);
+    if (unswept === undefined) return;
+    if (unswept.length > 0 || deferSweep === undefined) return this.#inBackground(() => this.#sweep(unswept));
+    const sweep = (): void => {
+      this.#phase = { type: 'idle' };
+      const earlier = this.#background;
+      this.#inBackground(() => earlier.then(() => this.#sweep(unswept)));
+    };
+    this.#phase = { type: 'kept', cancelSweep: deferSweep(sweep) };
+    // Safety: a snapshot that was complete but not installed must not count as complete once records are added to it.
+    this.#inBackground(() => this.#forgetCompleted());
   }
 
-  begin(): Promise<void> {
+  /** See `Storage.resumeSnapshot`. */
+  async resume(onProgress?: () => void): Promise<StagedPrefix | undefined> {
+    if (this.#phase.type !== 'kept') return undefined;
+    const resuming: Phase = { type: 'resuming' };
+    this.#leaveKept(resuming);
+    const area = otherArea(this.#state.area);
+    const range = { from: areaKey(this.#partition, area, noKey), to: areaEnd(this.#partition, area) };
+    const isWanted = (): boolean => this.#phase === resuming;
+    const mayContinue = (): boolean => {
+      onProgress?.();
+      return isWanted();
+    };
+    // Records that cannot be read are sent again.
+    const digested = this.#background
+      .then(() => digestPrefix(this.#database, range, mayContinue))
+      .catch(() => undefined);
+    this.#background = digested.then(() => undefined);
+    const prefix = await digested;
+    if (prefix?.last === undefined || !isWanted()) return undefined;
+    const { last, digest, bytes, counts, records } = prefix;
+    this.#phase = { type: 'staging', last, counts, records };
+    return { last, digest, bytes };
+  }
+
+  begin(onProgress?: () => void): Promise<void> {
     if (this.#destroyed) return Promise.reject(this.#notStaging());
     if (this.#phase.type === 'emptying') return this.#phase.emptied;
+    this.#leaveKept({ type: 'idle' });
+    this.#onProgress = onProgress;
     const emptied = this.#clearArea();
     this.#phase = { type: 'emptying', emptied };
     // The failure may be transient, so the next call tries again.
@@ -185,8 +228,7 @@ export class StagingArea {
     this.#destroyed = true;
     await this.settled();
     if (!this.#state.hasHeader) return;
-    const stagedKey = groupKey(this.#partition, RecordKind.stagedSnapshot);
-    await this.#queue.push({ bytes: sweptKeyBytes, urgent: false, encode: (batch) => (batch.delete(stagedKey), 0) });
+    await this.#forgetCompleted();
     // The queue is ordered, so all earlier writes to either area are durable now.
     const markKey = groupKey(this.#partition, RecordKind.unswept);
     const mark = this.#database.get(markKey);
@@ -199,8 +241,20 @@ export class StagingArea {
 
   /** Resolves once all background work has ended. At shutdown it ends early, because the queue rejects its writes. */
   async settled(): Promise<void> {
+    this.#leaveKept({ type: 'idle' });
     await this.#background;
     if (this.#phase.type === 'emptying') await Promise.allSettled([this.#phase.emptied]);
+  }
+
+  /** Cancels a deferred sweep, or ends the reading of the kept records. */
+  #leaveKept(next: Phase): void {
+    if (this.#phase.type === 'kept') this.#phase.cancelSweep();
+    if (this.#phase.type === 'kept' || this.#phase.type === 'resuming') this.#phase = next;
+  }
+
+  #forgetCompleted(): Promise<void> {
+    const key = groupKey(this.#partition, RecordKind.stagedSnapshot);
+    return this.#queue.push({ bytes: sweptKeyBytes, urgent: false, encode: (batch) => (batch.delete(key), 0) });
   }
 
   #makeLive(snapshot: StagedSnapshot): void {
@@ -274,6 +328,7 @@ export class StagingArea {
         },
       });
       if (keys.length > 0) this.#onSwept();
+      if (this.#phase.type === 'emptying') this.#onProgress?.();
     }
     if (from.length === 0) this.#empty = true;
   }

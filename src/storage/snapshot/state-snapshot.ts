@@ -9,6 +9,7 @@ import { areaCounts } from '../state/area-records.ts';
 import { areaEnd, areaKey, successorKey, withinArea, type Area } from '../format/keys.ts';
 import type { SnapshotReaderOptions } from './open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
+import { digestPrefix } from './prefix-digest.ts';
 import { ChunkWriter } from './snapshot-chunk.ts';
 import { StateScan } from '../state/state-scan.ts';
 
@@ -49,18 +50,19 @@ export class DurableSnapshot implements StateSnapshot {
     this.#area = area;
   }
 
-  async read(after: Uint8Array | undefined, bytesMax: number, memory: Scratch): Promise<SnapshotChunk> {
-    if (this.#closed) throw new Error('the snapshot is closed: open another one');
-    assert(!this.#reading, 'one read at a time');
-    this.#reading = true;
-    try {
-      return await this.#read(after, new ChunkWriter(this.#partition, { bytesMax, memory }));
-    } catch (error) {
-      if (error instanceof StorageCorruption) this.#onCorruption(error);
-      throw error;
-    } finally {
-      this.#reading = false;
+  read(after: Uint8Array | undefined, bytesMax: number, memory: Scratch): Promise<SnapshotChunk> {
+    return this.#alone(() => this.#read(after, new ChunkWriter(this.#partition, { bytesMax, memory })));
+  }
+
+  async digestThrough(last: Uint8Array, mayContinue: () => boolean): Promise<Uint8Array | undefined> {
+    const range = { from: this.#keyAfter(undefined), to: this.#keyAfter(last) };
+    const prefix = await this.#alone(() => digestPrefix(this.#snapshot, range, () => !this.#closed && mayContinue()));
+    if (prefix?.last !== undefined && (this.#countedThrough?.compare(prefix.last) ?? -1) < 0) {
+      // The next read need not count these records in another scan.
+      this.#counted = prefix.records;
+      this.#countedThrough = prefix.last;
     }
+    return prefix?.digest;
   }
 
   close(): void {
@@ -69,6 +71,20 @@ export class DurableSnapshot implements StateSnapshot {
     const scan = this.#scan;
     this.#scan = undefined;
     this.#onClose(Promise.all([scan?.close(), this.#snapshot.close()]).then(() => undefined));
+  }
+
+  async #alone<T>(read: () => Promise<T>): Promise<T> {
+    if (this.#closed) throw new Error('the snapshot is closed: open another one');
+    assert(!this.#reading, 'one read at a time');
+    this.#reading = true;
+    try {
+      return await read();
+    } catch (error) {
+      if (error instanceof StorageCorruption) this.#onCorruption(error);
+      throw error;
+    } finally {
+      this.#reading = false;
+    }
   }
 
   async #read(after: Uint8Array | undefined, chunk: ChunkWriter): Promise<SnapshotChunk> {

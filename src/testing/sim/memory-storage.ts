@@ -36,6 +36,7 @@ export interface MemoryStorageOptions {
   /** Default: real timers. */
   readonly after?: Clock['after'];
   readonly afterTurn?: GroupCommitOptions['afterTurn'];
+  readonly snapshotResumeMs?: number;
   readonly onFailure?: (error: unknown) => void;
   readonly prefetch?: GroupCommitOptions['prefetch'];
 }
@@ -86,6 +87,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     incarnation: options.incarnation ?? 1,
     after: options.after ?? afterRealTime,
     afterTurn: options.afterTurn,
+    snapshotResumeMs: options.snapshotResumeMs,
     prefetch: options.prefetch,
     onFailure: options.onFailure ?? throwFailure,
   });
@@ -116,7 +118,8 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => storage.openView(partition),
     openBarrier: (partition, index) => storage.openBarrier(partition, index),
-    beginSnapshot: (partition) => storage.beginSnapshot(partition),
+    beginSnapshot: (partition, onProgress) => storage.beginSnapshot(partition, onProgress),
+    resumeSnapshot: (partition, onProgress) => storage.resumeSnapshot(partition, onProgress),
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
     completeSnapshot: (...snapshot) => storage.completeSnapshot(...snapshot),
     flush: () => storage.flush(),

@@ -118,6 +118,7 @@ export class LinkWorld {
         const last = through === from ? undefined : Buffer.from(String(through));
         return Promise.resolve({ records: memory.take(length).subarray(0, length), last, done: through === count });
       },
+      digestThrough: () => Promise.resolve(undefined),
       close: () => undefined,
     };
   }

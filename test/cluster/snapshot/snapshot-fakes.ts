@@ -1,7 +1,7 @@
 /** In-memory fakes of the snapshot parts of storage, which detect misuse. */
 import type { MachineState } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import type { StateSnapshot, StoredConfiguration } from '../../../src/core/ports/storage.ts';
+import type { StagedPrefix, StateSnapshot, StoredConfiguration } from '../../../src/core/ports/storage.ts';
 import type { SnapshotStaging } from '../../../src/cluster/snapshot/snapshot-reception.ts';
 import type { VirtualClock } from '../virtual-clock.ts';
 
@@ -18,6 +18,8 @@ export class Source {
   index = 100;
   configuration: StoredConfiguration | undefined;
   readMs = 0;
+  /** For each record of a digest. */
+  scanMs = 0;
   fails = false;
   state: Map<string, string>;
   readonly #clock: VirtualClock;
@@ -55,6 +57,14 @@ export class Source {
           done: part.length === left.length,
         };
       },
+      digestThrough: async (last, mayContinue) => {
+        if (!open || reading) throw new Error('read after close, or two reads at once');
+        const prefix = records.filter(([key]) => key <= Buffer.from(last).toString());
+        reading = true;
+        const isComplete = await scan(this.#clock, { records: prefix.length, recordMs: this.scanMs }, mayContinue);
+        reading = false;
+        return isComplete ? Buffer.from(JSON.stringify(prefix)) : undefined;
+      },
       close: () => {
         if (!open || reading) throw new Error('closed twice, or under a read');
         open = false;
@@ -62,6 +72,18 @@ export class Source {
       },
     };
   }
+}
+
+async function scan(
+  clock: VirtualClock,
+  { records, recordMs }: { readonly records: number; readonly recordMs: number },
+  mayContinue: () => unknown,
+): Promise<boolean> {
+  for (let record = 0; record < records && recordMs > 0; record += 1) {
+    await new Promise<void>((resolve) => clock.after(recordMs, resolve));
+    if (mayContinue() === false) return false;
+  }
+  return true;
 }
 
 export function machineState(index: number, state: ReadonlyMap<string, string>): MachineState {
@@ -81,6 +103,10 @@ export class Staging implements SnapshotStaging {
   begun = 0;
   chunks = 0;
   delayMs = 1;
+  /** For each record that is read or deleted. */
+  scanMs = 0;
+  /** The partitions whose records are from before a restart. */
+  kept = new Set<PartitionId>();
   failsAtChunk = Infinity;
   readonly #underWay = new Set<PartitionId>();
   readonly #clock: VirtualClock;
@@ -89,8 +115,22 @@ export class Staging implements SnapshotStaging {
     this.#clock = clock;
   }
 
-  beginSnapshot(partition: PartitionId): Promise<void> {
+  async resumeSnapshot(partition: PartitionId, onProgress = (): void => undefined): Promise<StagedPrefix | undefined> {
+    if (!this.kept.delete(partition)) return undefined;
+    // A real restart ends the operations of the earlier process.
+    while (this.#underWay.has(partition)) await new Promise<void>((resolve) => this.#clock.after(1, resolve));
+    const records = [...this.staged.get(partition)!];
+    await scan(this.#clock, { records: records.length, recordMs: this.scanMs }, onProgress);
+    const digest = Buffer.from(JSON.stringify(records));
+    const last = records.at(-1)?.[0];
+    return last === undefined ? undefined : { last: Buffer.from(last), digest, bytes: digest.length };
+  }
+
+  async beginSnapshot(partition: PartitionId, onProgress = (): void => undefined): Promise<void> {
     this.begun += 1;
+    this.kept.delete(partition);
+    const records = this.staged.get(partition)?.size ?? 0;
+    if (this.scanMs > 0) await scan(this.#clock, { records, recordMs: this.scanMs }, onProgress);
     return this.#do(partition, 'begin', () => {
       this.staged.set(partition, new Map());
       this.completed.delete(partition);

@@ -136,6 +136,21 @@ describe('a receiver', () => {
     expect(await abandoned).toEqual(refusal);
   });
 
+  it('accepts nothing after a restart until the records that it found are compared', async () => {
+    const scene = new Scene();
+    const pipelined = { ...begin, pipelined: true };
+    await scene.ask('begin', pipelined);
+    await scene.ask('chunk', first);
+    scene.node.restart();
+    expect(await scene.ask('begin', pipelined)).toEqual({ type: 'compare', last: Buffer.from('b') });
+    expect(await scene.ask('chunk', first)).toEqual(refusal);
+    expect(await scene.ask('chunk', { ...second, sequence: 0 })).toEqual(refusal);
+    expect(await scene.ask('end', { ...end, last: null })).toEqual(refusal);
+    const prefix = { last: key('b'), digest: first.records };
+    expect(await scene.ask('begin', { ...pipelined, prefix })).toMatchObject(go(Buffer.from('b'), 0));
+    expect(await scene.ask('chunk', { ...second, sequence: 0 })).toMatchObject(staged);
+  });
+
   it('joins overlapping fragments of two attempts', async () => {
     const scene = new Scene();
     const pipelined = { ...begin, pipelined: true };

@@ -219,15 +219,47 @@ describe('an interrupted transfer', () => {
     expect(world.openSnapshots()).toBe(0);
   });
 
-  it('starts over from the same snapshot if the receiver has restarted', async () => {
+  it.each([0, 150])('goes on after a restart of the receiver, if a record takes %i ms to compare', async (scanMs) => {
     const world = await broken();
     world.node().restart();
+    world.source().scanMs = scanMs;
+    world.node().staging.scanMs = Math.min(scanMs, 50);
+    world.send();
+    await world.clock.advance(5000);
+    expect(world.outcomes[1]).toEqual(installed);
+    expect([world.node().staging.chunks, world.node().staging.begun, world.source().opened]).toEqual([5, 1, 1]);
+    expect(world.node().installed[0]?.state).toEqual(stateOf(40));
+  });
+
+  it.each<[string, (world: World) => unknown]>([
+    ['has lost a record', (world) => world.node().staging.staged.get(p1)!.delete('key-000003')],
+    ['has another value', (world) => world.node().staging.staged.get(p1)!.set('key-000003', 'w'.repeat(100))],
+    ['meets a sender of an earlier version', (world) => (world.isPipelined = false)],
+  ])('starts over if the receiver has restarted and %s', async (_, change) => {
+    const world = await broken();
+    world.node().restart();
+    change(world);
     world.send();
     await world.clock.advance(500);
     expect(world.outcomes[1]).toEqual(installed);
     expect(world.node().staging.chunks).toBe(2 + 5);
-    expect(world.source().opened).toBe(1);
     expect(world.node().installed[0]?.state).toEqual(stateOf(40));
+  });
+
+  it('waits while the receiver clears a large earlier transfer', async () => {
+    const world = await broken();
+    world.node().staging.scanMs = 50;
+    world.send({ term: 6 });
+    await world.clock.advance(2000);
+    expect(world.outcomes[1]).toEqual(installed);
+  });
+
+  it('times out if that makes no progress', async () => {
+    const world = await broken();
+    world.node().staging.scanMs = 10_000;
+    world.send({ term: 6 });
+    await world.clock.advance(2000);
+    expect(world.outcomes[1]).toMatchObject({ type: 'failed' });
   });
 
   it('does not continue in a receiver that restarted midway', async () => {

@@ -61,6 +61,7 @@ export class Receiving {
   /** Restarts the process. Staged data stays on its disk. */
   restart(): void {
     this.receiver.stop();
+    this.staging.kept = new Set(this.staging.staged.keys());
     this.receiver = this.#start();
   }
 

@@ -19,7 +19,7 @@ async function putMany(world: World, name: string, count: number): Promise<void>
 
 /** n3 was isolated while n1 and n2 compacted the entries that it needs. */
 async function worldWithLaggard(snapshots: Parameters<typeof World.start>[2] = {}): Promise<World> {
-  const world = await World.start(undefined, tiny, snapshots);
+  const world = await World.start(undefined, tiny, snapshots, () => ({ snapshotResumeMs: 30_000 }));
   await world.elect('n1');
   await putMany(world, 'n1', 3);
   await world.ticks(aWhile);
@@ -175,6 +175,22 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.snapshotsDue).toHaveLength(2);
     expect(kinds.filter((kind) => kind === 'begin')).toHaveLength(2);
     expect(kinds.filter((kind) => kind === 'chunk')).toEqual(wholeKinds.filter((kind) => kind === 'chunk'));
+  });
+
+  test('resumes a transfer after a power failure', async () => {
+    const world = await worldWithLaggard({ chunkBytes: 200, bytesPerSecondMax: 2000 });
+    const kinds = requestsOf(world);
+    const chunks = (): number => kinds.splice(0).filter((kind) => kind === 'chunk').length;
+    world.cut.delete(n3);
+    await world.ticks(14);
+    await world.kill('n3');
+    const before = chunks();
+    await putMany(world, 'n1', 5);
+    await world.ticks(aWhile);
+    world.host(n3);
+    await world.ticks(60);
+    expect(world.node('n3').machineState()).toEqual(world.node('n1').machineState());
+    expect(chunks()).toBeLessThan(before);
   });
 
   test('pins the log of the leader at the snapshot index, however long the transfer takes', async () => {

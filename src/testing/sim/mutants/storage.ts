@@ -96,6 +96,18 @@ export const storageMutants = {
     storyOnly: true,
     edits: [{ file: 'cluster/scrub/digest-jobs', find: ' && isSameSlice(target.slice, slice)', replace: '' }],
   },
+  'snapshot-resumed-uncompared': {
+    description: 'After a restart, a snapshot continues after the staged records, although they are of an older state.',
+    // The state must change before the same key, and keep all its totals.
+    storyOnly: true,
+    edits: [
+      {
+        file: 'cluster/snapshot/snapshot-reception',
+        find: '!asBuffer(found.digest).equals(prefix.digest)',
+        replace: 'false',
+      },
+    ],
+  },
   'dedup-not-in-snapshot': {
     description: 'A snapshot omits the idempotency records.',
     edits: [

@@ -151,9 +151,13 @@ export function observedStorage(
         digests.computed(nodeId, partition, { index, digest, slice });
       return { ...barrier, reached: barrier.reached.then((reading) => reading && observedReading(reading, onDigest)) };
     },
-    beginSnapshot: (partition) => {
+    beginSnapshot: (partition, onProgress) => {
       raftChecker.snapshotDropped(keyOf(partition));
-      return storage.beginSnapshot(partition);
+      return storage.beginSnapshot(partition, onProgress);
+    },
+    resumeSnapshot: (partition, onProgress) => {
+      scheduler.maySettlePromises();
+      return storage.resumeSnapshot(partition, onProgress);
     },
     stageSnapshotChunk: (partition, records) => storage.stageSnapshotChunk(partition, records),
     completeSnapshot: async (partition, machineState, configuration, total) => {

@@ -308,6 +308,7 @@ export class SimNode {
       incarnation: identity.identity().incarnation,
       after: (delayMs, callback) => clock.after(delayMs, callback),
       afterTurn: schedule,
+      snapshotResumeMs: config.snapshots.resumeMs,
       prefetch: world.prefetch?.(clock),
       onFailure,
       meter: {
