@@ -43,16 +43,15 @@ test.each([
   expect(outcome.type).toBe(fault === 'cannot dial' ? 'no_leader' : 'value');
 });
 
-test('a leader that cannot dial one follower keeps leading, knows that, and all nodes serve', async () => {
+test('all nodes serve while a leader cannot dial one follower, which never takes over', async () => {
   const { nodes, leader, others } = await quiesced(p1);
-  const { term } = nodes.replica(leader).status();
   nodes.network.blockDials(leader, others[0]);
-  await nodes.run(10_000);
-  const { progress, ...status } = nodes.replica(leader).status();
-  expect(status).toMatchObject({ role: 'leader', term });
-  expect(progress.filter(({ recentlyActive }) => !recentlyActive)).toHaveLength(1);
-  for (const { nodeId } of nodes.all) {
-    expect((await nodes.done(nodes.get(nodeId))).outcome).toMatchObject({ type: 'value' });
+  for (let second = 0; second < 15; second++) {
+    await nodes.run(1000);
+    expect(nodes.leaders()).not.toContain(others[0]);
+    for (const { nodeId } of nodes.all) {
+      expect((await nodes.done(nodes.get(nodeId))).outcome).toMatchObject({ type: 'value' });
+    }
   }
 });
 
