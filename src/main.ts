@@ -15,7 +15,7 @@ import { limitBufferPool } from './base/buffer-pool.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';
 import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-notice.ts';
-import type { WaitingServer } from './server/http/server/waiting-server.ts';
+import { reportingWaits, type StartupWaits } from './server/http/server/startup-waits.ts';
 import type { Logger } from './base/logger.ts';
 import type { Metrics } from './server/metrics/metrics.ts';
 import type { StorageMeter } from './core/ports/meters.ts';
@@ -49,14 +49,19 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
   const nodeModule = import('./server/node/node.ts');
   const joinModule = import('./cli/cluster/join.ts');
   const ask =
-    (onRemoved: () => void): NodeOptions['askToJoin'] =>
+    (waits: StartupWaits): NodeOptions['askToJoin'] =>
     async (addresses, { http, peer }) => {
       const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
-      const onWaiting = (reason: string): void => (findRemovalNotice(reason) ? onRemoved() : logger.info(reason));
+      const onWaiting = (reason: string): void => {
+        if (findRemovalNotice(reason)) return waits.onWaiting(removalAdvice(config.nodeId));
+        logger.info(reason);
+        waits.onJoining(reason);
+      };
+      waits.onJoining(`waiting to join: a member must respond, and then reach this node at ${peer}`);
       await (await joinModule).askToJoin({ config: own, addresses, onWaiting, onRisk: (risk) => logger.warn(risk) });
     };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
-    reportingWaits({ config, certificates, logger }, async (onWaiting) =>
+    reportingWaits({ config, certificates, logger, clock: systemClock }, async (waits) =>
       (await nodeModule).startNode({
         config,
         advertiseOrigins,
@@ -65,8 +70,8 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
         logger,
         auditLogger,
         joinAt,
-        askToJoin: ask(() => onWaiting(removalAdvice(config.nodeId))),
-        onWaiting,
+        askToJoin: ask(waits),
+        onWaiting: waits.onWaiting,
         meter,
         figures: processFigures({ version: version(), certificates, counters: () => metrics?.counters() }),
         activity: () => metrics?.activity(),
@@ -158,23 +163,6 @@ async function openCertificates(config: NodeStart['config'], logger: Logger): Pr
   if (config.tls.http === 'off' && config.tls.peer === 'off') return undefined;
   const { Certificates } = await import('./network/sockets/certificates.ts');
   return Certificates.open({ config, clock: systemClock, logger });
-}
-
-/** Runs `start`, and reports what it waits for in the log and on `/readyz`. The HTTP port is free again afterwards. */
-async function reportingWaits(
-  { config, certificates, logger }: Pick<NodeOptions, 'config' | 'certificates' | 'logger'>,
-  start: (onWaiting: (reason: string) => void) => Promise<RunningNode>,
-): Promise<RunningNode> {
-  const waiting: { reason: string; server?: Promise<WaitingServer> } = { reason: '' };
-  const node = await start((reason) => {
-    logger.warn(reason);
-    waiting.reason = reason;
-    waiting.server ??= import('./server/http/server/waiting-server.ts').then(({ startWaitingServer }) =>
-      startWaitingServer({ config, certificates, logger, reason: () => waiting.reason }),
-    );
-  });
-  await (await waiting.server)?.close();
-  return node;
 }
 
 /** Prints one line. Only a bug gets a stack trace, because its message alone would not locate it. */

@@ -102,7 +102,7 @@ spec:
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
-          # After a reboot, a node verifies all of its files before it listens.
+          # A node responds within seconds, also while it verifies its files. An overloaded machine can take longer.
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }
             periodSeconds: 5

@@ -117,6 +117,30 @@ describe('a node refuses to start', () => {
 });
 
 describe('a node that was started', () => {
+  it('serves health checks while no member responds to its request to join', async () => {
+    const [absent] = await freePorts(1);
+    const node = start([
+      'start',
+      ...at(2, 3),
+      ...inside('joining'),
+      '--node-id',
+      'n4',
+      '--join',
+      `http://127.0.0.1:${absent}`,
+    ]);
+    const get = async (path: string): Promise<string> => {
+      const response = await fetch(`http://127.0.0.1:${ports[2]}${path}`);
+      return `${response.status} ${await response.text()}`;
+    };
+    try {
+      await expect.poll(() => get('/readyz'), { timeout: 60_000 }).toMatch(/^503 .*waiting to join: /);
+      expect(await get('/livez')).toMatch(/^200/);
+    } finally {
+      node.child.kill('SIGTERM');
+    }
+    expect((await node.finished).code).toBe(0);
+  });
+
   it('prints one line on stdout, and only logs on stderr', async () => {
     expect(running.stdout()).toBe(`ready nodeId=n1 http=http://127.0.0.1:${ports[0]}\n`);
     expect(said(running.stderr())).toEqual([]);

@@ -1,4 +1,4 @@
-/** Holds the HTTP port of a node that waits to rejoin or was removed, so that probes and clients learn why. */
+/** Holds the HTTP port of a node that cannot start yet or was removed, so that probes and clients learn why. */
 import { problem, problemContentType } from '../../../api/errors.ts';
 import type { Config } from '../../../config/config.ts';
 import { assert } from '../../../base/assert.ts';
@@ -51,8 +51,7 @@ export async function startWaitingServer(options: {
       }
       if (path === '/livez') return send(200, { status: 'ok', nodeId });
       if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
-      const state = reason() === removalAdvice(nodeId) ? 'was removed from' : 'is waiting to rejoin';
-      const detail = `Node ${nodeId} ${state} its cluster. Use another node, or see GET /readyz for the cause.`;
+      const detail = `Node ${nodeId} ${stateOf(nodeId, reason())}. Use another node, or see GET /readyz for the cause.`;
       const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
       const cursor = eventSourceCursor(request);
       if (cursor === undefined) send(503, refusal, problemContentType);
@@ -70,7 +69,7 @@ export async function startWaitingServer(options: {
   assert(acceptor === undefined || readByNode !== undefined, 'Node lets TLS precede its HTTP parser');
   server.maxConnections = connectionsMax;
   server.timeout = idleTimeoutMs;
-  server.on('error', (error) => logger.warn({ err: error }, 'cannot serve health checks while waiting to rejoin'));
+  server.on('error', (error) => logger.warn({ err: error }, 'cannot serve health checks while the node starts'));
   await listen(server, config.http).catch(() => undefined);
   return {
     close: () =>
@@ -80,4 +79,10 @@ export async function startWaitingServer(options: {
         server.closeAllConnections();
       }),
   };
+}
+
+function stateOf(nodeId: string, reason: string): string {
+  if (reason === removalAdvice(nodeId)) return 'was removed from its cluster';
+  if (reason.startsWith('starting')) return 'is starting';
+  return reason.startsWith('waiting to join') ? 'is waiting to join a cluster' : 'is waiting to rejoin its cluster';
 }
