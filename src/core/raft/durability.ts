@@ -35,6 +35,10 @@ export class Durability {
   #truncateFrom: LogIndex | undefined;
   #compactThrough: LogIndex | undefined;
   #waitedTicks = 0;
+  /** Since the newest term or vote was handed out, and what the last two took to become durable. */
+  #voteWaitedTicks = 0;
+  #lastVoteTicks = 0;
+  #voteTicks = 0;
   #handedOutIndex: LogIndex;
   #durableIndex: LogIndex;
   #handedOut: HardState;
@@ -108,7 +112,14 @@ export class Durability {
   }
 
   tick(): void {
-    if (this.#isOutstanding()) this.#waitedTicks += 1;
+    if (!this.#isOutstanding()) return;
+    this.#waitedTicks += 1;
+    this.#voteWaitedTicks += 1;
+  }
+
+  /** Ticks that this disk needs for a term or vote: the shorter of the last two, so that one stall does not count. */
+  get voteTicks(): number {
+    return this.#voteTicks;
   }
 
   /** Ticks for which storage has had a pending write and completed none. 0 if no write is pending. */
@@ -144,7 +155,10 @@ export class Durability {
     this.#truncateFrom = undefined;
     this.#compactThrough = undefined;
     this.#handedOutIndex = (this.#handedOutIndex + entries.length) as LogIndex;
-    if (changed) this.#handedOut = hardState;
+    if (changed) {
+      this.#handedOut = hardState;
+      this.#voteWaitedTicks = 0;
+    }
     this.#newestLastIndex = this.#handedOutIndex;
     this.#newestTruncatedSince = false;
     return persist;
@@ -163,7 +177,11 @@ export class Durability {
       sequence === this.#sequence ? this.#newest() : (this.#earlier.shift() as PendingWrite);
     this.#completedSequence = sequence;
     this.#waitedTicks = 0;
-    if (this.#durable !== hardState) this.#durable = hardState;
+    if (this.#durable !== hardState) {
+      this.#durable = hardState;
+      this.#voteTicks = Math.min(this.#lastVoteTicks, this.#voteWaitedTicks);
+      this.#lastVoteTicks = this.#voteWaitedTicks;
+    }
     this.#durableIndex = Math.max(this.#durableIndex, lastIndex) as LogIndex;
     return hardState.currentTerm === currentTerm && !truncatedSince ? messagesAfterPersist : emptyList();
   }

@@ -24,6 +24,9 @@ import {
   type VoteResponse,
 } from './types.ts';
 
+/** The candidate's and a voter's write, each of which may wait for a sync that has begun before it. */
+const syncsPerElection = 4;
+
 /** Starts a pre-vote. Does nothing on a leader or a non-voter. */
 export function campaign(member: Member): void {
   if (!mayCampaign(member)) return;
@@ -108,7 +111,19 @@ export function defersCampaign({ isShuttingDown, membership }: Member): boolean 
 
 function ticksUntilCampaign(member: Member): number {
   const { electionTimeout, limits } = member;
-  return defersCampaign(member) ? electionTimeout + limits.electionTicksMax : electionTimeout;
+  return electionTimeout + (defersCampaign(member) ? limits.electionTicksMax : 0) + ticksForVotes(member);
+}
+
+/**
+ * An election needs a write on the candidate and then one on the voters. If those outlast the election timeout, each
+ * campaign would cancel the one before it. So a member waits longer for an election that is in progress, by what its own
+ * disk takes. The loss of a leader is noticed as soon as ever, and safety does not depend on any timeout.
+ */
+function ticksForVotes(member: Member): number {
+  const { voteTicks } = member.durability;
+  // A tick may fall within the fastest write.
+  if (voteTicks <= 1 || member.role.name === 'preCandidate' || leaderOf(member) !== noReplica) return 0;
+  return syncsPerElection * voteTicks;
 }
 
 /**

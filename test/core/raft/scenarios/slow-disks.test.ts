@@ -237,3 +237,23 @@ test('a write is not acknowledged if all members crash before it is durable on a
   network.pass(2);
   for (const id of [1, 2, 3]) expect(network.appliedTexts(id)).toEqual(['next']);
 });
+
+test.each([3, 5])('%i members elect a leader although each write outlasts the election timeout', (size) => {
+  const network = new Network({ voters: Array.from({ length: size }, (_, at) => at + 1) });
+  const syncTicks = 2 * limits.electionTicksMax;
+  /** By member, the number of writes in the sync that is running. */
+  const syncing = new Map<number, number>();
+  for (const id of network.ids) network.member(id).diskHeld = true;
+  for (let tick = 1; tick <= 40 * syncTicks && network.leaders().length === 0; tick += 1) {
+    network.pass();
+    for (const id of network.ids.filter((one) => (tick + 7 * one) % syncTicks === 0)) {
+      const member = network.member(id);
+      const messages = Array.from({ length: syncing.get(id) ?? 0 }, () => member.completeWrite()).flat();
+      syncing.set(id, member.writes.length);
+      network.settle(id);
+      for (const message of messages) network.deliver(message);
+      network.run();
+    }
+  }
+  expect(network.leaders()).toHaveLength(1);
+});
