@@ -1,4 +1,5 @@
 /** Resuming a watch over HTTP: the largest cursors, and reconnects of a browser's EventSource. */
+import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { formatCursor, nameOf } from '../../../src/server/service/watch/cursor.ts';
 import type { WatchOutcome } from '../../../src/server/service/watch/hub.ts';
@@ -49,6 +50,50 @@ it.each([true, false])('limits the headers by the current partition count (fast 
   const partitions = Array.from({ length: 200 }, (_, at) => (at + 1) as PartitionId);
   vi.spyOn(FakeNode.prototype, 'partitions').mockReturnValue(partitions);
   expectProblem(await send(front.baseUrl, request), 'key_not_found');
+});
+
+describe.each([true, false])('after thousands of splits (fast path: %s)', (fastPath) => {
+  const partitions = Array.from({ length: 4096 }, (_, at) => (at + 1) as PartitionId);
+  const cursor = largestCursor(partitions);
+  const resume = `GET /v1/watch?from=${cursor} HTTP/1.1\r\nHost: a\r\nLast-Event-ID: ${cursor}\r\n\r\n`;
+
+  async function start(): Promise<void> {
+    front = await startFront({ limits: { fastPath } });
+    front.node.watchOutcome = ({ begin }) => {
+      begin().end({ type: 'shutting_down' });
+      return { type: 'watching', close: () => undefined };
+    };
+  }
+
+  function open(): Socket {
+    const { hostname, port } = new URL(front.baseUrl);
+    return connect(Number(port), hostname).on('error', () => undefined);
+  }
+
+  /** The start of the response, or nothing if the connection closes first. */
+  function statusLine(socket: Socket, request: string): Promise<string> {
+    socket.write(request);
+    return new Promise((resolve) => {
+      socket.once('data', (data) => resolve(data.toString().slice(0, 12))).once('close', () => resolve(''));
+    });
+  }
+
+  it('a watch resumes without a restart', async () => {
+    await start();
+    expect(await statusLine(open(), resume)).toBe('HTTP/1.1 431');
+    vi.spyOn(FakeNode.prototype, 'partitions').mockReturnValue(partitions);
+    expect(await statusLine(open(), resume)).toBe('HTTP/1.1 200');
+  });
+
+  it('a connection from before them is closed instead of refusing the watch for good', async () => {
+    await start();
+    const socket = open();
+    // This is too large for the fast path, so Node's parser takes the connection.
+    const first = `HEAD /livez HTTP/1.1\r\nHost: a\r\nX-Large: ${'x'.repeat(16_340)}\r\n\r\n`;
+    expect(await statusLine(socket, first)).toBe('HTTP/1.1 200');
+    vi.spyOn(FakeNode.prototype, 'partitions').mockReturnValue(partitions);
+    expect(await statusLine(socket, resume)).toBe('');
+  });
 });
 
 describe('an EventSource', () => {

@@ -13,6 +13,8 @@ export function refuseBrokenRequest(options: {
   readonly error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer };
   readonly connection: Connection;
   readonly host: ExchangeHost;
+  /** The connection closes after the earlier responses, without an error. */
+  readonly isSilent?: boolean;
 }): void {
   const { error, connection, host } = options;
   const { socket } = connection;
@@ -25,6 +27,7 @@ export function refuseBrokenRequest(options: {
     socket.destroy();
     return;
   }
+  if (options.isSilent === true) return connection.afterQueuedResponses(() => socket.destroySoon());
   connection.allowedOrigin = allowedOriginIn(error.rawPacket, host.corsOrigins) ?? connection.allowedOrigin;
   endWith(description, connection, host);
 }

@@ -14,6 +14,8 @@ export class Connection {
   readonly principal: ConnectionPrincipal;
   /** The fast path's reader. Undefined once Node's parser has taken over. */
   direct: DirectConnection | undefined;
+  /** The header limit with which Node's parser has taken over. */
+  parserBytesMax = Infinity;
   /** The last request has arrived. Any further ones are dropped. */
   closing = false;
   /** The latest request whose body is streamed. It has a timeout of its own (`parse/upload.ts`). */

@@ -1,6 +1,6 @@
 /**
  * The size limit of the request line and headers: `limits.headerBytesMax`, plus room for watch cursors. A split makes
- * cursors longer, but the limit of Node's parser is fixed when the server starts. So the parser gets room for later
+ * cursors longer, but the limit of Node's parser is fixed when it takes a connection. So the parser gets room for later
  * splits, and each request is checked here against the current partition count.
  */
 import { failure, type Failure } from '../failure.ts';
@@ -9,7 +9,7 @@ import { cursorAllowanceBytes } from '../watch-resume.ts';
 import type { RequestHead } from './carrier.ts';
 
 /** Room for the largest partition count would let every connection buffer over 200 KiB of headers. */
-const splitsPerStartMax = 256;
+const splitsPerConnectionMax = 256;
 
 export const headersTooLarge = {
   code: 'headers_too_large',
@@ -17,7 +17,12 @@ export const headersTooLarge = {
 } as const;
 
 export function parserHeaderBytesMax({ config, kv }: HttpContext): number {
-  return config.limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splitsPerStartMax);
+  return config.limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount() + splitsPerConnectionMax);
+}
+
+/** Whether a parser with this limit may refuse a request that is valid by now. */
+export function isOutgrown({ config, kv }: HttpContext, parserBytesMax: number): boolean {
+  return parserBytesMax < config.limits.headerBytesMax + cursorAllowanceBytes(kv.partitionCount());
 }
 
 export function checkHeaderSize(

@@ -26,7 +26,7 @@ import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { HttpContext } from '../http-context.ts';
 import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
-import { checkHeaderSize, parserHeaderBytesMax } from './header-limit.ts';
+import { checkHeaderSize, isOutgrown, parserHeaderBytesMax } from './header-limit.ts';
 import { addMapHints } from './map-hints.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestObserver } from './request-observer.ts';
@@ -320,7 +320,7 @@ class Listener implements ExchangeHost {
   #read(accepted: Socket, readByNode: ((socket: Socket) => void) | undefined): void {
     const { limits } = this.#context.config;
     if (!limits.fastPath || readByNode === undefined) {
-      this.#track(accepted);
+      this.#limitParser(this.#track(accepted));
       return readByNode?.(accepted);
     }
     const direct = new DirectConnection({
@@ -329,11 +329,18 @@ class Listener implements ExchangeHost {
       serve: (request, response) => this.#accept({ request, response }, connection, false),
       leaveToNode: () => {
         connection.direct = undefined;
+        this.#limitParser(connection);
         readByNode(direct.socket);
       },
     });
     const connection = this.#track(direct.socket);
     connection.direct = direct;
+  }
+
+  /** Node reads this property of the server whenever its parser takes a connection. */
+  #limitParser(connection: Connection): void {
+    connection.parserBytesMax = parserHeaderBytesMax(this.#context);
+    Object.assign(this.server, { maxHeaderSize: connection.parserBytesMax });
   }
 
   #listen(): void {
@@ -352,8 +359,10 @@ class Listener implements ExchangeHost {
       const connection = this.#connections.get(socket as Socket);
       // Node reports its timeout for the whole request once, and goes on reading if nothing is done about it.
       if (error.code === noRequestError.code && connection?.upload?.isFinished === false) return;
-      if (connection === undefined) socket.destroy();
-      else refuseBrokenRequest({ error, connection, host: this });
+      if (connection === undefined) return void socket.destroy();
+      // A 431 would end a watch for good. A client whose old connection closes tries a new one, with the current limit.
+      const isSilent = error.code === 'HPE_HEADER_OVERFLOW' && isOutgrown(this.#context, connection.parserBytesMax);
+      refuseBrokenRequest({ error, connection, host: this, isSilent });
     });
     server.on('drop', () => this.#connectionRefused());
   }
