@@ -59,7 +59,7 @@ import type {
   WriteOptions,
 } from './options.ts';
 import { confirmBackup } from './admin/backup.ts';
-import { abortRestore, abortTimeoutMsDefault, restore } from './admin/restore.ts';
+import { abortRestore, abortTimeoutMsDefault, abortWhileProgressing, restore } from './admin/restore.ts';
 import { bytesOf, ownBytes } from './calls/request-parts.ts';
 import { withoutAfter } from './keys/key-range.ts';
 import { readPage } from './keys/page.ts';
@@ -502,12 +502,17 @@ export class Store {
 
   /**
    * Deletes the keys that an unfinished restore has imported, and reopens the cluster. Returns false if no restore was
-   * unfinished. The default timeout is 30 minutes.
+   * unfinished. Without `timeoutMs`, it gives up only if no key is deleted for 30 minutes.
    */
   async abortRestore(options: CallOptions = {}): Promise<boolean> {
     optionCheckers.abortRestore.check(options);
     const { timeoutMs = abortTimeoutMsDefault } = options;
-    return abortRestore(this.#connection.caller, this.#connection.limits({ ...options, timeoutMs }));
+    const abort = (): Promise<boolean> =>
+      abortRestore(this.#connection.caller, this.#connection.limits({ ...options, timeoutMs }));
+    if (options.timeoutMs !== undefined) return abort();
+    const countKeys = async (): Promise<number> =>
+      (await this.status(options)).partitions.reduce((sum, { keys }) => sum + (keys ?? Infinity), 0);
+    return abortWhileProgressing(abort, { timeoutMs, countKeys });
   }
 
   /**

@@ -56,6 +56,26 @@ export async function abortRestore(caller: Caller, limits: CallLimits): Promise<
   return (jsonOf(response, 'unknown') as Documented<'restoreAborted', { aborted: boolean }>).aborted;
 }
 
+/** Repeats an abort that has used up `timeoutMs`, for as long as the cluster's keys keep getting fewer. */
+export async function abortWhileProgressing(
+  abort: () => Promise<boolean>,
+  { timeoutMs, countKeys }: { readonly timeoutMs: number; readonly countKeys: () => Promise<number> },
+): Promise<boolean> {
+  for (let keysBefore = Infinity; ;) {
+    const startedAtMs = performance.now();
+    try {
+      // The node continues after a timeout, so the earlier call may have done the rest.
+      return (await abort()) || keysBefore < Infinity;
+    } catch (error) {
+      // A timer may fire a little early.
+      if (performance.now() - startedAtMs < 0.99 * timeoutMs) throw error;
+      const keys = await countKeys().catch(() => Infinity);
+      if (keys >= keysBefore) throw error;
+      keysBefore = keys;
+    }
+  }
+}
+
 function chunksOf(source: unknown): AsyncIterable<unknown> | Iterable<unknown> {
   if (isUint8Array(source)) {
     const count = Math.ceil(source.length / sliceBytes);

@@ -11,6 +11,7 @@ export const backup = section('Limits on the backups that this node serves.', {
     default: 6 * hourMs,
     range: [100, 7 * dayMs],
     public: true,
-    description: 'Time limit for one backup, during which leaders retain overwritten data.',
+    description:
+      'Time limit for one backup, during which leaders retain overwritten data. At its default, it restarts with each page.',
   }),
 });

@@ -2,7 +2,7 @@
 import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
 import type { BackupContent } from '../../../api/backup/writer.ts';
 import { ByteRate } from '../../../base/byte-rate.ts';
-import type { Config } from '../../../config/config.ts';
+import { defaults, type Config } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Refusal } from '../refusal.ts';
 import type { TakenCut } from './backup-service.ts';
@@ -30,21 +30,22 @@ export class RunningBackup implements BackupContent {
   readonly ended: Promise<string | undefined>;
   readonly #options: RunningBackupOptions;
   readonly #rate: ByteRate;
-  readonly #cancelTimeout: () => void;
+  #cancelTimeout: () => void = () => undefined;
   #cancelWait: () => void = () => undefined;
   #resolveEnded: (failure: string | undefined) => void = () => undefined;
   #failure: string | undefined;
+  #hasEnded = false;
   #leasedKeys = 0;
 
   constructor(options: RunningBackupOptions) {
     const { header, clock, limits } = options;
-    const { bytesPerSecondMax, timeoutMs } = limits;
+    const { bytesPerSecondMax } = limits;
     this.#options = options;
     this.header = header;
     this.batches = this.#readAll();
     this.ended = new Promise((resolve) => (this.#resolveEnded = resolve));
     this.#rate = new ByteRate(clock, { bytesPerSecondMax, burstBytes: bytesPerSecondMax / 10 });
-    this.#cancelTimeout = clock.after(timeoutMs, () => this.fail(`It exceeded backup.timeoutMs (${timeoutMs} ms).`));
+    this.#startTimeout();
   }
 
   readonly leasedKeys = (): number => this.#leasedKeys;
@@ -59,7 +60,20 @@ export class RunningBackup implements BackupContent {
     this.#end(reason);
   }
 
+  #startTimeout(): void {
+    const { clock, limits } = this.#options;
+    const { timeoutMs } = limits;
+    this.#cancelTimeout();
+    this.#cancelTimeout = clock.after(timeoutMs, () => this.fail(`It exceeded backup.timeoutMs (${timeoutMs} ms).`));
+  }
+
+  /** The default must suit any size, so it limits only a stall. An operator's own limit covers the whole backup. */
+  #advanced(): void {
+    if (!this.#hasEnded && this.#options.limits.timeoutMs === defaults.backup.timeoutMs) this.#startTimeout();
+  }
+
   #end(failure: string | undefined): void {
+    this.#hasEnded = true;
     this.#cancelTimeout();
     this.#cancelWait();
     this.#options.cut.release();
@@ -88,6 +102,7 @@ export class RunningBackup implements BackupContent {
       seen += pageKeys;
       this.#leasedKeys += leased;
       from = page.next;
+      this.#advanced();
       yield records;
     }
     // A backup that silently lacks keys would be worse than none.
