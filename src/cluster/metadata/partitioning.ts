@@ -224,15 +224,16 @@ export class Partitioning {
     return unlessSplitting({ blockedBy, notice });
   }
 
-  /** The widest partitions. If a stalled move holds up each of them, the later splits that the count needs follow. */
+  /** The widest partitions. If a stalled move or split holds up each, the later splits that the count needs follow. */
   #nextToSplit(cluster: Cluster, { hasStalledMove }: GrowOptions): readonly PartitionDescriptor[] {
-    const { map, clock, config } = this.#ports;
+    const { map, splits, clock, config } = this.#ports;
+    const isHeldUp = (id: PartitionId): boolean => hasStalledMove(id) || splits.isStalled(id);
     const widest = widestPartitions(cluster);
-    if (!widest.every(({ id }) => hasStalledMove(id))) return widest;
+    if (!widest.every(({ id }) => isHeldUp(id))) return widest;
     // The plan is too expensive for every pass.
     this.#countCheckAt = clock.monotonicMs() + config.placement.idleStepMs;
     const planned = new Set(planSplits({ ...cluster, map }, this.#target(cluster)).map(({ partition }) => partition));
-    return [...widest, ...map.partitions.filter(({ id }) => planned.has(id) && !hasStalledMove(id))];
+    return [...widest, ...map.partitions.filter(({ id }) => planned.has(id) && !isHeldUp(id))];
   }
 
   async #growBySize(cluster: Cluster, options: GrowOptions): Promise<Holdup> {

@@ -67,6 +67,12 @@ export class Splits {
     return this.unfinished().filter(({ child }) => this.#progress.get(child)?.headway.isStalled !== true);
   }
 
+  /** Whether the partition takes part in a split that has come no further for long. */
+  isStalled(id: PartitionId): boolean {
+    const split = this.of(id);
+    return split !== undefined && this.#progress.get(split.child)?.headway.isStalled === true;
+  }
+
   /** The unfinished split in which the partition takes part. */
   of(id: PartitionId): SplitRecord | undefined {
     return this.unfinished().find(({ parent, child }) => parent === id || child === id);

@@ -6,57 +6,67 @@
  */
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { Narrow } from '../../core/kv/commands/split.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
 import type { ChildState } from './child-calls.ts';
 import type { Copy } from './copy.ts';
 import { AttemptFailed, type Parent } from './parent.ts';
 
-/** Each pause ends after this long. The limit doubles after every failure, so that a slow cluster can split too. */
+/**
+ * A pause gets this long, and the time of its commits. The limit doubles after every failure, so that a split ends even
+ * if the last commits were no guide to the next ones.
+ */
 const pauseMsMin = 200;
-const pauseMsMax = 1600;
+const pauseMsMax = 60_000;
+/** A failed pause of this length is reported. */
+const longPauseMs = 1600;
 
-/** Between distant nodes, a pause also gets the round trips of a commit and of two loads into the child. */
+/** The writes in flight and two loads into the child. Each may wait for a sync that has begun before it. */
+const pauseCommits = 4;
+/** Between distant nodes, the same in round trips. */
 const pauseRoundTrips = 5;
-/** The wait before it gets those of a transaction, or of a lease's cleanup in other partitions. */
+/** The wait before the pause gets the time of a transaction, or of a lease's cleanup in other partitions. */
+const workCommits = 6;
 const workRoundTrips = 12;
 
 interface HandOverLimits {
   /** For the transactions and cleanups in progress. */
   readonly workMs: number;
   readonly pauseMs: number;
-  readonly isLongest: boolean;
 }
 
-/** After a failure, writes run this many times as long as they were paused. */
+/** After a failure, writes run this many times as long as they were held up. */
 const restFactor = 4;
 
 const pollMs = 5;
 const stalledPollMs = 200;
+const leaderPollMs = 100;
 
 /** Resolves once the parent has applied the entry. */
 export async function handOver(parent: Parent, copy: Copy): Promise<void> {
   for (let baseMs = pauseMsMin; ; baseMs = Math.min(pauseMsMax, 2 * baseMs)) {
     await copy.approach();
-    const roundTripMs = parent.ports.farthestMs();
-    const limits = {
-      workMs: baseMs + workRoundTrips * roundTripMs,
-      pauseMs: baseMs + pauseRoundTrips * roundTripMs,
-      isLongest: baseMs === pauseMsMax,
-    };
+    const { clock, farthestMs } = parent.ports;
+    const { commitMs } = parent.stepTime;
+    const limitMs = (commits: number, roundTrips: number): number =>
+      Math.round(Math.min(pauseMsMax, baseMs + Math.max(commits * commitMs, roundTrips * farthestMs())));
+    const limits = { workMs: limitMs(workCommits, workRoundTrips), pauseMs: limitMs(pauseCommits, pauseRoundTrips) };
+    const startedAt = clock.monotonicMs();
     if (await maybeNarrow(parent, copy, limits)) return;
     copy.meter.turnOff();
-    await rest(parent, copy, limits);
+    await rest(parent, copy, Math.max(pauseMsMin, Math.min(limits.pauseMs, clock.monotonicMs() - startedAt)));
     // The writes in flight may be what outlasted the pause. They drain during the approach.
     copy.meter.allow(0);
   }
 }
 
 /** Work that has outlasted a pause is probably stalled, and until it ends another pause would only delay clients. */
-async function rest(parent: Parent, copy: Copy, { pauseMs, isLongest }: HandOverLimits): Promise<void> {
+async function rest(parent: Parent, copy: Copy, pauseMs: number): Promise<void> {
   const { split } = parent.leadership.replica;
   const { clock } = parent.ports;
   const stalled = new Set(split.unfinished(copy.child));
   const endsAt = clock.monotonicMs() + restFactor * pauseMs;
-  const tooSlow = isLongest ? `the last writes were not copied within a pause of ${pauseMs} ms` : undefined;
+  const tooSlow =
+    pauseMs >= longPauseMs ? `the last writes were not copied within a pause of ${Math.round(pauseMs)} ms` : undefined;
   for (;;) {
     const awaited = split.unfinished(copy.child).find((work) => stalled.has(work));
     parent.status.setObstacle('step', awaited === undefined ? tooSlow : `waiting for ${awaited}`);
@@ -77,7 +87,7 @@ async function maybeNarrow(parent: Parent, copy: Copy, { workMs, pauseMs }: Hand
       if (clock.monotonicMs() >= endsAt) return false;
       await parent.wait(pollMs);
     }
-    pause = pauseWrites(parent, pauseMs, undefer);
+    pause = pauseWrites(parent, copy.child.partition, pauseMs, undefer);
     if (!(await pause.applied)) return false;
     parent.leadership.check();
     // This load also shows that the child has a leader, just before its range depends on it.
@@ -86,7 +96,8 @@ async function maybeNarrow(parent: Parent, copy: Copy, { workMs, pauseMs }: Hand
     // Safety: these checks, the choice of the index and the proposal are one synchronous step.
     if (!copy.isCaughtUp || replica.split.unfinished(copy.child).length > 0) return false;
     const body = encodeCommand({ type: 'split', ...narrowing(copy, child, replica.machineState().appliedIndex + 1) });
-    const proposed = replica.split.proposeFirst(body, parent.deadline());
+    // A timeout would cost the whole copy, and the end of the leadership ends this wait too.
+    const proposed = replica.split.proposeFirst(body, clock.monotonicMs() + pauseMsMax);
     pause.end();
     const outcome = await proposed;
     parent.leadership.check();
@@ -114,8 +125,8 @@ interface Pause {
   readonly end: () => void;
 }
 
-/** It ends by itself after `pauseMs`, and at once if a backup holds the writes. */
-function pauseWrites({ leadership, ports }: Parent, pauseMs: number, onEnd: () => void): Pause {
+/** It ends by itself after `pauseMs`, when the parent or the child loses its leader, and at once during a backup's hold. */
+function pauseWrites({ leadership, ports }: Parent, child: PartitionId, pauseMs: number, onEnd: () => void): Pause {
   let settle: (isApplied: boolean) => void = () => undefined;
   const applied = new Promise<boolean>((resolve) => (settle = resolve));
   const resume = leadership.replica.writeHold.begin((held) => {
@@ -130,6 +141,15 @@ function pauseWrites({ leadership, ports }: Parent, pauseMs: number, onEnd: () =
     settle(false);
     onEnd();
   };
-  const cancelTimer = ports.clock.after(resume === undefined ? 0 : pauseMs, end);
+  const { clock, replicas } = ports;
+  const endsAt = clock.monotonicMs() + (resume === undefined ? 0 : pauseMs);
+  const childTerm = (): number | undefined => replicas.replica(child)?.leader()?.term;
+  const termAtStart = childTerm();
+  const poll = (): void => {
+    const leftMs = endsAt - clock.monotonicMs();
+    if (leftMs <= 0 || !leadership.replica.leads || childTerm() !== termAtStart) end();
+    else cancelTimer = clock.after(Math.min(leftMs, leaderPollMs), poll);
+  };
+  let cancelTimer = clock.after(resume === undefined ? 0 : leaderPollMs, poll);
   return { applied, isOver: () => isOver, end };
 }

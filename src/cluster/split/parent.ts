@@ -11,12 +11,14 @@ import type { NodeLevels } from '../features/node-levels.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { Blocked, ChildCalls, ChildState, ChildStep } from './child-calls.ts';
-import type { Leadership } from './leadership.ts';
+import type { Leadership, LeadershipPorts } from './leadership.ts';
 import { SplitProgress } from './progress.ts';
 import type { SpareSpace } from './space.ts';
+import { StepTime } from './step-time.ts';
 
 export interface ParentPorts {
   readonly children: ChildCalls;
+  readonly replicas: Pick<LeadershipPorts['replicas'], 'replica'>;
   readonly members: Pick<GroupMembers, 'view'>;
   readonly map: Pick<LiveMap, 'forming' | 'created' | 'partition'>;
   readonly levels: Pick<NodeLevels, 'active'>;
@@ -31,6 +33,7 @@ export interface ParentPorts {
   /** Paces the reads of all splits on this node. */
   readonly rate: ByteRate;
   readonly limits: {
+    /** A step gets more where that proves too little. */
     readonly stepTimeoutMs: number;
     /** One read of the parent's rows takes `pagesPerRead` times `pageBytes`. */
     readonly pageBytes: number;
@@ -59,18 +62,20 @@ export class Parent {
   readonly leadership: Leadership;
   readonly ports: ParentPorts;
   readonly status: SplitProgress;
+  readonly stepTime: StepTime;
   readonly #interruptions: (() => boolean)[] = [];
 
   constructor(leadership: Leadership, ports: ParentPorts) {
     this.leadership = leadership;
     this.ports = ports;
+    this.stepTime = new StepTime(ports.limits.stepTimeoutMs);
     this.status = new SplitProgress(ports.clock, (blockedBy) =>
       ports.logger.warn({ partition: leadership.partition, blockedBy }, 'a split is blocked'),
     );
   }
 
   deadline(): number {
-    return this.ports.clock.monotonicMs() + this.ports.limits.stepTimeoutMs;
+    return this.ports.clock.monotonicMs() + this.stepTime.timeoutMs;
   }
 
   /** Runs `work`, and ends it at its next wait once `isOver` returns true. Returns whether it ran to its end. */
@@ -122,15 +127,16 @@ export class Parent {
 
   /** Proposes a step to the parent until it is applied. */
   propose(step: SplitStep): Promise<SplitResult> {
-    return this.retry<SplitResult>(async () => {
+    const proposeOnce = async (): Promise<SplitResult | Blocked> => {
       const result = await this.leadership.propose(encodeCommand({ type: 'split', ...step }), this.deadline());
       return result.type === 'failed' ? { type: 'blocked', detail: result.detail } : result;
-    });
+    };
+    return this.retry(() => this.#timed(proposeOnce()));
   }
 
   /** Sends a step to the child until it is applied. */
   send(child: PartitionId, step: ChildStep): Promise<ChildState> {
-    return this.retry(() => this.#sendOnce(child, step, this.deadline()));
+    return this.retry(() => this.#timed(this.#sendOnce(child, step, this.deadline())));
   }
 
   /**
@@ -138,10 +144,12 @@ export class Parent {
    * after those before it. Returns the state after the last step, or after the first that is refused even then.
    */
   async sendAll(child: PartitionId, steps: readonly ChildStep[]): Promise<ChildState> {
-    const { stepTimeoutMs } = this.ports.limits;
-    const replies = steps.map((step, at) => this.#sendOnce(child, step, this.deadline() + (at * stepTimeoutMs) / 4));
+    const { timeoutMs } = this.stepTime;
+    const replies = steps.map((step, at) => this.#sendOnce(child, step, this.deadline() + (at * timeoutMs) / 4));
     for (let at = 0; ; at += 1) {
-      const reply = await (replies[at] as Promise<ChildState | Blocked>);
+      const pending = replies[at] as Promise<ChildState | Blocked>;
+      // The later steps also wait for those before them.
+      const reply = await this.#checking(at === 0 ? this.#timed(pending) : pending);
       this.check();
       this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
       const state = !isBlocked(reply) && reply.accepted ? reply : await this.send(child, steps[at] as ChildStep);
@@ -153,11 +161,35 @@ export class Parent {
 
   async retry<Reply extends { readonly type: string }>(call: () => Promise<Reply | Blocked>): Promise<Reply> {
     for (;;) {
-      const reply = await call();
+      const reply = await this.#checking(call());
       this.check();
       this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
       if (!isBlocked(reply)) return reply;
       await this.wait(retryMs);
+    }
+  }
+
+  /** Call it in the turn in which the commit was started. */
+  async #timed<Reply extends { readonly type: string }>(commit: Promise<Reply>): Promise<Reply> {
+    const { clock } = this.ports;
+    const startedAt = clock.monotonicMs();
+    const reply = await commit;
+    const tookMs = clock.monotonicMs() - startedAt;
+    if (isBlocked(reply)) this.stepTime.failed(tookMs);
+    else this.stepTime.succeeded(tookMs);
+    return reply;
+  }
+
+  /** A call may have a long timeout, which must not delay the end of the work. Its step may still be applied. */
+  async #checking<Reply>(call: Promise<Reply>): Promise<Reply> {
+    for (;;) {
+      let cancelTimer = (): void => undefined;
+      const waited = new Promise<undefined>((resolve) => {
+        cancelTimer = this.ports.clock.after(this.ports.limits.stepTimeoutMs, () => resolve(undefined));
+      });
+      const reply = await Promise.race([call, waited]).finally(cancelTimer);
+      if (reply !== undefined) return reply;
+      this.check();
     }
   }
 

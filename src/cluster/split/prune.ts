@@ -2,7 +2,8 @@
 import { containsKey } from '../../core/kv/range-record.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { GroupView } from '../admin/group-members.ts';
+import type { GroupView, MemberProgress } from '../admin/group-members.ts';
+import { Headway, type Marks } from '../metadata/headway.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import { OldRows, ratePollMs } from './old-rows.ts';
 import type { Parent } from './parent.ts';
@@ -12,36 +13,45 @@ const voterPollMs = 200;
 
 /** Long enough for a voter that is up. */
 const tightDiskWaitMs = 2000;
+/** Long enough for a voter that restarts. */
+const stalledWaitMs = 60_000;
 
 /**
  * Waits until every voter of the child has its log up to `index`.
  *
  * Safety: a forced recovery may have to continue the child from any of them. Until it has the rows, the parent's are
- * needed to fill it again. Only a disk that is about to refuse writes ends the wait early. The rows are then on a
- * majority, like every other write.
+ * needed to fill it again. The wait ends early only if a disk is about to refuse writes, or if the voters that lag have
+ * stopped catching up. The rows are then on a majority, like every other write.
  */
 export async function awaitVoters(parent: Parent, child: PartitionId, index: number): Promise<void> {
   const { clock } = parent.ports;
   const mayEndAt = clock.monotonicMs() + tightDiskWaitMs;
+  let headway = new Headway(clock);
   for (;;) {
     const view = await parent.ports.members.view(child, parent.deadline());
     parent.leadership.check();
-    const lagging = isUnanswered(view) ? 'a leader' : laggingVoter(view, index);
+    const voters = isUnanswered(view) ? [] : laggingVoters(view, index);
+    const lagging = isUnanswered(view) ? 'a leader' : voters[0] && view.configuration.hosts.get(voters[0].replicaId);
+    // No voter can catch up without a leader.
+    if (isUnanswered(view)) headway = new Headway(clock);
+    for (const voter of voters) headway.observe(marksOf(voter));
     parent.status.setObstacle(
       'step',
       lagging && `the moved rows are kept until ${lagging} has them in partition ${child}`,
     );
-    if (lagging === undefined) return;
+    if (lagging === undefined || headway.idleMs >= stalledWaitMs) return;
     if (parent.shortNode(parent.leadership.partition) !== undefined && clock.monotonicMs() >= mayEndAt) return;
     await parent.wait(voterPollMs);
   }
 }
 
-function laggingVoter({ configuration, progress }: GroupView, index: number): string | undefined {
-  const { voters, votersOutgoing, hosts } = configuration;
-  const isVoter = new Set([...voters, ...votersOutgoing]);
-  const lagging = progress.find(({ replicaId, matchIndex }) => isVoter.has(replicaId) && matchIndex < index);
-  return lagging && hosts.get(lagging.replicaId);
+function laggingVoters({ configuration, progress }: GroupView, index: number): readonly MemberProgress[] {
+  const isVoter = new Set([...configuration.voters, ...configuration.votersOutgoing]);
+  return progress.filter(({ replicaId, matchIndex }) => isVoter.has(replicaId) && matchIndex < index);
+}
+
+function marksOf({ replicaId, matchIndex, snapshot }: MemberProgress): Marks {
+  return { [`log of ${replicaId}`]: matchIndex, [`bytes of ${replicaId}`]: snapshot?.sentBytes ?? 0 };
 }
 
 /** The leader's lease timers drop the attachments of these keys, like those of any deleted key. */

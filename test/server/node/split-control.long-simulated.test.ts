@@ -1,5 +1,7 @@
 /** How the controller cancels splits, budgets their disk space, and orders them among the moves. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { ChildStep } from '../../../src/cluster/split/child-calls.ts';
+import { Parent } from '../../../src/cluster/split/parent.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import {
   addNode,
@@ -174,6 +176,19 @@ describe('disk space', () => {
     expect(await world.begin()).toBe('accepted');
     expect(await status(world)).toMatchObject({ blockedBy: undefined });
   });
+});
+
+test('a split that is stuck holds up no later split that the count needs', async () => {
+  const world = await SplitWorld.start({ partitions: 2 });
+  const isStuck = (child: PartitionId, step: ChildStep): boolean => step.step === 'reset' && child === 3;
+  const send = Object.getOwnPropertyDescriptor(Parent.prototype, 'send')!.value as Parent['send'];
+  const spy = vi.spyOn(Parent.prototype, 'send').mockImplementation(function (this: Parent, child, step) {
+    return isStuck(child, step) ? new Promise(() => undefined) : send.call(this, child, step);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await change(world, { type: 'set_partitions', count: 16 });
+  // The other partition is divided into eight.
+  await untilStatus(world, () => world.backend.partitions().length === 9);
 });
 
 describe('moves', () => {

@@ -42,11 +42,11 @@ export class SplitWorld {
   }
 
   /** Returns once the split is recorded, with the type of the outcome or the reason for a refusal. */
-  async begin(partition = 1): Promise<string> {
+  async begin(partition = 1, withinMs = 5000): Promise<string> {
     const admin = this.client.node.admin()!;
     const change = { type: 'split_partition', partition: partition as PartitionId } as const;
     const outcome = await this.client.done(
-      admin.changeCluster(change, { dryRun: false, deadlineAt: admin.nowMs() + 5000 }),
+      admin.changeCluster(change, { dryRun: false, deadlineAt: admin.nowMs() + withinMs }),
     );
     return 'detail' in outcome ? outcome.detail : outcome.type;
   }
