@@ -21,7 +21,7 @@ export interface ReplicaStatus {
   /** A leader's configuration. Earlier releases report none of the fields from here on. */
   readonly voters?: readonly NodeId[];
   readonly outgoingVoters?: readonly NodeId[];
-  /** The voters that do not keep up with this leader, do not respond to it, or are shutting down. */
+  /** The voters that do not keep up with this leader, or are shutting down. */
   readonly lagging?: readonly NodeId[];
   /** The voters that have not caught up with this leader since its election or their restart, as far as it knows. */
   readonly unconfirmed?: readonly NodeId[];

@@ -137,8 +137,7 @@ export class ReplicationWatch {
       const nodeId = replica.hostOf(follower.replicaId);
       if (nodeId === undefined) continue;
       const pace = (paces.get(follower.replicaId) ?? new FollowerPace()).at(follower, commitIndex);
-      const isSilent = pace === 'in_sync' && !follower.recentlyActive;
-      if (pace === 'lagging' || isSilent || this.#options.peers.leaving.has(nodeId)) lagging.push(nodeId);
+      if (pace === 'lagging' || this.#options.peers.leaving.has(nodeId)) lagging.push(nodeId);
       else if (pace === 'unconfirmed') unconfirmed.push(nodeId);
     }
     return {
