@@ -11,6 +11,10 @@ import { bytesOfRow, firstRow, readRows, rowsPerEntryMax, type RowCursor } from 
 /** Reads double up to this size while they find only new rows. It exceeds what clients can commit between two. */
 const pagesMax = 64;
 
+/** `pagesPerRead` reaches the rate if a read and its commit take this long. */
+const nearRoundMs = 125;
+const distanceFactorMax = 4;
+
 /** How often a reader should look at `isDue`. */
 export const ratePollMs = 10;
 
@@ -32,7 +36,7 @@ export class OldRows {
     this.#revision = revisionOf(incarnation, replica.range().revisionBase + appliedIndex);
     this.#logTime = Math.max(logTime, replica.logClock.now());
     this.#rowsExpected = Math.max(1, keys + remembered);
-    this.#pages = parent.ports.limits.pagesPerRead;
+    this.#pages = this.#pagesForRate();
   }
 
   get hasMore(): boolean {
@@ -57,16 +61,22 @@ export class OldRows {
   async read(): Promise<readonly SplitRow[]> {
     if (this.#cursor === undefined) return [];
     const { leadership, ports } = this.#parent;
-    const { pageBytes, pagesPerRead } = ports.limits;
+    const { pageBytes } = ports.limits;
     const size = { limit: this.#pages * rowsPerEntryMax, bytesMax: this.#pages * pageBytes };
     const page = await readRows(leadership, this.#cursor, size);
     this.#parent.check();
     const rows = page.rows.filter((row) => !this.#isNew(row));
     this.#cursor = page.next;
     this.#rowsRead += rows.length;
-    this.#pages = rows.length === 0 ? Math.min(pagesMax, 2 * this.#pages) : pagesPerRead;
+    this.#pages = rows.length === 0 ? Math.min(pagesMax, 2 * this.#pages) : this.#pagesForRate();
     if (rows.length > 0) this.#pay(rows.reduce((bytes, row) => bytes + bytesOfRow(row), 0));
     return rows;
+  }
+
+  /** The next read waits for the commit of this one's rows, so it also takes what the rate allows in a round trip. */
+  #pagesForRate(): number {
+    const { limits, farthestMs } = this.#parent.ports;
+    return Math.round(limits.pagesPerRead * Math.min(distanceFactorMax, 1 + farthestMs() / nearRoundMs));
   }
 
   #pay(bytes: number): void {

@@ -35,7 +35,7 @@ export interface ParentPorts {
   readonly limits: {
     /** A step gets more where that proves too little. */
     readonly stepTimeoutMs: number;
-    /** One read of the parent's rows takes `pagesPerRead` times `pageBytes`. */
+    /** One read of the parent's rows takes `pagesPerRead` times `pageBytes`, and more between distant nodes. */
     readonly pageBytes: number;
     readonly pagesPerRead: number;
     /** The size of a full load. */

@@ -34,7 +34,11 @@ async function filledCopy(range = upper) {
         leaseIndex: none,
       },
     },
-    ports: { limits: { pageBytes: mebibyte, pagesPerRead: 1, entryBytes: mebibyte }, clock: { monotonicMs: () => 0 } },
+    ports: {
+      farthestMs: () => 0,
+      limits: { pageBytes: mebibyte, pagesPerRead: 1, entryBytes: mebibyte },
+      clock: { monotonicMs: () => 0 },
+    },
     status: {},
     check: () => undefined,
     retry: () => Promise.resolve({ rows: [] }),

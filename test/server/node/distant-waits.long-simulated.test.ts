@@ -1,5 +1,6 @@
 /** Waits that grow with the distance between nodes, with default settings and in virtual time. */
 import { describe, expect, test, vi } from 'vitest';
+import { OldRows } from '../../../src/cluster/split/old-rows.ts';
 import { readBackupAt } from '../../../src/testing/sim/workload/backups.ts';
 import { sleep } from '../../../src/testing/sim/workload/client.ts';
 import { AuthWorld } from '../../cluster/auth/world.ts';
@@ -88,6 +89,22 @@ test.for([150, 300])('a split at %i ms hands over at its first try beside transa
   await world.begin();
   expect(await nodes.untilEvent(() => nodes.world.splits!.count > 0, 60_000)).toBe(true);
   expect(tries).toHaveBeenCalledOnce();
+});
+
+test('a split at 300 ms copies at the move rate', async () => {
+  // The defaults, scaled down by a thousand.
+  const settings = { placement: { moveBytesPerSecondMax: 16_000 }, snapshots: { chunkBytes: 250 } };
+  const world = await SplitWorld.start({ settings, ...apart(300) });
+  for (const prefix of ['a/', 'b/']) await world.batch(numbered(prefix, 500).map((key) => put(key, 'v'.repeat(100))));
+  const reads = vi.spyOn(OldRows.prototype, 'read');
+  await world.begin();
+  await world.nodes.until(() => reads.mock.calls.length > 0);
+  await world.nodes.run(5000);
+  const [scan] = reads.mock.contexts as OldRows[];
+  reads.mockRestore();
+  const bytes = 1000 * (48 + 105);
+  expect((scan!.progress * bytes) / 5).toBeGreaterThan(0.9 * 16_000);
+  await world.untilDone();
 });
 
 test.for([150, 300])('a crashed leader at %i ms is replaced within four round trips', async (ms) => {
