@@ -225,12 +225,14 @@ export class ChunkStream {
   /**
    * Leaves time for other work on both nodes. A chunk takes longer on busy nodes, and the pause is proportional to
    * that, so a transfer yields under load like a delay-based scavenger protocol (LEDBAT, RFC 6817). The time on the
-   * link is no sign of load, and does not count.
+   * link is no sign of load, and neither is up to half the time that the rate leaves for a chunk: an idle node needs
+   * some for its fsync.
    */
   async #pauseSince(previousBegunAt: number): Promise<void> {
     const { clock, limits } = this.#ports;
     const busyMs = this.#busyMs ?? 0;
-    const pauseMs = Math.min(limits.pauseFactor * busyMs, limits.chunkTimeoutMs);
+    const idleMs = Math.floor((1000 * limits.chunkBytes) / limits.bytesPerSecondMax / 2);
+    const pauseMs = Math.min(limits.pauseFactor * Math.max(0, busyMs - idleMs), limits.chunkTimeoutMs);
     const leftMs = previousBegunAt + busyMs + pauseMs - clock.monotonicMs();
     if (pauseMs === 0 || leftMs <= 0 || this.#hasEnded()) return;
     await new Promise<void>((resolve) => {

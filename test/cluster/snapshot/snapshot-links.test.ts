@@ -9,6 +9,7 @@ describe('a transfer', () => {
   it.each([0, 150, 300])('reaches four fifths of the move rate at a round trip of %i ms', async (roundTripMs) => {
     const world = new LinkWorld();
     world.link().roundTripMs = roundTripMs;
+    world.stagingMs = 10;
     world.send({ bytes: 320 * MiB });
     await world.clock.advance((1000 * 320 * MiB) / rate / 0.8);
     expect(world.installedAt.get(1)).toBeGreaterThan((990 * 320 * MiB) / rate);
