@@ -1,8 +1,10 @@
 /**
- * Counts the calls that wait for a distant node, and the round trips that a call makes between regions.
+ * Counts the calls that wait for a distant node, and the round trips that a call makes between regions. Also times a
+ * move to a distant node.
  *
  *   npm run bench -- zones [--parts far,regions] [--rows NAME,NAME] [--round-trip 80] [--calls 300] [--samples 24]
  *       [--partitions 12] [--out FILE]
+ *   npm run bench -- zones --parts move [--round-trip 80] [--megabytes 400] [--out FILE]
  *
  * A relay in this process delays all traffic between zones by --round-trip milliseconds. Calls run one after another.
  *
@@ -11,15 +13,28 @@
  *            more, so a stall of the machine counts too. On a busy machine, raise --round-trip.
  *   regions  Three regions have one node each, and the first leads. A client in each region warms up, and makes
  *            --samples calls of each row. The figure is their median time, divided by the round trip.
+ *   move     The third region's replica of one idle partition, with --megabytes in values of 4,000 bytes, moves to a new
+ *            node there. The rate counts from the start of its snapshot until it is installed. Not run by default.
  *
- * Exits with 1 if a call fails, if 1% of a row's calls wait, or if a get takes more than one round trip.
+ * Exits with 1 if a call fails, if 1% of a row's calls wait, if a get takes more than one round trip, or if the move
+ * stays below 80% of the default `placement.moveBytesPerSecondMax`.
  */
 import { connect } from '../dist/client/connect.js';
+import { defaults as settings } from '../dist/config/config.js';
 import { Zones } from '../dist/testing/chaos/zones.js';
+import { moveReplica } from './lib/distant-move.js';
 import { Bars, median, namesIn, parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { preload, rows } from './lib/zone-calls.js';
 
-const defaults = { parts: 'far,regions', rows: '', 'round-trip': 80, calls: 300, samples: 24, partitions: 12 };
+const defaults = {
+  parts: 'far,regions',
+  rows: '',
+  'round-trip': 80,
+  calls: 300,
+  samples: 24,
+  partitions: 12,
+  megabytes: 400,
+};
 const regions = ['a', 'b', 'c'];
 const regionRows = ['get', 'stale-get', 'set', 'scan', 'tagged-transaction', 'transaction'];
 const warmUpCalls = 20;
@@ -27,13 +42,14 @@ const startTimeoutMs = 120_000;
 
 export async function zones(args) {
   const flags = parseFlags(args, defaults);
-  const parts = namesIn(flags, 'parts', ['far', 'regions']);
+  const parts = namesIn(flags, 'parts', ['far', 'regions', 'move']);
   const chosen = flags.rows === '' ? undefined : namesIn(flags, 'rows', Object.keys(rows));
-  for (const name of ['round-trip', 'calls', 'samples']) {
+  for (const name of ['round-trip', 'calls', 'samples', 'megabytes']) {
     if (flags[name] < 1) throw new Error(`--${name} must be at least 1`);
   }
   const far = parts.includes('far') ? await besideFarNode(chosen ?? Object.keys(rows), flags) : [];
   const trips = parts.includes('regions') ? await inRegions(chosen ?? regionRows, flags) : [];
+  const move = parts.includes('move') ? await toDistantNode(flags) : undefined;
 
   const bars = new Bars();
   console.log('');
@@ -43,7 +59,8 @@ export async function zones(args) {
   }
   const get = trips.find(({ row }) => row === 'get');
   if (get !== undefined) bars.check('round trips of a get, worst region', Math.round(Math.max(...get.byRegion)), 1);
-  writeReport(flags, { far, trips, bars: bars.results });
+  if (move !== undefined) bars.least('share of the move rate', 100 * move.share, 80, '%');
+  writeReport(flags, { far, trips, move, bars: bars.results });
   if (!bars.kept) process.exitCode = 1;
 }
 
@@ -82,6 +99,19 @@ function inRegions(names, flags) {
   });
 }
 
+function toDistantNode(flags) {
+  const layout = { nodeZones: [...regions, regions.at(-1)], nodes: regions.length, leaderZone: regions[0] };
+  return withCluster(layout, { ...flags, partitions: 1 }, async (urls, _network, cluster) => {
+    const move = await withStore(urls, (store) => moveReplica({ cluster, store }, flags.megabytes));
+    const bytesPerSecond = move.bytes / move.transferSeconds;
+    const columns = [['MB'], ['seconds'], ['MB/s'], ['votes after, s', 16]];
+    const table = new Table(columns, `A move at ${flags['round-trip']} ms`);
+    const figures = [move.bytes / 1e6, move.transferSeconds, bytesPerSecond / 1e6, move.voteSeconds];
+    table.row(figures.map((figure) => figure.toFixed(1)));
+    return { ...move, share: bytesPerSecond / settings.placement.moveBytesPerSecondMax };
+  });
+}
+
 async function timeCalls(row, client, count) {
   const { open, prepare, call, close } = rows[row];
   const opened = await open?.(client);
@@ -97,9 +127,10 @@ async function timeCalls(row, client, count) {
   return times;
 }
 
-async function withCluster({ nodeZones, leaderZone }, flags, measure) {
+async function withCluster({ nodeZones, nodes = nodeZones.length, leaderZone }, flags, measure) {
   const network = new Zones({
     zones: nodeZones,
+    nodes,
     clientZone: leaderZone,
     roundTripMs: flags['round-trip'],
     partitions: flags.partitions,
@@ -114,7 +145,7 @@ async function withCluster({ nodeZones, leaderZone }, flags, measure) {
       await waitForLeaders(store, (nodeId) => network.zoneOf(nodeId) === leaderZone);
       await preload(store);
     });
-    return await measure(urls, network);
+    return await measure(urls, network, cluster);
   } finally {
     await cluster?.close();
     await network.close();
