@@ -106,7 +106,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} keeps failing to send {{ $value }} snapshots.'
-          description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+          description: A replica cannot be rebuilt. Its snapshots fail, or it needs one after another. The log of this node and "flotilla ops" give the reason.
           runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
       - alert: FlotillaScrubOverdue

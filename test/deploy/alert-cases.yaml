@@ -212,7 +212,7 @@ tests:
           - exp_labels: { severity: warning, job: flotilla, instance: n1 }
             exp_annotations:
               summary: n1 keeps failing to send 2 snapshots.
-              description: A replica cannot be rebuilt. The log of this node and "flotilla ops" give the reason.
+              description: A replica cannot be rebuilt. Its snapshots fail, or it needs one after another. The log of this node and "flotilla ops" give the reason.
               runbook: docs/operations/recovery.md#requests-are-slow-or-fail
 
   - name: scrubs are overdue

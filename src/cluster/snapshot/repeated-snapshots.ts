@@ -48,7 +48,7 @@ export class RepeatedSnapshots {
     if (needed === undefined) return undefined;
     return (
       `the replica has needed ${needed} snapshots in a row, because the leader's log moves on before it catches up; ` +
-      'check its link and disk, or raise raft.logBytesMax'
+      "check its link and disk, and the leader's free space"
     );
   }
 

@@ -21,7 +21,7 @@ test('a second snapshot counts as failing until the replica catches up', async (
   expect(failing(world)).toEqual([0, undefined]);
   await install(world);
   await world.clock.advance(200_000);
-  expect(failing(world)).toEqual([1, expect.stringMatching(/needed 2 snapshots in a row.*raft\.logBytesMax/)]);
+  expect(failing(world)).toEqual([1, expect.stringMatching(/needed 2 snapshots in a row.*log moves on/)]);
   await install(world);
   expect(failing(world)).toEqual([1, expect.stringContaining('needed 3 snapshots')]);
   world.follower.matchIndex = 500;
