@@ -4,10 +4,11 @@ import { notification } from '../../network/rpc/rpc.ts';
 import { isNodeId } from '../../network/rpc/shapes.ts';
 import { penaltyMsMax, unfitCauses, type Penalty } from './leader-penalties.ts';
 
-/** The caller has had an incident that only it can see. */
+/** The caller has had an incident that only it can see. It was out of touch for `pauseMs`. */
 export const incidentRpc = notification('leaders.incident', (payload) => {
-  const cause = unfitCauses.find((known) => known === fieldsOf(payload)['cause']);
-  return cause && { cause };
+  const { cause: sentCause, pauseMs } = fieldsOf(payload);
+  const cause = unfitCauses.find((known) => known === sentCause);
+  return cause !== undefined && isCount(pauseMs) ? { cause, pauseMs } : undefined;
 });
 
 /** The running penalties in the caller's own record. */

@@ -16,8 +16,9 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { CutLinks, type UnlinkedByPeer } from './cut-links.ts';
+import { Excuses } from './leader-excuses.ts';
 import { incidentRpc, penaltiesRpc } from './leader-fitness-messages.ts';
-import { forgivenAfterMs, Penalties, penaltyMsMin, type Penalty, type UnfitCause } from './leader-penalties.ts';
+import { Penalties, penaltyMsMin, type Penalty, type UnfitCause } from './leader-penalties.ts';
 import { SlowPeers, type SlownessPorts } from './leader-slowness.ts';
 
 export interface LeaderFitnessPorts extends SlownessPorts {
@@ -47,6 +48,7 @@ export class LeaderFitness {
   readonly #ports: LeaderFitnessPorts;
   readonly #penalties: Penalties;
   readonly #slowPeers: SlowPeers;
+  readonly #excuses: Excuses;
   readonly #cutLinks = new CutLinks();
   /** Until when each node at a cut link is unfit, by the latest word of any witness. */
   readonly #cutUntil = new Map<NodeId, number>();
@@ -55,8 +57,6 @@ export class LeaderFitness {
   /** When each member, including this node, was first checked. */
   #memberSince: ReadonlyMap<NodeId, number> = new Map();
   readonly #linked = new Set<NodeId>();
-  /** The peers that have not reported an incident since this node's last one. */
-  #excused = new Set<NodeId>();
   #ownIncidentAt = -Infinity;
   #sendAt = 0;
   #unfit: ReadonlySet<NodeId> = new Set();
@@ -64,6 +64,7 @@ export class LeaderFitness {
   constructor(ports: LeaderFitnessPorts) {
     this.#ports = ports;
     this.#penalties = new Penalties(ports.clock);
+    this.#excuses = new Excuses(ports.clock);
     this.#slowPeers = new SlowPeers(ports);
   }
 
@@ -99,10 +100,8 @@ export class LeaderFitness {
   }
 
   register(server: RpcRegistry): void {
-    server.register(incidentRpc, ({ cause }, from) => {
-      // Each incident of this node excuses one of each peer, so nodes that are equally busy do not penalize each other.
-      const isRecent = this.#ports.clock.monotonicMs() < this.#ownIncidentAt + forgivenAfterMs;
-      if (!(this.#excused.delete(from) && isRecent)) this.#incident(from, cause);
+    server.register(incidentRpc, ({ cause, pauseMs }, from) => {
+      if (!this.#excuses.excuses(from, pauseMs)) this.#incident(from, cause);
       return null;
     });
     server.register(penaltiesRpc, (penalties, from) => {
@@ -117,7 +116,8 @@ export class LeaderFitness {
     const { nodeId, peers, transport, clock } = this.#ports;
     const now = clock.monotonicMs();
     this.#memberSince = new Map([nodeId, ...peers.members].map((id) => [id, this.#memberSince.get(id) ?? now]));
-    for (const peer of this.#slowPeers.check(peers.members)) this.#penalties.incident(peer, 'slow');
+    for (const peer of this.#slowPeers.check(peers.members))
+      this.#penalties.incident(peer, 'slow', { isRepeated: true });
     // A node that stays down needs no further reports.
     const penalties = this.#penalties.running().filter((penalty) => transport.connected(penalty.nodeId));
     for (const end of this.#cutLinks.check(this.#ports.unlinkedByPeer())) {
@@ -131,14 +131,20 @@ export class LeaderFitness {
     if (this.#votes.size + this.#cutUntil.size > 0) this.#decide();
   }
 
+  /** A timer of this node has fired late. */
+  paused(ms: number): void {
+    if (this.#hasSettled(this.#ports.nodeId)) this.#excuses.paused(ms);
+  }
+
   /** This node has stalled or lost a leadership, which its peers cannot always see. */
-  ownIncident(cause: 'stalls' | 'loses_leaderships'): void {
+  ownIncident(cause: 'stalls' | 'loses_leaderships', pauseMs: number): void {
     const { nodeId, peers, transport, clock } = this.#ports;
     const now = clock.monotonicMs();
     if (!this.#hasSettled(nodeId) || now < this.#ownIncidentAt + reportGapMs) return;
     this.#ownIncidentAt = now;
-    this.#excused = new Set(peers.members);
-    for (const peer of peers.members) void tryCall(transport, peer, incidentRpc, { cause }, callTimeoutMs);
+    this.#excuses.ownIncident(peers.members);
+    const incident = { cause, pauseMs: Math.round(pauseMs) };
+    for (const peer of peers.members) void tryCall(transport, peer, incidentRpc, incident, callTimeoutMs);
   }
 
   /** The peer did not take over a leadership that it was offered. */
@@ -160,8 +166,12 @@ export class LeaderFitness {
   }
 
   #incident(peer: NodeId, cause: UnfitCause): void {
-    if (!this.#hasSettled(peer)) return;
-    this.#penalties.incident(peer, cause);
+    // A node that has restarted has no record, and so relies on those of its healthy peers.
+    const now = this.#ports.clock.monotonicMs();
+    const votes = [...(this.#votes.get(peer) ?? [])];
+    const isRepeated = votes.some(([voter, { endsAt }]) => now < endsAt && !this.isSuspect(voter));
+    if (!isRepeated && !this.#hasSettled(peer)) return;
+    this.#penalties.incident(peer, cause, { isRepeated });
     this.#sendAt = 0;
   }
 

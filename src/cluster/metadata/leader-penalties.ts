@@ -19,7 +19,7 @@ export interface Penalty {
 export const penaltyMsMin = 15_000;
 export const penaltyMsMax = 120_000;
 /** A peer's record is erased this long after its penalty has ended, or after its only incident. */
-export const forgivenAfterMs = 120_000;
+const forgivenAfterMs = 120_000;
 /** One fault shows in several ways: a long freeze closes connections, and is then reported as a stall. */
 const sameIncidentMs = 3000;
 
@@ -42,12 +42,12 @@ export class Penalties {
     this.#clock = clock;
   }
 
-  incident(nodeId: NodeId, cause: UnfitCause): void {
+  /** `isRepeated` says that the trouble is known to have lasted, so that it needs no second incident. */
+  incident(nodeId: NodeId, cause: UnfitCause, { isRepeated }: { readonly isRepeated: boolean }): void {
     const now = this.#clock.monotonicMs();
     const last = this.#recordOf(nodeId);
     if (last !== undefined && now < last.sameIncidentUntil) return;
-    // Slowness is reported only once it has lasted, so it needs no second incident.
-    const penaltyMs = last === undefined && cause !== 'slow' ? 0 : nextPenaltyMs(last, now);
+    const penaltyMs = last === undefined && !isRepeated ? 0 : nextPenaltyMs(last, now);
     this.#records.set(nodeId, {
       cause,
       penaltyMs,

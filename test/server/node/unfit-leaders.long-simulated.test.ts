@@ -199,6 +199,26 @@ test.for(['at once', 'in turns'])('nodes that all stall %s are not penalized', a
   }
 });
 
+test('a node that stalls only a little longer than its busy peers is not penalized', async () => {
+  const nodes = await start(prefersN3);
+  for (let round = 0; round < 5; round++) {
+    await freeze(nodes, ['n1', 'n2'], 400);
+    await freeze(nodes, ['n3'], 800);
+    await expectNoVerdict(nodes, 4000);
+  }
+});
+
+test('a node that has restarted takes up the penalty at the next incident', async () => {
+  const nodes = await start(prefersN3);
+  for (let round = 0; round < 8; round++) {
+    await faults.stalls(nodes);
+    await nodes.run(2000);
+    if (round === 2) await nodes.restart('n1');
+    if (round > 2) expect(nodes.node('n1').readings()?.unfitToLead).toMatchObject([{ nodeId: 'n3' }]);
+    await nodes.run(3000);
+  }
+});
+
 test('an unfit node leads if no other can', async () => {
   const nodes = await start({ delaysMs: { n3: 400 } });
   // Only n3 and the leader have this write, so n3 must win after the leader's crash.

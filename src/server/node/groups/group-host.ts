@@ -174,7 +174,10 @@ export class GroupHost {
       termStamps,
       logBudget,
       spentLoads,
-      onStall: () => fitness.ownIncident('stalls'),
+      onPause: (ms, isStall) => {
+        fitness.paused(ms);
+        if (isStall) fitness.ownIncident('stalls', ms);
+      },
       everySecond: () => {
         fitness.check();
         this.#leaderships.shedIfUnfit();

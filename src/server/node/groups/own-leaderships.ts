@@ -60,7 +60,7 @@ export class OwnLeaderships {
   }
 
   leaderChanged(partition: PartitionId): void {
-    const { nodeId, replicas, fitness, clock } = this.#options;
+    const { nodeId, config, replicas, fitness, clock } = this.#options;
     const now = clock.monotonicMs();
     const replica = replicas.replica(partition);
     if (replica?.leads === true) {
@@ -75,7 +75,8 @@ export class OwnLeaderships {
     const tenure = this.#tenures.get(partition);
     this.#tenures.delete(partition);
     if (replica === undefined || tenure === undefined || now < tenure.establishedAt) return;
-    if (this.#shouldHaveKept(replica)) fitness.ownIncident('loses_leaderships');
+    const electionMs = config.raft.electionTicksMin * config.raft.tickMs;
+    if (this.#shouldHaveKept(replica)) fitness.ownIncident('loses_leaderships', electionMs);
   }
 
   /** Call about once per second. A transfer restarts the copy of a move or split, which might never end here. */

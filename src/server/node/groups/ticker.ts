@@ -23,7 +23,8 @@ export interface TickerOptions {
   readonly termStamps: Pick<TermStamps, 'tick'>;
   readonly spentLoads: Pick<SpentLoads, 'tick'>;
   readonly logBudget: Pick<LogBudget, 'tick'>;
-  readonly onStall: () => void;
+  /** At least one tick was missed. `isStall` says that the pause has lasted an election timeout. */
+  readonly onPause: (ms: number, isStall: boolean) => void;
   /** For periodic work that needs no timer of its own. */
   readonly everySecond: () => void;
   readonly wake: (driven: Driven) => void;
@@ -73,9 +74,9 @@ export class Ticker implements Driven {
   }
 
   #fire(elapsedMs: number): void {
-    const { limits, replicas, peers, termStamps, wake, onStall, everySecond } = this.#options;
+    const { limits, replicas, peers, termStamps, wake, onPause, everySecond } = this.#options;
     const stalled = elapsedMs >= limits.electionTicksMin * limits.tickMs;
-    if (stalled) onStall();
+    if (elapsedMs >= 2 * limits.tickMs) onPause(elapsedMs, stalled);
     // Checked once per peer, because there can be hundreds of groups and most are quiesced.
     const disconnected = peers.disconnected();
     for (const replica of replicas()) {
