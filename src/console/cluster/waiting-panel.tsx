@@ -14,8 +14,8 @@ export function WaitingPanel({ moves: { data, error } }: { readonly moves: Moves
       <Table label="Waiting changes" columns={['What waits, and why', 'What to do']}>
         {waiting.slice(0, rowsMax).map((change, at) => (
           <tr key={at}>
-            <td class="warn">{describeWaiting(change).replace(/^./, (first) => first.toUpperCase())}.</td>
-            <td>{change.remedy}</td>
+            <td>{describeWaiting(change).replace(/^./, (first) => first.toUpperCase())}.</td>
+            <td>{withWholeCommands(change.remedy)}</td>
           </tr>
         ))}
       </Table>
@@ -24,4 +24,13 @@ export function WaitingPanel({ moves: { data, error } }: { readonly moves: Moves
       )}
     </Panel>
   );
+}
+
+/** A line must not break inside a quoted command. */
+function withWholeCommands(remedy: string) {
+  return remedy.split(/("[^"]*")/).map((part, at) => (
+    <span key={at} class={part.startsWith('"') ? 'nowrap' : undefined}>
+      {part}
+    </span>
+  ));
 }
