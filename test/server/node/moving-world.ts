@@ -161,7 +161,19 @@ export class MovingWorld {
     if (down !== undefined) return `${down.nodeId} is ${down.state()}`;
     nodes.world.scheduler.maySettlePromises();
     const left = (await nodes.done(findUnsettled(nodes.world, nodes.all), 20_000)).outcome;
-    return left ?? this.#disagreement() ?? this.#remains();
+    return left ?? this.#disagreement() ?? this.#remains() ?? (await this.#awaitedRebalance());
+  }
+
+  /** A node that has rejoined gets its share only once the controller reaches it, and no move is listed until then. */
+  async #awaitedRebalance(): Promise<string | undefined> {
+    const admin = this.nodes.all.find((node) => node.replica(metadataPartition)?.leads === true)?.admin();
+    if (admin === undefined) return 'there is no controller';
+    const options = { dryRun: true, deadlineAt: admin.nowMs() + 5000 };
+    const { outcome } = await this.nodes.done(admin.changeCluster({ type: 'rebalance' }, options), 20_000);
+    if (outcome.type !== 'accepted') return outcome.detail;
+    const { moves, risks } = outcome.plan;
+    if (this.#lost.size === 0 && risks.length > 0) return risks.join('; ');
+    return moves.length > 0 ? 'replicas are not balanced' : undefined;
   }
 
   /** Between the members of a group, and the map of each node of the cluster. */
