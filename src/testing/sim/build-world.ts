@@ -105,7 +105,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     scheduler,
     trace,
     network,
-    ...(swarm.plan && { sockets: new SocketNetwork(network) }),
+    ...(swarm.plan && { sockets: new SocketNetwork(network), announces: true }),
     raftChecker: buildRaftChecker(map, swarm),
     digests: new DigestChecker(violated, () => scheduler.now()),
     watches,
