@@ -17,6 +17,7 @@ const storyFiles = [
   () => import('./seeded/ranges.ts'),
   () => import('./seeded/reads.ts'),
   () => import('./seeded/splits.ts'),
+  () => import('./seeded/liveness.ts'),
 ];
 
 for (const load of storyFiles) {

@@ -51,6 +51,8 @@ export interface Transport {
   linked(peer: NodeId): boolean;
   /** Whether the peer is a responsive node of this cluster that has no connection to this node. */
   outboundOnly?(peer: NodeId): boolean;
+  /** Whether messages to the peer arrive, but wait in the main lane for longer than `transport.silenceTimeoutMs`. */
+  isBackedUp?(to: NodeId): boolean;
   /** The shortest recent round trip on the main lane. Undefined while the peer is not connected. */
   roundTripMs(to: NodeId): number | undefined;
 }

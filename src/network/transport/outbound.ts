@@ -117,6 +117,12 @@ export class Outbound {
     return this.#connection.isOverdue;
   }
 
+  /** A ping has waited for the whole silence timeout. This counts pings, so a pause of this node adds only one. */
+  get isBackedUp(): boolean {
+    const { pingIntervalMs, silenceTimeoutMs } = this.#options.context.config;
+    return this.#pings.unanswered * pingIntervalMs > silenceTimeoutMs;
+  }
+
   get queuedBytes(): number {
     return this.#connection.queuedBytes;
   }

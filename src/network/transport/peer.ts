@@ -78,6 +78,10 @@ export class Peer {
     return outbound !== undefined && outbound.carriesRaft && !outbound.isOverdue;
   }
 
+  get isBackedUp(): boolean {
+    return this.#established?.isBackedUp === true;
+  }
+
   get roundTripMs(): number | undefined {
     return this.#established?.roundTripMs;
   }

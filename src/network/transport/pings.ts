@@ -19,6 +19,10 @@ export class Pings {
     return this.#roundTrip.ms;
   }
 
+  get unanswered(): number {
+    return this.#unanswered;
+  }
+
   /** The peer has received at least this many bytes. */
   get confirmedPosition(): number {
     return this.#confirmedPosition;

@@ -197,6 +197,10 @@ class TcpNodeTransport implements TcpTransport {
     return this.#peers.get(peer)?.delivers === true && !this.#listener.isRaftSource(peer);
   }
 
+  isBackedUp(to: NodeId): boolean {
+    return this.#peers.get(to)?.isBackedUp === true;
+  }
+
   roundTripMs(to: NodeId): number | undefined {
     return this.#peers.get(to)?.roundTripMs;
   }

@@ -15,6 +15,7 @@ import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
 import { SplitChecker } from '../../../src/testing/sim/checkers/split-checker.ts';
 import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
 import { Trace } from '../../../src/testing/sim/trace.ts';
+import { SocketNetwork } from '../../../src/testing/sim/world/sockets/socket-network.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
 import { goodDisk, hungDisk, quality, slowDisk } from './quality.ts';
 
@@ -36,6 +37,8 @@ export interface NodesOptions {
   readonly partitions?: number | 'auto';
   /** See `World.announces`. */
   readonly announces?: boolean;
+  /** See `World.sockets`. Neither `asked` nor `sent` is recorded then. */
+  readonly sockets?: boolean;
   /** The checkers follow splits. */
   readonly splits?: boolean;
   /** Nodes that start with an older build, and its feature level. */
@@ -148,6 +151,7 @@ export class Nodes {
       digests: this.#digests(),
       watches,
       ...(splits && { splits }),
+      ...(options.sockets === true && { sockets: new SocketNetwork(this.network) }),
       announces: options.announces ?? false,
       violated: (violation) => (this.#broken ??= violation),
     };

@@ -351,6 +351,10 @@ export class GroupHost {
     if (message.type === 'TermStampRequest' || message.type === 'TermStampResponse') {
       return this.#termStamps.receive(sender, message);
     }
+    // A leader that gets its acknowledgements seconds late commits nothing in time, yet its heartbeats would keep it in
+    // office. Ignored, it is replaced if a majority is in that position. Safety: Raft tolerates the loss of any message.
+    const isFromLeader = message.type === 'AppendEntriesRequest' || message.type === 'Heartbeat';
+    if (isFromLeader && this.#options.transport.isBackedUp?.(sender) === true) return;
     const replica = this.replicas.replica(partition);
     if (replica !== undefined && message.type === 'TimeoutNow') this.#leaderships.offered(partition);
     if (replica?.replicaId === message.to) return replica.receive(sender, message);
@@ -358,8 +362,8 @@ export class GroupHost {
       return this.#removed.receive(sender, message, { partition, successor: replica });
     }
     // The message is for a replica that does not exist yet, which only a leader can change.
-    const { type, from, to, term } = message;
-    if (type !== 'AppendEntriesRequest' && type !== 'Heartbeat') return;
+    if (!isFromLeader) return;
+    const { from, to, term } = message;
     if (replica === undefined) return this.lifecycle.createForLeader(partition, to)?.receive(sender, message);
     // A leader writes to a new member only after committing the configuration that adds it, and no configuration has
     // two members on one node. So the older replica here was removed and missed the notification.

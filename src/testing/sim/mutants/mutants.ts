@@ -2,6 +2,7 @@
 import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
+import { livenessMutants } from './liveness.ts';
 import { lockMutants } from './locks.ts';
 import { prefixDeleteMutants } from './prefix-deletes.ts';
 import { raftMutants } from './raft.ts';
@@ -31,6 +32,7 @@ export const mutants = {
   ...rangeMutants,
   ...readMutants,
   ...splitMutants,
+  ...livenessMutants,
 };
 
 export type SeededBug = keyof typeof mutants;
