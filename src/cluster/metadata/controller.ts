@@ -12,7 +12,6 @@ import { sleep } from '../../base/clock.ts';
 import type { Config } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { labelsAtAdmission } from '../addresses/label-edits.ts';
 import { LabelRecorder } from '../addresses/label-recorder.ts';
 import { recordAddresses } from '../addresses/record-addresses.ts';
@@ -51,7 +50,6 @@ import type { Revocations } from './revocations.ts';
 import { metadataPartition } from '../map/records.ts';
 import { cancelSplits } from './split-cancel.ts';
 import { Splits, type SplitsPorts } from './splits.ts';
-import { Succession } from './succession.ts';
 import { TeamsGoal, type TeamsGoalPorts } from './teams-goal.ts';
 import { waitingChanges } from './waiting.ts';
 import type { RecordChange } from './writer.ts';
@@ -89,8 +87,7 @@ export class Controller {
   readonly #partitioning: Partitioning;
   readonly #admission: Admission;
   readonly #removals: Removals;
-  readonly #succession: Succession;
-  readonly #background = new BackgroundSteps<'removals' | 'level' | 'succession'>();
+  readonly #background = new BackgroundSteps<'removals' | 'level'>();
   readonly #labels: LabelRecorder;
   readonly #levelRaiser: LevelRaiser;
   readonly #plans: Plans;
@@ -125,8 +122,6 @@ export class Controller {
     this.#splits = new Splits({ ...ports, goal: this.#goal });
     this.#admission = new Admission({ ...ports, limits: config.placement });
     const downMs = (nodeId: NodeId): number => ports.clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
-    const hasWork = (): boolean => ports.state.moves.size > 0 || this.#splits.areInFlight || this.waiting().length > 0;
-    this.#succession = new Succession({ ...ports, downMs, hasWork });
     this.#removals = new Removals({
       ...ports,
       moves: this.#moves.tracker,
@@ -207,10 +202,6 @@ export class Controller {
       joins: this.#admission.holdups.lasting(),
       removals: this.#removals.holdups.lasting(),
     });
-  }
-
-  register(server: RpcRegistry): void {
-    this.#succession.register(server);
   }
 
   /** Returns undefined, with nothing started, unless this node leads the metadata group. */
@@ -386,7 +377,6 @@ export class Controller {
     const { state, config, onFailure } = this.#ports;
     if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     this.#observeNodes();
-    this.#background.run('succession', () => this.#succession.step()).catch(onFailure);
     await this.#teams.step(this.#deadline());
     await this.#admission.startPurges(
       config.placement.movesMax - this.#moves.tracker.advancing().length,

@@ -19,13 +19,6 @@ export function learnersOf({ configuration, progress }: GroupView): readonly Lea
     .map((learner) => ({ ...learner, nodeId: configuration.hosts.get(learner.replicaId) as NodeId }));
 }
 
-/** The voters that respond to the leader. */
-export function activeVotersOf({ configuration, progress }: GroupView): readonly NodeId[] {
-  return progress
-    .filter(({ replicaId, recentlyActive }) => recentlyActive && configuration.voters.includes(replicaId))
-    .map(({ replicaId }) => configuration.hosts.get(replicaId) as NodeId);
-}
-
 /** A learner that has held entries and needs another snapshot was outrun by the writes, so its bytes do not count. */
 export function marksOf(view: GroupView, target: readonly NodeId[]): Marks {
   const { hosts, voters } = view.configuration;

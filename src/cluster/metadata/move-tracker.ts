@@ -30,8 +30,6 @@ export interface TrackedMove {
   /** The last view that a leader gave, and the revision of the move at that time. */
   seen?: { readonly view: GroupView; readonly revision: number };
   isLeaderless?: boolean;
-  /** The voters that did not reach the learner as leaders, and the monotonic time from which another may be tried. */
-  cutOff?: { readonly leaders: readonly NodeId[]; readonly retryAt: number };
 }
 
 export interface StalledMove {

@@ -19,7 +19,6 @@ import { BackgroundSteps } from './background-steps.ts';
 import type { LeaderFitness } from './leader-fitness.ts';
 import { preferredNodes } from './leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
-import { activeVotersOf, obstacleOf } from './move-progress.ts';
 import { MoveTracker, type MoveProgress, type TrackedMove } from './move-tracker.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../map/records.ts';
 import type { MetadataState } from './state.ts';
@@ -41,9 +40,6 @@ export interface MovesPorts {
   readonly isUp: (nodeId: NodeId) => boolean;
   readonly logger: Logger;
 }
-
-/** A new leader needs a moment to reach the learner. */
-const leaderTrialMs = 10_000;
 
 export class Moves {
   readonly tracker: MoveTracker;
@@ -86,35 +82,13 @@ export class Moves {
     this.tracker.observe(move, tracked, isUnanswered(view) ? undefined : view);
     if (isUnanswered(view)) return this.#setProgress(id, waiting('waiting', 'no leader of the partition responds'));
     const next = nextStep(view, target, { ...limits, isLow, isUp });
-    if (next.type === 'wait') {
-      this.#setProgress(id, next);
-      return tracked.headway.isStalled ? this.#tryAnotherLeader(move.record, { tracked, view }) : undefined;
-    }
+    if (next.type === 'wait') return this.#setProgress(id, next);
     if (next.type === 'done') {
       this.#setProgress(id, { step: 'record', progress: 1, lag: 0, blockedBy: undefined });
       return this.#record(move, view, deadlineAt);
     }
     if (!(await this.#ports.confirm()) || state.moves.get(id)?.revision !== move.revision) return;
     return this.#change(id, next, { view, target, deadlineAt });
-  }
-
-  /** If only the leader is cut off from the destination, another voter can make the copy. Each is tried once. */
-  async #tryAnotherLeader(
-    { partition, target }: MoveRecord,
-    { tracked, view }: { readonly tracked: TrackedMove; readonly view: GroupView },
-  ): Promise<void> {
-    const { transfers, clock, limits, logger, isLow, isUp } = this.#ports;
-    const now = clock.monotonicMs();
-    const { cause, detail } = obstacleOf(view, { target, blockedBy: undefined }, { ...limits, isLow, isUp });
-    if (cause !== 'no_link' || now < (tracked.cutOff?.retryAt ?? now)) return;
-    const leader = view.configuration.hosts.get(view.leader) as NodeId;
-    const leaders = [...new Set([...(tracked.cutOff?.leaders ?? []), leader])];
-    const untried = activeVotersOf(view).filter((nodeId) => !leaders.includes(nodeId));
-    const to = untried.find((nodeId) => target.includes(nodeId)) ?? untried[0];
-    if (to === undefined) return;
-    logger.info({ partition, to, cause: detail }, 'trying another leader for a stalled replica move');
-    const { type } = await transfers.transfer({ partition, to, deadlineAt: now + limits.stepTimeoutMs });
-    tracked.cutOff = { leaders: type === 'done' ? leaders : [...leaders, to], retryAt: now + leaderTrialMs };
   }
 
   async #change(

@@ -213,7 +213,6 @@ export class MetadataHost {
     this.auth.register(server);
     this.#members.register(server);
     this.control.register(server);
-    this.#controller.register(server);
     this.#leaderReturn.register(server);
     this.splits.register(server);
     this.#largeTags.register(server);

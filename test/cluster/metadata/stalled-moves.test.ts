@@ -182,14 +182,6 @@ describe('a stalled move', () => {
     expect([group.voters.size, group.hosts().includes(first), world.astray()]).toEqual([3, false, []]);
   });
 
-  test('tries each other voter once as its leader, if the destination does not respond', async () => {
-    const world = unhurried(new ControllerWorld(1));
-    cutOff(world, 1);
-    await dropReplicas(world, 'n3', [1]);
-    await world.rest(90_000);
-    expect(world.transferred).toHaveLength(1);
-  });
-
   test('for balance is given up, so that its partition can be split, and is tried again later', async () => {
     const world = unhurried(new ControllerWorld(1));
     for (const partition of [0, 1]) cutOff(world, partition);
