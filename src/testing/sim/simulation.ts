@@ -6,7 +6,6 @@ import { SteadyWriters } from './liveness/steady-writers.ts';
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
-import { longestRoundTripMs } from './zones.ts';
 
 /** A bootstrap round needs the responses of all initial members within a second, and a straggler takes two each way. */
 const bootstrapMsMax = 30_000;
@@ -90,12 +89,7 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   ];
   const stopClients = (): void => clients.forEach((client) => client.stop());
   const isSplitting = world.splits?.unfinished({ isPruned: true }) !== undefined;
-  // A transfer sends one chunk per round trip.
-  const bytesPerSecond = Math.min(
-    swarm.snapshotBytesPerSecondMax,
-    (1000 * swarm.snapshotChunkBytes) / longestRoundTripMs(swarm),
-  );
-  const clientsContinue = isSplitting && bytesPerSecond >= keepsUpBytesPerSecondMin;
+  const clientsContinue = isSplitting && swarm.snapshotBytesPerSecondMax >= keepsUpBytesPerSecondMin;
   if (!clientsContinue) stopClients();
   watchers.settle();
   if (swarm.plan === undefined) injector.heal();

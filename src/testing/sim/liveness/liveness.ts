@@ -78,7 +78,7 @@ async function chooseNode(trouble: Trouble): Promise<SimNode | undefined> {
   return candidates.find((node) => quiesced.some(({ id }) => node.replica(id)?.leads === true)) ?? candidates[0];
 }
 
-/** An operator adds a node, drains one and splits a partition, as far as the seed and the cluster allow. */
+/** An operator adds a node, drains one, cancels that and splits a partition, as far as the seed and the cluster allow. */
 async function operate(trouble: Trouble): Promise<void> {
   const { simulation, random } = trouble;
   const { world, swarm, nodes } = simulation;
@@ -93,7 +93,10 @@ async function operate(trouble: Trouble): Promise<void> {
   }
   const staying = coreOf(trouble).filter(({ nodeId }) => newestMap(simulation)?.node(nodeId)?.standing === 'up');
   if (staying.length > swarm.replicationFactor && random.chance(0.5)) {
-    await request({ type: 'remove_node', nodeId: random.pick(staying).nodeId });
+    const { nodeId } = random.pick(staying);
+    await request({ type: 'remove_node', nodeId });
+    await sleep(world.scheduler, random.magnitude(10, operatorWaitsMsMax));
+    if (random.chance(0.3)) await request({ type: 'cancel_drain', nodeId });
   }
   const [partition] = random.shuffle(world.map.partitions.filter((one) => isWideEnough(world.map, one)));
   if (swarm.splits && partition !== undefined) await request({ type: 'split_partition', partition: partition.id });

@@ -53,12 +53,11 @@ function pendingRepair(trouble: Trouble, map: PartitionMap, excused: ReadonlySet
   return undefined;
 }
 
-/** A parent keeps the moved rows until every voter of the child has them, which the sick node may never do. */
-function pendingSplit({ simulation, sick }: Trouble, excused: ReadonlySet<PartitionId>): string | undefined {
+function pendingSplit({ simulation }: Trouble, excused: ReadonlySet<PartitionId>): string | undefined {
   const { splits } = simulation.world;
   return splits?.map.splits
     .filter(({ parent, child }) => !excused.has(parent) && !excused.has(child))
-    .map((split) => splits.pendingStep(split, sick === undefined))
+    .map((split) => splits.pendingStep(split))
     .find((step) => step !== undefined);
 }
 
