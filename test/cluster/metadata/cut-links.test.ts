@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { CutLinks } from '../../../src/cluster/metadata/cut-links.ts';
 
-function verdictAfter(checks, unlinked) {
+function verdictAfter(checks: number, unlinked: Record<string, string[]>) {
   const cuts = new CutLinks();
   const reports = new Map(Object.entries(unlinked).map(([peer, others]) => [peer, { unlinked: others }]));
   return Array.from({ length: checks }, () => cuts.check(reports)).at(-1);
