@@ -1,6 +1,5 @@
 /**
- * Counts the calls that wait for a distant node, and the round trips that a call makes between regions. Also times a
- * move to a distant node.
+ * Counts the calls that wait for a distant node and the round trips between regions, and times a distant move.
  *
  *   npm run bench -- zones [--parts far,regions] [--rows NAME,NAME] [--round-trip 80] [--calls 300] [--samples 24]
  *       [--partitions 12] [--out FILE]
