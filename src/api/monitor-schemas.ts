@@ -47,7 +47,7 @@ const nodeStats = object(
       ...list(object({ nodeId: name, cause: text, remainingMs: count })),
       description:
         'The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. The causes ' +
-        'are `stalls`, `disconnects`, `loses_leaderships`, `slow` and `cut_link`. More may be added.',
+        'are `stalls`, `disconnects`, `loses_leaderships`, `slow`, `cut_link` and `thin_link`. More may be added.',
     },
     missingConnections: {
       ...object({ to: list(name), from: list(name) }),

@@ -8,6 +8,7 @@ const explanations: Readonly<Record<string, { readonly symptom: string; readonly
   disconnects: { symptom: 'keeps disconnecting', remedy: 'Check its log for restarts, and its network.' },
   loses_leaderships: { symptom: 'keeps losing its leaderships', remedy: 'Check its disk and its network.' },
   cut_link: { symptom: 'has no link to a node that others reach', remedy: 'Repair that link.' },
+  thin_link: { symptom: 'has a link that is too thin for its traffic', remedy: 'Check the bandwidth of its network.' },
   slow: {
     symptom: 'responds much more slowly than its peers',
     remedy: 'Check its network. If it is meant to be distant, give it a zone label of its own.',

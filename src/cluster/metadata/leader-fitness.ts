@@ -1,11 +1,11 @@
 /**
  * Decides which nodes are unfit to lead: those that keep stalling, disconnecting or losing their leaderships, those
- * that are much slower than their peers, and those at a cut link.
+ * that are much slower than their peers, and those with a cut or thin link.
  *
  * Every node keeps its own record of its peers, and sends them the penalties in it. A node is unfit while a majority of
  * the other members penalize it. All nodes therefore reach the same verdict, the unfit one too, and neither a restart
- * nor a change of controller loses it. A node with a bad network penalizes all its peers, but is outvoted. A cut link
- * needs only one witness, because both of its ends have reported it. A healthy cluster sends nothing.
+ * nor a change of controller loses it. A node with a bad network penalizes all its peers, but is outvoted. A bad link
+ * needs only one witness (`bad-links.ts`). A healthy cluster sends nothing.
  *
  * Safety does not depend on this module. Neither does liveness: an unfit node still campaigns and votes.
  */
@@ -15,14 +15,14 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { CutLinks, type UnlinkedByPeer } from './cut-links.ts';
+import { BadLinks, type UnlinkedByPeer } from './bad-links.ts';
 import { Excuses } from './leader-excuses.ts';
 import { incidentRpc, penaltiesRpc } from './leader-fitness-messages.ts';
-import { Penalties, penaltyMsMin, type Penalty, type UnfitCause } from './leader-penalties.ts';
+import { Penalties, type Penalty, type UnfitCause } from './leader-penalties.ts';
 import { SlowPeers, type SlownessPorts } from './leader-slowness.ts';
 
 export interface LeaderFitnessPorts extends SlownessPorts {
-  readonly transport: Pick<Transport, 'request' | 'connected' | 'linked' | 'roundTripMs'>;
+  readonly transport: Pick<Transport, 'request' | 'connected' | 'linked' | 'isThin' | 'roundTripMs'>;
   /** The other members, and those that have announced their shutdown. */
   readonly peers: { readonly members: readonly NodeId[]; readonly leaving: ReadonlySet<NodeId> };
   readonly unlinkedByPeer: () => UnlinkedByPeer;
@@ -49,9 +49,9 @@ export class LeaderFitness {
   readonly #penalties: Penalties;
   readonly #slowPeers: SlowPeers;
   readonly #excuses: Excuses;
-  readonly #cutLinks = new CutLinks();
-  /** Until when each node at a cut link is unfit, by the latest word of any witness. */
-  readonly #cutUntil = new Map<NodeId, number>();
+  readonly #badLinks = new BadLinks();
+  /** For each node with a bad link, the penalty of any witness that ends last. */
+  readonly #linkVotes = new Map<NodeId, Vote>();
   /** By the penalized node, and then by the node that penalizes it. */
   readonly #votes = new Map<NodeId, Map<NodeId, Vote>>();
   /** When each member, including this node, was first checked. */
@@ -78,6 +78,11 @@ export class LeaderFitness {
     return this.#unfit.has(nodeId) || this.#penalties.has(nodeId);
   }
 
+  /** Whether the node is unfit because of a thin link. */
+  hasThinLink(nodeId: NodeId): boolean {
+    return this.verdicts().some((verdict) => verdict.nodeId === nodeId && verdict.cause === 'thin_link');
+  }
+
   /** The unfit nodes, each with the penalty whose end will leave too few votes against it. */
   verdicts(): Penalty[] {
     const { nodeId: self, peers, clock } = this.#ports;
@@ -92,11 +97,12 @@ export class LeaderFitness {
     });
     // Trouble that most nodes have is the cluster's, and no choice of leaders avoids it.
     const voted = 2 * verdicts.length > members.length ? [] : verdicts;
-    const cut = members.flatMap((nodeId): Penalty[] => {
-      const remainingMs = Math.ceil((this.#cutUntil.get(nodeId) ?? now) - now);
-      return remainingMs > 0 ? [{ nodeId, cause: 'cut_link', remainingMs }] : [];
+    const badlyLinked = members.flatMap((nodeId): Penalty[] => {
+      const vote = this.#linkVotes.get(nodeId);
+      if (vote === undefined || vote.endsAt <= now) return [];
+      return [{ nodeId, cause: vote.cause, remainingMs: Math.ceil(vote.endsAt - now) }];
     });
-    return [...cut, ...voted.filter(({ nodeId }) => !cut.some((one) => one.nodeId === nodeId))];
+    return [...badlyLinked, ...voted.filter(({ nodeId }) => !badlyLinked.some((one) => one.nodeId === nodeId))];
   }
 
   register(server: RpcRegistry): void {
@@ -120,15 +126,14 @@ export class LeaderFitness {
       this.#penalties.incident(peer, 'slow', { isRepeated: true });
     // A node that stays down needs no further reports.
     const penalties = this.#penalties.running().filter((penalty) => transport.connected(penalty.nodeId));
-    for (const end of this.#cutLinks.check(this.#ports.unlinkedByPeer())) {
-      penalties.push({ nodeId: end, cause: 'cut_link', remainingMs: penaltyMsMin });
-    }
+    const thin = peers.members.filter((peer) => transport.isThin?.(peer) === true);
+    penalties.push(...this.#badLinks.check({ nodeId, unlinkedByPeer: this.#ports.unlinkedByPeer(), thin }));
     this.#count(nodeId, penalties);
     if (penalties.length > 0 && now >= this.#sendAt) {
       this.#sendAt = now + resendEveryMs;
       for (const peer of peers.members) void tryCall(transport, peer, penaltiesRpc, penalties, callTimeoutMs);
     }
-    if (this.#votes.size + this.#cutUntil.size > 0) this.#decide();
+    if (this.#votes.size + this.#linkVotes.size > 0) this.#decide();
   }
 
   /** A timer of this node has fired late. */
@@ -182,14 +187,14 @@ export class LeaderFitness {
   #count(voter: NodeId, penalties: readonly Penalty[]): void {
     const { map, clock } = this.#ports;
     for (const { nodeId, cause, remainingMs } of penalties) {
-      if (nodeId === voter || map.node(nodeId) === undefined) continue;
-      if (cause === 'cut_link') {
-        this.#cutUntil.set(nodeId, clock.monotonicMs() + remainingMs);
-        continue;
+      if (map.node(nodeId) === undefined) continue;
+      const vote = { cause, endsAt: clock.monotonicMs() + remainingMs };
+      if (cause === 'cut_link' || cause === 'thin_link') {
+        if (vote.endsAt > (this.#linkVotes.get(nodeId)?.endsAt ?? -Infinity)) this.#linkVotes.set(nodeId, vote);
+      } else if (nodeId !== voter) {
+        const votes = this.#votes.get(nodeId) ?? new Map<NodeId, Vote>();
+        this.#votes.set(nodeId, votes.set(voter, vote));
       }
-      const votes = this.#votes.get(nodeId) ?? new Map<NodeId, Vote>();
-      votes.set(voter, { cause, endsAt: clock.monotonicMs() + remainingMs });
-      this.#votes.set(nodeId, votes);
     }
   }
 

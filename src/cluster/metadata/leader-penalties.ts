@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 
-export const unfitCauses = ['stalls', 'disconnects', 'loses_leaderships', 'slow', 'cut_link'] as const;
+export const unfitCauses = ['stalls', 'disconnects', 'loses_leaderships', 'slow', 'cut_link', 'thin_link'] as const;
 export type UnfitCause = (typeof unfitCauses)[number];
 
 export interface Penalty {

@@ -53,6 +53,8 @@ export interface Transport {
   outboundOnly?(peer: NodeId): boolean;
   /** Whether messages to the peer arrive, but wait in the main lane for longer than `transport.silenceTimeoutMs`. */
   isBackedUp?(to: NodeId): boolean;
+  /** Whether the peer is alive, but a ping has waited for a whole interval although little was sent. */
+  isThin?(to: NodeId): boolean;
   /** The shortest recent round trip on the main lane. Undefined while the peer is not connected. */
   roundTripMs(to: NodeId): number | undefined;
 }

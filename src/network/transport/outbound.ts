@@ -48,6 +48,7 @@ const resets: readonly string[] = ['ECONNRESET', 'EPIPE', 'closed by the peer'];
 /** The thinnest link that is expected to a peer that sends no receipts, and the longest extra wait for such a peer. */
 const graceBytesPerSecond = 16_000;
 const graceSecondsMax = 60;
+const thinBytesPerSecondMax = 1_000_000;
 
 export class Outbound {
   readonly #options: OutboundOptions;
@@ -121,6 +122,14 @@ export class Outbound {
   get isBackedUp(): boolean {
     const { pingIntervalMs, silenceTimeoutMs } = this.#options.context.config;
     return this.#pings.unanswered * pingIntervalMs > silenceTimeoutMs;
+  }
+
+  /** See `Transport.isThin`. A link that is full at a high rate is only busy, and any other would be too. */
+  get isThin(): boolean {
+    const { unanswered, confirmedPosition } = this.#pings;
+    const seconds = (unanswered * this.#options.context.config.pingIntervalMs) / 1000;
+    const bytes = this.#connection.bytesFlushed - confirmedPosition;
+    return unanswered > 1 && !this.isOverdue && bytes < thinBytesPerSecondMax * seconds;
   }
 
   get queuedBytes(): number {

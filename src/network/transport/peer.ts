@@ -82,6 +82,10 @@ export class Peer {
     return this.#established?.isBackedUp === true;
   }
 
+  get isThin(): boolean {
+    return this.#established?.isThin === true;
+  }
+
   get roundTripMs(): number | undefined {
     return this.#established?.roundTripMs;
   }

@@ -5,10 +5,10 @@ import type { Clock } from '../../base/clock.ts';
 export class Pings {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #roundTrip = new RoundTrip();
-  #unanswered = 0;
+  /** Where each unanswered ping ends in the connection's bytes. */
+  readonly #positions: number[] = [];
   /** When the ping that is being timed was sent. One that follows an unanswered ping would measure a queue. */
   #timedAtMs: number | undefined;
-  #newestPosition = 0;
   #confirmedPosition = 0;
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
@@ -20,7 +20,7 @@ export class Pings {
   }
 
   get unanswered(): number {
-    return this.#unanswered;
+    return this.#positions.length;
   }
 
   /** The peer has received at least this many bytes. */
@@ -30,16 +30,15 @@ export class Pings {
 
   /** A ping or hello was sent, which ends at `position` in the connection's bytes. */
   sent(position: number): void {
-    if (this.#unanswered === 0) this.#timedAtMs = this.#clock.monotonicMs();
-    this.#unanswered++;
-    this.#newestPosition = position;
+    if (this.unanswered === 0) this.#timedAtMs = this.#clock.monotonicMs();
+    this.#positions.push(position);
   }
 
   answered(): void {
-    if (this.#unanswered === 0) return;
+    const position = this.#positions.shift();
+    if (position === undefined) return;
     if (this.#timedAtMs !== undefined) this.#roundTrip.add(this.#clock.monotonicMs() - this.#timedAtMs);
     this.#timedAtMs = undefined;
-    this.#unanswered--;
-    if (this.#unanswered === 0) this.#confirmedPosition = this.#newestPosition;
+    this.#confirmedPosition = position;
   }
 }

@@ -197,6 +197,10 @@ class TcpNodeTransport implements TcpTransport {
     return this.#peers.get(peer)?.delivers === true && !this.#listener.isRaftSource(peer);
   }
 
+  isThin(to: NodeId): boolean {
+    return this.#peers.get(to)?.isThin === true;
+  }
+
   isBackedUp(to: NodeId): boolean {
     return this.#peers.get(to)?.isBackedUp === true;
   }

@@ -4,6 +4,7 @@ import { penaltyMsMax, penaltyMsMin } from '../../../src/cluster/metadata/leader
 import type { Config } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
+import { putBytes } from '../../../src/testing/sim/workload/client.ts';
 import { Clients } from './clients.ts';
 import { Nodes, p1 } from './world.ts';
 
@@ -249,3 +250,22 @@ test('leaders leave both ends of a cut link, so that every replica keeps up, and
   expect(verdicts(nodes)).toEqual([]);
   expect(led(nodes, 'n1')).not.toEqual([]);
 });
+
+test.each(['sends', 'receives from one follower'])(
+  'a leader that %s too slowly for its writes is replaced',
+  async (how) => {
+    const nodes = await Nodes.start({ sockets: true });
+    await nodes.lead('n1');
+    const wires = how === 'sends' ? ['n1 n2', 'n1 n3'] : ['n2 n1'];
+    for (const wire of wires) {
+      nodes.world.sockets!.wire(...(wire.split(' ') as [NodeId, NodeId])).bytesPerSecond = 20_000;
+    }
+    const options = { ...nodes.world, random: new Random(1) };
+    for (let round = 0; round < 300 && nodes.leaders().includes('n1'); round += 1) {
+      void putBytes(options, nodes.node('n2'), Buffer.from('key'), 3000);
+      await nodes.run(100);
+    }
+    await nodes.run(1000);
+    expect([verdicts(nodes), led(nodes, 'n1').includes(p1)]).toEqual([['n1 thin_link'], false]);
+  },
+);

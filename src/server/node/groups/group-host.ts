@@ -3,7 +3,7 @@ import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import type { UnlinkedByPeer } from '../../../cluster/metadata/cut-links.ts';
+import type { UnlinkedByPeer } from '../../../cluster/metadata/bad-links.ts';
 import { LeaderFitness } from '../../../cluster/metadata/leader-fitness.ts';
 import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
 import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';

@@ -22,7 +22,7 @@ export interface OwnLeadershipsOptions {
   readonly transport: Pick<Transport, 'connected' | 'roundTripMs'>;
   readonly replicas: Pick<HostedReplicas, 'replica'>;
   readonly peers: Pick<PeerLiveness, 'members' | 'leaving' | 'disconnected'>;
-  readonly fitness: Pick<LeaderFitness, 'unfit' | 'ownIncident'>;
+  readonly fitness: Pick<LeaderFitness, 'unfit' | 'hasThinLink' | 'ownIncident'>;
 }
 
 /** Times are on the monotonic clock. */
@@ -34,6 +34,13 @@ interface Tenure {
   lastTransferee?: NodeId;
 }
 
+interface Shedding {
+  readonly excluded: readonly NodeId[];
+  readonly preferred: ReadonlySet<NodeId>;
+  /** Extra time for each transfer. */
+  readonly drainMs: number;
+}
+
 /** Campaigns that overlap can depose a healthy leader soon after its election. A transferee has no rival. */
 const establishedMs = 2000;
 /** A failed transfer has paused the partition's writes for an election timeout. */
@@ -42,6 +49,8 @@ const retryMs = 10_000;
 const keepTransferredMs = 60_000;
 /** A transferee that has not won by then was elected for another reason. */
 const transferMsMax = 5000;
+/** On a thin link, the transferee has caught up only once the queued messages have arrived. */
+const thinLinkDrainMs = 15_000;
 const transfersPerCheckMax = 256;
 
 export class OwnLeaderships {
@@ -86,20 +95,17 @@ export class OwnLeaderships {
     const excluded = [...fitness.unfit, ...peers.leaving, ...peers.disconnected()];
     const preferred = preferredNodes(map, config.placement.leaderZones);
     const now = clock.monotonicMs();
+    const drainMs = fitness.hasThinLink(nodeId) ? thinLinkDrainMs : 0;
     let transfers = 0;
     for (const [partition, tenure] of this.#tenures) {
       const replica = replicas.replica(partition);
       if (replica === undefined || now < tenure.keptUntil) continue;
-      if (this.#maybeTransfer(replica, tenure, { excluded, preferred })) transfers += 1;
+      if (this.#maybeTransfer(replica, tenure, { excluded, preferred, drainMs })) transfers += 1;
       if (transfers === transfersPerCheckMax) return;
     }
   }
 
-  #maybeTransfer(
-    replica: Replica,
-    tenure: Tenure,
-    { excluded, preferred }: { readonly excluded: readonly NodeId[]; readonly preferred: ReadonlySet<NodeId> },
-  ): boolean {
+  #maybeTransfer(replica: Replica, tenure: Tenure, { excluded, preferred, drainMs }: Shedding): boolean {
     const { config, transport, clock } = this.#options;
     const { progress, commitIndex } = replica.status();
     const lagging = progress.filter(({ matchIndex }) => commitIndex - matchIndex > preferredLagMax);
@@ -107,10 +113,10 @@ export class OwnLeaderships {
     const untried = replica.leadership.successor(new Set(unsuitable.concat(tenure.lastTransferee ?? [])), preferred);
     const successor = untried.type === 'found' ? untried : replica.leadership.successor(new Set(unsuitable));
     if (successor.type !== 'found') return false;
-    tenure.keptUntil = clock.monotonicMs() + retryMs;
+    tenure.keptUntil = clock.monotonicMs() + drainMs + retryMs;
     tenure.lastTransferee = successor.nodeId;
     // A slow node may need longer than an election timeout just to learn that the transferee has caught up.
-    const extraTicks = Math.floor((transport.roundTripMs(successor.nodeId) ?? 0) / config.raft.tickMs);
+    const extraTicks = Math.floor((drainMs + (transport.roundTripMs(successor.nodeId) ?? 0)) / config.raft.tickMs);
     replica.leadership.transfer(successor.nodeId, extraTicks);
     return true;
   }
