@@ -62,7 +62,6 @@ export class Control {
     };
     this.#operations = {
       kind: 'cluster.operations',
-      isRelayed: true,
       decodePayload: (fields) => fields,
       decodeResponse: decodeOperations,
       handle: () => Promise.resolve(controller.leads() ? controller.operations() : undefined),

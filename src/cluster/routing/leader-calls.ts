@@ -1,9 +1,10 @@
 /**
  * Calls that only a partition's leader can serve, routed to that leader. They must be idempotent: if a response is
- * lost, the call is repeated on the current leader.
+ * lost, the call is repeated on the current leader. They must also ignore their caller, because a third node passes a
+ * call on if the link to the leader is cut.
  */
 import type { Clock } from '../../base/clock.ts';
-import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { bestHint, findDetour, noTerm, type LeaderSources } from './best-leader.ts';
@@ -11,8 +12,8 @@ import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { decodeLeaderHint, isPartitionId } from '../../network/rpc/shapes.ts';
-import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import { decodeLeaderHint, isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
+import { call as callPeer, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
@@ -29,8 +30,6 @@ export interface LeaderCallsPorts extends LeaderSources {
 export interface LeaderCall<Payload extends Fields, Result extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
-  /** The transport relays the call to a leader that this node cannot reach. */
-  readonly isRelayed?: true;
   /** Undefined when malformed. */
   decodePayload(fields: Fields): Payload | undefined;
   decodeResponse(fields: Fields): Result | undefined;
@@ -91,18 +90,24 @@ export class LeaderCalls {
     );
   }
 
-  /** Serves the call from this node's own replica only. The caller continues the search for the leader. */
+  /** Serves the call from this node's own replica, or passes it on once if asked to. The caller continues the search. */
   register<Payload extends Fields, Result extends Fields>(
     server: RpcRegistry,
     call: LeaderCall<Payload, Result>,
   ): void {
-    const { clock, limits, replicas, nodeId } = this.#ports;
-    server.register(rpcOf(call), async ({ partition, payload, remainingMs }): Promise<LeaderResponse<Result>> => {
-      const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      const answer = await call.handle(partition, payload, deadlineAt);
+    const { clock, limits, replicas, transport, nodeId } = this.#ports;
+    const rpc = rpcOf(call);
+    server.register(rpc, async ({ partition, payload, remainingMs, passTo }): Promise<LeaderResponse<Result>> => {
+      const leftMs = Math.min(remainingMs, limits.requestTimeoutMsMax);
+      const answer = await call.handle(partition, payload, clock.monotonicMs() + leftMs);
       if (answer !== undefined) return { type: 'answer', answer };
       const known = replicas.leader(partition);
-      return { type: 'not_leader', hint: known === undefined || known.nodeId === nodeId ? null : { ...known } };
+      const hint = known === undefined || known.nodeId === nodeId ? null : { ...known };
+      const next = passTo && (hint?.nodeId ?? passTo);
+      if (next === undefined || !transport.connected(next)) return { type: 'not_leader', hint };
+      // A failure reaches the caller as a lost response, since the call may have taken effect.
+      const passed = { partition, payload, remainingMs: remainingAtPeer(this.#ports, next, leftMs) };
+      return (await callPeer(transport, next, rpc, passed, leftMs)) ?? { type: 'not_leader', hint };
     });
   }
 
@@ -137,9 +142,11 @@ export class LeaderCalls {
       const known = replicas.leader(partition);
       return refute(hints, search, { wrong: hint, newer: known?.nodeId === nodeId ? undefined : known });
     }
-    const detour = call.isRelayed && findDetour(this.#ports, search.partition, hint);
+    const detour = findDetour(this.#ports, search.partition, hint);
     if (detour !== undefined) {
-      const next = await this.#askPeer(call, args, { search, hint: hint ?? { nodeId: detour.to, term: noTerm } });
+      if (hint !== undefined) hints.drop(partition, hint);
+      const via = { nodeId: detour.via, term: noTerm };
+      const next = await this.#askPeer(call, args, { search, hint: via, passTo: detour.to });
       return next === 'again' ? 'wait' : next;
     }
     const asked = peerToAsk(this.#ports, search, hint);
@@ -149,19 +156,23 @@ export class LeaderCalls {
   async #askPeer<Payload extends Fields, Result extends Fields>(
     call: LeaderCall<Payload, Result>,
     { partition, payload, deadlineAt, onResponseLost }: LeaderCallArgs<Payload>,
-    { search, hint }: { readonly search: Search; readonly hint: LeaderHint },
+    { search, hint, passTo }: { readonly search: Search; readonly hint: LeaderHint; readonly passTo?: NodeId },
   ): Promise<Result | Next> {
     const { clock, transport, hints } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
+    const request = { partition, payload, remainingMs, ...(passTo !== undefined && { passTo }) };
+    const before = search.mayHaveRun;
     search.mayHaveRun = true;
-    const response = await tryCall(transport, hint.nodeId, rpcOf(call), { partition, payload, remainingMs }, leftMs);
+    const response = await tryCall(transport, hint.nodeId, rpcOf(call), request, leftMs);
     if (response === undefined) {
       onResponseLost?.();
       hints.drop(partition, hint);
       return afterFailure(hint);
     }
     if (response.type === 'answer') return response.answer;
+    // A detour is also tried while the partition has no leader, which must not make the outcome unknown.
+    if (passTo !== undefined) search.mayHaveRun = before;
     return refute(hints, search, { wrong: hint, newer: response.hint ?? undefined });
   }
 }
@@ -170,6 +181,8 @@ interface LeaderRequest<Payload> {
   readonly partition: PartitionId;
   readonly payload: Payload;
   readonly remainingMs: number;
+  /** The caller cannot reach this node, which may be the leader. Older versions ignore it. */
+  readonly passTo?: NodeId;
 }
 
 type LeaderResponse<Result> =
@@ -182,10 +195,10 @@ function rpcOf<Payload extends Fields, Result extends Fields>(
   return {
     name: call.kind,
     decodeRequest(request) {
-      const { partition, remainingMs, payload } = fieldsOf(request);
+      const { partition, remainingMs, payload, passTo } = fieldsOf(request);
       const decoded = isFields(payload) ? call.decodePayload(payload) : undefined;
       if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
-      return { partition, payload: decoded, remainingMs };
+      return { partition, payload: decoded, remainingMs, ...(isNodeId(passTo) && { passTo }) };
     },
     // A malformed response counts as `not_leader`, so that the search moves on.
     decodeResponse(response) {

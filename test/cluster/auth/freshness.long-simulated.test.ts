@@ -46,6 +46,23 @@ describe('a revocation', () => {
     expect(watches.map(({ end }) => end)).toEqual(others.map(() => 'unauthenticated'));
   });
 
+  test('reaches a node whose link to a leader of the metadata group stays cut', async () => {
+    const { world, reader } = await withReader();
+    const { nodes } = world;
+    const [asker = '', cutOff = ''] = world.followers.toReversed() as NodeId[];
+    const leader = world.leader as NodeId;
+    nodes.network.blockDials(leader, cutOff as NodeId);
+    nodes.network.blockDials(cutOff as NodeId, leader);
+    // Like a node of an earlier release, the leader does not give way.
+    nodes.node(leader).replica(metadataPartition)!.leadership.transfer = () => ({ type: 'done' });
+    await world.pass(5000);
+    await world.call(asker, world.admin, (auth, call) =>
+      auth.revokeToken({ id: principalOf(reader).id, force: false }, call),
+    );
+    await world.pass(6000);
+    expect([world.leader, world.decision(cutOff, reader)]).toEqual([leader, 'unauthenticated']);
+  });
+
   test.each(nodeRoles)('of an administrator stops its concurrent change through %s', async (role) => {
     const { world } = await withReader();
     const second = await world.createToken('admin');
