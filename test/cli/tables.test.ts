@@ -150,3 +150,10 @@ it('ops and events call partition 0 the metadata group', () => {
     `${time} election n1 leads partition 10 in term 2`,
   ]);
 });
+
+it('status says so if the nodes that it shows as down are running', () => {
+  const nodes = [node, { ...node, nodeId: 'n2', state: 'down' as const }];
+  expect(statusLines({ ...status, nodes }).join('\n')).not.toContain('incomplete');
+  const links = [{ from: 'n1', to: ['n2'], isOneWay: true }];
+  expect(statusLines({ ...status, nodes }, links).join('\n')).toContain('this report is incomplete: ask n2 instead');
+});

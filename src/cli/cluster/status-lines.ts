@@ -25,6 +25,7 @@ export function statusLines(status: MeasuredStatus, links: readonly BrokenLink[]
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
     ...missingNodes(partitions),
     ...links.map(describeLink),
+    ...cutOffWarning(nodes, links),
     ...(outOfSync === undefined ? [] : [outOfSync]),
     ...(leaderZones === undefined ? [] : [`leader zones: ${escapeField(leaderZones.join(', '))}`]),
     ...metadataSummary(status),
@@ -87,4 +88,14 @@ export function singleCopyWarning({ nodes, replication }: StoreStatus): string[]
   if (replication?.target !== 1 || up < 2) return [];
   const advice = up === 2 ? 'Add a third node, then run' : 'To keep three copies, run';
   return [`warning: data has one copy, although ${up} nodes are up. ${advice}: flotilla replicas 3`];
+}
+
+/** A node that can dial none of the others reports them as down. */
+function cutOffWarning(nodes: readonly NodeStatus[], links: readonly BrokenLink[]): string[] {
+  const isDown = (id: string): boolean => nodes.some(({ nodeId, state }) => nodeId === id && state === 'down');
+  const running = [...new Set(links.flatMap(({ to }) => to.filter(isDown)))];
+  if (running.length === 0) return [];
+  return [
+    `this report is incomplete: ask ${running.join(' or ')} instead, which it shows as down but which is running`,
+  ];
 }

@@ -17,9 +17,11 @@ export async function runStatus(flags: ClientFlags): Promise<void> {
     const status = await store.status();
     // Without any key count, no partition has a leader, or the token lacks `monitor` and a refusal would be audited.
     const mayMonitor = status.partitions.some(({ keys }) => keys !== undefined);
+    // A node that cannot dial its peers finds no leader, and only its statistics show why.
+    const findsNoLeader = status.partitions.every(({ leader }) => leader === null);
     const [survival, stats, partitioning] = await Promise.all([
       status.survival ?? (mayMonitor ? computeSurvival(store, status) : undefined),
-      mayMonitor && status.nodes.length > 1 ? ifKnown(store.cluster.stats()) : undefined,
+      (mayMonitor || findsNoLeader) && status.nodes.length > 1 ? ifKnown(store.cluster.stats()) : undefined,
       mayMonitor && flags.json !== true
         ? ifKnown(store.cluster.partitioning({ timeoutMs: partitioningTimeoutMs }))
         : undefined,

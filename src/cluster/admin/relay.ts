@@ -1,11 +1,13 @@
 /**
- * Asks a node to which this one has no link through a third node, so that every node gives the same view of the cluster.
+ * Asks a node to which this one has no link, or only a slow one, through a third node, so that every node gives the same view of the cluster.
  *
  * Safety: the target sees the third node as the caller. Only calls that change nothing and ignore their caller are
  * relayed, and the relay itself is not among them, so a call takes two hops at most.
  */
+import type { Clock } from '../../base/clock.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
+import type { Transport } from '../../core/ports/transport.ts';
 import type { Caller, Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isNodeId } from '../../network/rpc/shapes.ts';
@@ -17,13 +19,7 @@ interface RelayedCall {
   readonly timeoutMs: number;
 }
 
-const relayedKinds: ReadonlySet<string> = new Set([
-  'status',
-  'monitor.stats',
-  'monitor.history',
-  'monitor.events',
-  'cluster.operations',
-]);
+const relayedKinds: ReadonlySet<string> = new Set(['status', 'monitor.stats', 'monitor.history', 'monitor.events']);
 /** A node of an earlier release declines, so more than one is asked. */
 const relaysMax = 3;
 const relayTimeoutMsMax = 60_000;
@@ -46,17 +42,35 @@ export function registerRelay(server: RpcRegistry, transport: Caller): void {
   );
 }
 
-/** `detoursTo` names the nodes that may reach a peer, and none while the link to that peer works. */
-export function relaying(transport: Caller, detoursTo: (peer: NodeId) => readonly NodeId[]): Caller {
+export interface RelayingPorts {
+  readonly transport: Caller & Pick<Transport, 'linked'>;
+  readonly clock: Pick<Clock, 'after'>;
+  /** The nodes that may reach a peer. */
+  readonly detoursTo: (peer: NodeId) => readonly NodeId[];
+}
+
+/** A linked peer gets half of the time first. Its link may be busy with a long frame. */
+export function relaying({ transport, clock, detoursTo }: RelayingPorts): Caller {
   return {
     request(to, kind, payload, timeoutMs, lane) {
       const direct = transport.request(to, kind, payload, timeoutMs, lane);
-      const relays = relayedKinds.has(kind) ? detoursTo(to).slice(0, relaysMax) : [];
-      if (relays.length === 0) return direct;
-      const relayed = relays.map((via) =>
-        transport.request(via, relayRpc.name, { to, kind, payload, timeoutMs }, timeoutMs),
-      );
-      return Promise.any([direct, ...relayed]).catch(() => direct);
+      if (!relayedKinds.has(kind)) return direct;
+      const withRelays = (leftMs: number): Promise<unknown> => {
+        const call = { to, kind, payload, timeoutMs: leftMs };
+        const relays = detoursTo(to).slice(0, relaysMax);
+        const relayed = relays.map((via) => transport.request(via, relayRpc.name, call, leftMs));
+        return Promise.any([direct, ...relayed]).catch(() => direct);
+      };
+      if (!transport.linked(to)) return withRelays(timeoutMs);
+      const halfMs = Math.floor(timeoutMs / 2);
+      return new Promise((resolve) => {
+        const cancel = clock.after(halfMs, () => resolve(withRelays(halfMs)));
+        const onSettled = (): void => {
+          cancel();
+          resolve(direct);
+        };
+        direct.then(onSettled, onSettled);
+      });
     },
   };
 }

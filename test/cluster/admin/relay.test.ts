@@ -4,6 +4,7 @@ import { registerRelay, relaying } from '../../../src/cluster/admin/relay.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Caller } from '../../../src/network/rpc/rpc.ts';
 import { RpcServer } from '../../../src/network/rpc/server.ts';
+import { VirtualClock } from '../virtual-clock.ts';
 
 const [self, old, via, target] = ['self', 'old', 'via', 'target'] as [NodeId, NodeId, NodeId, NodeId];
 const notSent = new Error('not connected');
@@ -21,13 +22,18 @@ function direct(): Caller {
   };
 }
 
+function through(relays: readonly NodeId[]): Caller {
+  const transport = { ...direct(), linked: () => false };
+  return relaying({ transport, clock: new VirtualClock(), detoursTo: () => relays });
+}
+
 test('a call goes through a node that can relay it, and fails as a direct one if none can', async () => {
-  expect(await relaying(direct(), () => [old, via]).request(target, 'status', null, 500)).toBe('target status');
-  await expect(relaying(direct(), () => [old]).request(target, 'status', null, 500)).rejects.toBe(notSent);
+  expect(await through([old, via]).request(target, 'status', null, 500)).toBe('target status');
+  await expect(through([old]).request(target, 'status', null, 500)).rejects.toBe(notSent);
 });
 
 test.each(['forward', 'cluster.change', 'leaving', 'status.relay'])('neither end relays %s', async (kind) => {
-  await expect(relaying(direct(), () => [via]).request(target, kind, null, 500)).rejects.toBe(notSent);
+  await expect(through([via]).request(target, kind, null, 500)).rejects.toBe(notSent);
   const request = { to: target, kind, payload: null, timeoutMs: 500 };
   expect(await direct().request(via, 'status.relay', request, 500)).toEqual({ type: 'malformed' });
 });

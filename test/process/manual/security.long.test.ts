@@ -168,6 +168,7 @@ describe('a cluster from the quick start', () => {
     await run(cluster.block('Add a node'));
     await site.start('n4');
     await site.expectWrites(4);
+    expect(await run(cluster.block('Cancel a drain'))).toContain('n3 stays in the cluster');
     await run('flotilla node drain n4');
     await site.expectState('n4', 'removed');
     await site.stop('n4');

@@ -6,6 +6,7 @@ import { unconditional } from '../../../src/core/kv/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
+import { putBytes } from '../../../src/testing/sim/workload/client.ts';
 import { Clients } from './clients.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
@@ -176,4 +177,11 @@ test('no node is asked to relay to a node that all have lost', async () => {
   expect((await statusAt(nodes, n1)).nodes.map(({ state }) => state)).toEqual(['up', 'up', 'down']);
   expect(nodes.asked.filter((request) => request.includes('status.'))).toEqual([]);
   expect(nodes.node(n1).readings()?.brokenLinks).toBe(0);
+});
+
+test('a follower that is receiving a long frame shows as up through its leader too', async () => {
+  const nodes = await ledBy(n1, { sockets: true });
+  nodes.world.sockets!.wire(n1, n3).bytesPerSecond = 20_000;
+  await nodes.done(putBytes({ ...nodes.world, random: new Random(1) }, nodes.node(n1), Buffer.from('k'), 100_000));
+  expect((await statusAt(nodes, n1)).nodes.map(({ state }) => state)).toEqual(['up', 'up', 'up']);
 });

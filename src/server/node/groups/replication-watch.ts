@@ -102,12 +102,14 @@ export class ReplicationWatch {
     return (this.#downMs.get(peer) ?? this.#runningMs) > this.#options.electionMs;
   }
 
-  /** The nodes through which a member may be reached while the link to it is down. None once all have lost it. */
+  /** The nodes through which a member may be reached. None once all have lost it. */
   detoursTo(peer: NodeId): readonly NodeId[] {
     const { peers, transport } = this.#options;
-    if (transport.linked(peer) || !peers.members.includes(peer)) return [];
+    if (!peers.members.includes(peer)) return [];
     const hasLost = (via: NodeId): boolean => this.notices.received.get(via)?.unlinked.includes(peer) === true;
-    return peers.members.filter((via) => transport.linked(via) && !peers.leaving.has(via) && !hasLost(via));
+    return peers.members.filter(
+      (via) => via !== peer && transport.linked(via) && !peers.leaving.has(via) && !hasLost(via),
+    );
   }
 
   /** Adds the findings to the reports of running replicas. */

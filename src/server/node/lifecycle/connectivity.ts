@@ -19,7 +19,8 @@ export function connectivityProblems(peers: readonly PeerStatistics[], advertise
     .map(({ nodeId, failures }) => `cannot reach ${nodeId} at ${failures.join(' or at ')}`);
   if (unreachable.length > namedPeersMax)
     problems.push(`cannot reach ${unreachable.length - namedPeersMax} more nodes`);
-  if (unreachable.length > 0) problems.push('start those nodes or, if they have moved, list them in peer.addresses');
+  if (unreachable.length > 0)
+    problems.push('start those nodes or repair the links to them or, if they have moved, list them in peer.addresses');
   const oneWay = peers.filter(({ connected, inbound }) => connected && !inbound).map(({ nodeId }) => nodeId);
   if (oneWay.length > 0) {
     problems.push(

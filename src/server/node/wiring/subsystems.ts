@@ -120,7 +120,7 @@ export function buildRouting(groups: Groups) {
   const reachable = memberTransport(groups, host);
   const { replicas, replication } = host;
   const detourTo = (peer: NodeId): NodeId | undefined =>
-    replication.isAway(peer) ? replication.detoursTo(peer)[0] : undefined;
+    replication.isAway(peer) && !reachable.linked(peer) ? replication.detoursTo(peer)[0] : undefined;
   const ports = { nodeId, map, hints, replicas, transport: reachable, detourTo, clock, limits: config.limits };
   const termStamp = (): number => host.termStamp;
   const router = new Router({ ...ports, termStamp, learnSplits: (children) => map.learnSplits(children) });
@@ -154,7 +154,8 @@ export function buildControl(base: Routing) {
   const { disks, records, host, ports, router, transfers } = base;
   const { config, logger, clock, identity, supportedLevel, onFailure } = parts;
   const { statusTimeoutMs } = config.limits;
-  const relayed = { ...ports.transport, ...relaying(ports.transport, (peer) => host.replication.detoursTo(peer)) };
+  const detoursTo = (peer: NodeId): readonly NodeId[] => host.replication.detoursTo(peer);
+  const relayed = { ...ports.transport, ...relaying({ ...ports, detoursTo }) };
   const collectOver = (caller: Caller): Promise<StatusReports> =>
     collectStatus({ nodeId, map, transport: requestingTables(caller), statusTimeoutMs, local: () => host.statuses() });
   const reports = (): Promise<StatusReports> => collectOver(relayed);
@@ -195,7 +196,7 @@ export function buildControl(base: Routing) {
     state: records,
     groups: host.groups,
     local: { replicas: host.replicas, storage: parts.storage, onFailure: (error) => host.fail(error) },
-    knowledge: { ...ports, transport: relayed },
+    knowledge: ports,
     transfers,
     fitness: host.fitness,
     // The controller acts on a node that has reported, for which it needs a link of its own.
