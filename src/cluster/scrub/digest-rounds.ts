@@ -105,6 +105,8 @@ export class DigestRounds {
     this.#round = undefined;
     if (this.#stopped || !replicas().includes(replica)) return;
     this.#plans.of(task.partition).needsWhole = round.hasOlderMember;
+    // A member of an older release cannot read slices. The scrub is still due, and starts again at once as a whole.
+    if (outcome.type === 'void' && round.hasOlderMember && task.part !== undefined) return;
     if (outcome.type === 'void') return this.#failed(task.partition, outcome.reason);
     this.#compared(task.partition, outcome);
     await this.#act(replica, task, outcome);
