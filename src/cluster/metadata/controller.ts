@@ -323,6 +323,7 @@ export class Controller {
     const { state } = this.#ports;
     const plan = describePlan({ ...this.#cluster(), teams: true }, { balance: true });
     const changes = [...this.#teams.adoption(), ...(state.balance === undefined ? [this.#rebalanceStart()] : [])];
+    if (!dryRun) this.#moveStarter.retryFailedDestinations();
     if (dryRun || changes.length === 0) return { type: 'accepted', plan };
     return (await this.#ports.writer.write(changes, deadlineAt)) === 'written'
       ? { type: 'accepted', plan }

@@ -60,7 +60,13 @@ export class Detours {
     const avoided = this.#avoidance(partition);
     const leadsBack = (nodeId: NodeId): boolean =>
       target.includes(nodeId) && !placementOf(cluster, partition).includes(nodeId);
-    return avoided?.nodes.some(leadsBack) === true ? avoided.obstacle : undefined;
+    if (avoided?.nodes.some(leadsBack) !== true) return undefined;
+    // A detour in flight is not turned back, even if the first destination has recovered.
+    return cluster.moves.has(partition) || !hasPassed(cluster, avoided) ? avoided.obstacle : undefined;
+  }
+
+  forget(selects: (partition: PartitionId) => boolean): void {
+    for (const partition of this.#avoided.keys()) if (selects(partition)) this.#avoided.delete(partition);
   }
 
   /** Call it in every pass for each move that advances, so that a long detour is not turned back. */
@@ -74,6 +80,11 @@ export class Detours {
     const avoided = this.#avoided.get(partition);
     return avoided !== undefined && this.#clock.monotonicMs() < avoided.until ? avoided : undefined;
   }
+}
+
+/** The controller can see the end of only these causes. */
+function hasPassed({ isUp, isLow }: Cluster, { nodes, obstacle: { cause } }: Avoidance): boolean {
+  return (cause === 'node_down' || cause === 'disk_space') && nodes.every((nodeId) => isUp(nodeId) && !isLow(nodeId));
 }
 
 function isDue({ obstacle, idleMs, mayBeCopying }: StalledMove): boolean {

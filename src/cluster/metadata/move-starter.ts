@@ -71,6 +71,11 @@ export class MoveStarter {
     return isUrgent ? undefined : this.#detours.obstacleTo(cluster, target);
   }
 
+  /** Lets moves go to the destinations that have failed, because an operator has asked for them. */
+  retryFailedDestinations(): void {
+    this.#detours.forget((partition) => !this.#ports.state.moves.has(partition));
+  }
+
   /** Also redirects moves in flight. Returns a required move that is waiting or advancing, if there is one. */
   async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
     const { state, moves } = this.#ports;
@@ -120,7 +125,10 @@ export class MoveStarter {
     if (written === 'written') moves.reset(partition);
   }
 
-  /** Each move that stalls holds a slot for a while, so those that will probably stall too come last. */
+  /**
+   * Groups that are copied within a second come first, so that they do not lack a replica for as long as a large copy
+   * takes. Each move that stalls holds a slot for a while, so those that will probably stall too come last.
+   */
   #promisingFirst(cluster: Cluster, targets: readonly Target[]): readonly Target[] {
     if (targets.length === 0) return targets;
     const suspects = this.#ports.moves.stalled().flatMap(({ obstacle }) => obstacle.destination ?? []);
@@ -129,7 +137,14 @@ export class MoveStarter {
       const lacksMajority = 2 * holders.filter(cluster.isUp).length <= holders.length;
       return lacksMajority || destinationsOf(cluster, target).some((nodeId) => suspects.includes(nodeId));
     };
-    return [...targets.filter((target) => !isDoubtful(target)), ...targets.filter(isDoubtful)];
+    const isLarge = ({ partition }: Target): boolean =>
+      cluster.bytesOf(partition) > this.#ports.config.placement.moveBytesPerSecondMax;
+    const promising = targets.filter((target) => !isDoubtful(target));
+    return [
+      ...promising.filter((target) => !isLarge(target)),
+      ...promising.filter(isLarge),
+      ...targets.filter(isDoubtful),
+    ];
   }
 
   /** These ignore quotas, so they could fill the only node of a zone, which would then block its groups' writes. */

@@ -10,6 +10,7 @@
  */
 import type { Configuration, ConfigurationChange, ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
+import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import type { GroupView } from '../admin/group-members.ts';
 import type { MoveStep } from '../admin/change-types.ts';
 import { promotionLagBytesMax } from '../replica/catch-up/catch-up.ts';
@@ -130,9 +131,15 @@ function furthestBehind(
         ? (known.snapshotFailure ??
           `the new replica ${known.state === 'snapshot' ? 'is receiving a snapshot' : `is ${lag} entries behind`}`)
         : 'the new replica is not responding';
-    worst = { type: 'wait', step: 'catch_up', why, lag, progress: lastIndex === 0 ? 1 : matchIndex / lastIndex };
+    const ofLog = lastIndex === 0 ? 1 : matchIndex / lastIndex;
+    worst = { type: 'wait', step: 'catch_up', why, lag, progress: known?.snapshot ? shareSent(known.snapshot) : ofLog };
   }
   return worst;
+}
+
+/** The total is an estimate, which the transfer can exceed. */
+function shareSent({ sentBytes, totalBytes }: Pick<SnapshotProgress, 'sentBytes' | 'totalBytes'>): number {
+  return Math.min(0.99, sentBytes / Math.max(1, totalBytes));
 }
 
 function changes(step: MoveStep, change: ConfigurationChange): NextStep {

@@ -157,6 +157,8 @@ export class Splits {
     const isMember = (nodeId: NodeId): boolean =>
       map.nodes.some((node) => node.nodeId === nodeId && node.standing === 'up');
     for (const { nodeId } of replicas) {
+      if (isUp(nodeId) && map.node(nodeId)?.standing === 'draining')
+        return `${nodeId} holds partition ${id}, and is draining`;
       if (!isMember(nodeId) || !isUp(nodeId)) return `${nodeId} holds partition ${id}, and is not up`;
       if (isLow(nodeId)) return `${nodeId} holds partition ${id}, and is low on disk space`;
     }

@@ -18,6 +18,8 @@ export class ControllerWorld extends MetadataWorld {
   readonly mute = new Set<string>();
   /** Nodes that still report a replica that no group lists. */
   readonly clinging = new Set<string>();
+  /** The bytes that a partition's replicas report, if not 100. */
+  readonly sizes = new Map<number, number>();
   /** Overrides what a node reports on each of its replicas. */
   readonly reported = new Map<string, Partial<ReplicaStatus>>();
   /** Nodes that have not acknowledged the one committed entry. */
@@ -114,7 +116,7 @@ export class ControllerWorld extends MetadataWorld {
             ...indexes,
             leader: undefined,
             keys: 1,
-            bytes: 100,
+            bytes: this.sizes.get(partition) ?? 100,
             followers: [...voters.values()].map((host) => {
               return { nodeId: host as NodeId, matchIndex: this.lagging.has(host) ? 0 : 1 };
             }),

@@ -154,6 +154,11 @@ describe('a learner is waited for', () => {
       { ...match(0), state: 'snapshot' as const },
       waits('the new replica is receiving a snapshot', 1000, 0),
     ],
+    [
+      'has received a quarter of the state',
+      { ...match(0), state: 'snapshot' as const, snapshot: { index: 900 as LogIndex, sentBytes: 25, totalBytes: 100 } },
+      waits('the new replica is receiving a snapshot', 1000, 0.25),
+    ],
     ['lacks few but large entries', { lagBytes: 9_000_000 }, waits('the new replica is 0 entries behind', 0, 1)],
     ['is being probed', { state: 'probe' as const }, waits('the new replica is 0 entries behind', 0, 1)],
     [

@@ -35,6 +35,19 @@ function copying(progress: (seconds: number, partition: number) => ReturnType<ty
 const cutOff: Hindrance = (world, partition) => (world.group(partition).hinder = () => unresponsive);
 const leaderless: Hindrance = (world, partition) => world.silent.add(id(partition));
 
+test('small partitions are repaired before large ones take the slots', async () => {
+  const world = unhurried(new ControllerWorld());
+  for (const partition of [1, 2]) {
+    world.sizes.set(partition, 1e9);
+    copying((seconds) => receiving(Math.floor(seconds)))(world, partition);
+  }
+  // The controller measures the partitions for every request, such as that of a wiped node to rejoin.
+  await world.ask({ type: 'rebalance' }, true);
+  await dropReplicas(world, 'n3', [1, 2, 3, 4]);
+  await world.rest(8000);
+  expect([moving(world), world.group(3).voters.size, world.group(4).voters.size]).toEqual([[1, 2], 3, 3]);
+});
+
 describe('the slot of a move', () => {
   test.each<[string, Hindrance]>([
     ['its destination is cut off from the leader', cutOff],
@@ -198,6 +211,26 @@ describe('a stalled move', () => {
     await world.rest(400_000);
     expect([world.loads()['n4'], world.state.balance, world.failures]).toEqual([1, undefined, []]);
   });
+
+  test.each(['its destination is up again', 'an operator asks for a rebalance'])(
+    'for balance that was given up is tried again as soon as %s',
+    async (when) => {
+      const world = unhurried(new ControllerWorld(1));
+      const isDown = when === 'its destination is up again';
+      for (const partition of [0, 1]) cutOff(world, partition);
+      world.join('n4');
+      await world.add('n4');
+      await world.rest(5000);
+      if (isDown) world.up.delete('n4' as NodeId);
+      await world.rest(150_000);
+      expect(world.loads()['n4'] ?? 0).toBe(0);
+      world.up.add('n4' as NodeId);
+      for (const group of world.groups.values()) group.hinder = () => undefined;
+      if (!isDown) await world.ask({ type: 'rebalance' });
+      await world.rest(10_000);
+      expect(world.loads()['n4']).toBe(1);
+    },
+  );
 
   test('no longer keeps a wiped node in its group for the sake of its destination', async () => {
     const world = unhurried(await fourNodes());
