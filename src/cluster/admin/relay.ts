@@ -43,28 +43,29 @@ export function registerRelay(server: RpcRegistry, transport: Caller): void {
 }
 
 export interface RelayingPorts {
-  readonly transport: Caller & Pick<Transport, 'linked'>;
+  readonly transport: Caller & Pick<Transport, 'linked' | 'roundTripMs'>;
   readonly clock: Pick<Clock, 'after'>;
   /** The nodes that may reach a peer. */
   readonly detoursTo: (peer: NodeId) => readonly NodeId[];
 }
 
-/** A linked peer gets half of the time first. Its link may be busy with a long frame. */
+/** A linked peer first gets its round trip and half of the remaining time. Its link may be busy with a long frame. */
 export function relaying({ transport, clock, detoursTo }: RelayingPorts): Caller {
   return {
     request(to, kind, payload, timeoutMs, lane) {
       const direct = transport.request(to, kind, payload, timeoutMs, lane);
       if (!relayedKinds.has(kind)) return direct;
-      const withRelays = (leftMs: number): Promise<unknown> => {
-        const call = { to, kind, payload, timeoutMs: leftMs };
+      const withRelays = (withinMs: number): Promise<unknown> => {
+        const call = { to, kind, payload, timeoutMs: withinMs };
         const relays = detoursTo(to).slice(0, relaysMax);
-        const relayed = relays.map((via) => transport.request(via, relayRpc.name, call, leftMs));
+        const relayed = relays.map((via) => transport.request(via, relayRpc.name, call, withinMs));
         return Promise.any([direct, ...relayed]).catch(() => direct);
       };
       if (!transport.linked(to)) return withRelays(timeoutMs);
-      const halfMs = Math.floor(timeoutMs / 2);
+      const leftMs = Math.floor(Math.max(0, timeoutMs - (transport.roundTripMs(to) ?? 0)) / 2);
+      if (leftMs === 0) return direct;
       return new Promise((resolve) => {
-        const cancel = clock.after(halfMs, () => resolve(withRelays(halfMs)));
+        const cancel = clock.after(timeoutMs - leftMs, () => resolve(withRelays(leftMs)));
         const onSettled = (): void => {
           cancel();
           resolve(direct);

@@ -23,7 +23,7 @@ function direct(): Caller {
 }
 
 function through(relays: readonly NodeId[]): Caller {
-  const transport = { ...direct(), linked: () => false };
+  const transport = { ...direct(), linked: () => false, roundTripMs: () => undefined };
   return relaying({ transport, clock: new VirtualClock(), detoursTo: () => relays });
 }
 
