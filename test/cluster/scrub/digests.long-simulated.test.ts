@@ -78,7 +78,8 @@ describe('with identical replicas', () => {
   test('a quiesced group stays quiesced', async () => {
     const world = await start();
     const { nodes } = world;
-    await nodes.until(() => nodes.all.every(({ nodeId }) => nodes.replica(nodeId).status().quiesced));
+    const groups = [nodes.world.map.metadata, ...nodes.world.map.partitions];
+    await nodes.until(() => nodes.all.every((node) => groups.every(({ id }) => node.replica(id)?.status().quiesced)));
     const { term } = nodes.replica('n1').status();
     const messages = nodes.network.counts.messages;
     const summed = nodes.world.digests.count;

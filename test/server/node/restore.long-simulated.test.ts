@@ -197,12 +197,21 @@ test('the newer of two restores that wait at one node for an election wins', asy
 });
 
 describe('a restore', () => {
+  async function leadAll({ nodes }: Target, leader: NodeId): Promise<void> {
+    const admin = nodes.node(leader).admin()!;
+    for (const { id } of nodes.world.map.partitions) {
+      await nodes.done(admin.transferLeadership(id, leader, admin.nowMs() + 5000));
+    }
+  }
+
   /** Runs the scenario once for every entry of a restore that first has to clear an earlier one. */
   async function atEveryEntry(
     scenario: (target: Target, running: ReturnType<Target['startRestore']>, entries: number) => Promise<void>,
+    leader?: NodeId,
   ): Promise<void> {
     for (let entries = 1; ; entries += 1) {
       const target = await Target.start({ partitions: 2 });
+      if (leader !== undefined) await leadAll(target, leader);
       await target.restore('n1', 'c', corruptEnd);
       await target.nodes.run(200);
       const running = target.startRestore('n1', 'a');
@@ -224,7 +233,7 @@ describe('a restore', () => {
 
   test('can be run again when its node is killed at any step', async () => {
     const seen = new Set<string>();
-    await atEveryEntry(async (target) => {
+    const killAndRepeat = async (target: Target): Promise<void> => {
       target.nodes.node('n1').kill();
       const before = await target.served('n2');
       expect(before.filter((key) => key !== 'restoring' && !key.startsWith('a'))).toEqual([]);
@@ -232,7 +241,10 @@ describe('a restore', () => {
       seen.add(`${closed} closed`);
       expect(await target.restore('n2', 'a')).toBe(closed === 0 ? 'change_refused' : restored);
       expect(await target.served('n3')).toEqual(keysOf('a'));
-    });
+    };
+    await atEveryEntry(killAndRepeat);
+    // Only a leader applies each entry before the next step, so only it is sure to die between the two openings.
+    await atEveryEntry(killAndRepeat, 'n1' as NodeId);
     expect([...seen].toSorted()).toEqual(['0 closed', '1 closed', '2 closed']);
   });
 
