@@ -1,6 +1,7 @@
 /**
- * Asks the other replicas about the partitions whose scrub seems late, or is unknown. Otherwise a rolling restart would
- * erase the history and hide an overdue scrub, and a replica that missed the end of one would raise a false alarm.
+ * Asks the other replicas about every partition once after a start, and later about those whose scrub seems late.
+ * Otherwise a rolling restart would erase the history and hide an overdue scrub, and a replica that missed the end of one
+ * would raise a false alarm. An idle node sends nothing after that first round.
  */
 import type { Clock } from '../../base/clock.ts';
 import { fieldsOf, isCount, isListOf } from '../../base/shapes.ts';
@@ -50,6 +51,8 @@ export const digestHistoryRpc: Rpc<readonly PartitionId[], readonly HistoryAges[
 
 export class HistoryExchange {
   readonly #options: HistoryExchangeOptions;
+  /** The partitions that this node had at its start, and the peers that have not responded about each. */
+  #unasked: Map<PartitionId, Set<NodeId>> | undefined;
   #cancelTimer: () => void = () => undefined;
   #stopped = false;
 
@@ -90,9 +93,12 @@ export class HistoryExchange {
     const { clock, limits, history, partitions, peersOf } = this.#options;
     const lateIfEndedBy = clock.monotonicMs() - lateFactor * limits.everyMs;
     const byPeer = new Map<NodeId, PartitionId[]>();
+    this.#unasked ??= new Map(partitions().map((partition) => [partition, new Set(peersOf(partition))]));
     for (const partition of partitions()) {
-      if ((history.of(partition).endedAt ?? -Infinity) > lateIfEndedBy) continue;
-      for (const peer of peersOf(partition)) {
+      const { endedAt, keptSince } = history.of(partition);
+      const isLate = (endedAt ?? keptSince) <= lateIfEndedBy;
+      const unasked = endedAt === undefined ? this.#unasked.get(partition) : undefined;
+      for (const peer of peersOf(partition).filter((one) => isLate || unasked?.has(one) === true)) {
         const asked = byPeer.get(peer) ?? [];
         asked.push(partition);
         byPeer.set(peer, asked);
@@ -109,6 +115,7 @@ export class HistoryExchange {
       const askedAt = clock.monotonicMs();
       const response = await tryCall(this.#options, peer, digestHistoryRpc, asked, limits.askTimeoutMs);
       if (response === undefined) return;
+      for (const partition of asked) this.#unasked?.get(partition)?.delete(peer);
       for (const ages of response) history.merge(ages.partition, timesOf(ages, askedAt, clock.monotonicMs()));
     }
   }
