@@ -274,6 +274,7 @@ it.each(['replicas 3 --wait', 'replicas --wait'])('"%s" outlasts a node that is 
   const pending = [1, undefined, 0];
   const ran = await flotilla(line.split(' '), ({ method, url }) => {
     if (method !== 'GET') return ok({ plan });
+    if (url.pathname === '/v1/cluster/operations') return ok({ operations: [], waiting: [] });
     if (url.pathname !== '/v1/cluster') return ok(partitions);
     const replication = { target: 3, achieved: 3, pending: pending.shift() };
     return replication.pending === undefined

@@ -113,7 +113,8 @@ export async function writePastDeposedLeader(): Promise<string> {
   for (const leader of [1, 2]) nodes.network.clog(n(5), n(leader), 2000);
   const backup = startBackup(nodes, 'n5', { pauseMs: 2000 });
   await untilAsked(nodes, 'backup.hold');
-  for (const leader of [1, 2]) nodes.network.clog(n(5), n(leader), 0);
+  // The election wakes n5, which would wake n1 too. Its link to n1 stays slow, so that this comes after the hold.
+  nodes.network.clog(n(5), n(2), 0);
   for (const other of [n(2), n(3), n(4)]) {
     nodes.network.block(n(1), other, new Set([other]));
     nodes.network.block(other, n(1), new Set([other]));
