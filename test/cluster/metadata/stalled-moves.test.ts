@@ -221,10 +221,10 @@ describe('a stalled move', () => {
       world.join('n4');
       await world.add('n4');
       await world.rest(5000);
-      if (isDown) world.up.delete('n4' as NodeId);
+      if (isDown) world.up.delete('n4');
       await world.rest(150_000);
       expect(world.loads()['n4'] ?? 0).toBe(0);
-      world.up.add('n4' as NodeId);
+      world.up.add('n4');
       for (const group of world.groups.values()) group.hinder = () => undefined;
       if (!isDown) await world.ask({ type: 'rebalance' });
       await world.rest(10_000);
