@@ -16,7 +16,7 @@ export interface LeaderSources {
   readonly map: PartitionMap;
   readonly hints: LeaderHints;
   readonly replicas: LocalReplicas;
-  readonly transport: Pick<Transport, 'connected' | 'outboundOnly' | 'roundTripMs'>;
+  readonly transport: Pick<Transport, 'connected' | 'outboundOnly' | 'isThin' | 'roundTripMs'>;
   /** A connected node that may reach a peer to which this one has had no link for a while. */
   readonly detourTo?: (peer: NodeId) => NodeId | undefined;
   /** The nodes to which a partition is moving. Only members of the metadata group know them. */
@@ -78,7 +78,10 @@ export function guessLeader(sources: LeaderSources, partition: PartitionDescript
   return { nodeId: first ?? partition.preferredLeader, term: noTerm };
 }
 
-/** The partition's other replicas: connected ones first, then by distance, and among equals the preferred leader first. */
+/**
+ * The partition's other replicas: connected ones first, then by distance, and among equals the preferred leader first.
+ * One behind a thin link comes after those, because a request could wait there for all its time.
+ */
 export function askingOrder(
   { transport, nodeId }: LeaderSources,
   { replicas, preferredLeader }: PartitionDescriptor,
@@ -89,5 +92,7 @@ export function askingOrder(
     .toSorted((a, b) => Number(b === preferredLeader) - Number(a === preferredLeader));
   const connected = others.filter((id) => transport.connected(id));
   const disconnected = others.filter((id) => !connected.includes(id));
-  return [...nearestFirst(connected, (id) => transport.roundTripMs(id)), ...disconnected];
+  const thin = connected.filter((id) => transport.isThin?.(id) === true);
+  const prompt = connected.filter((id) => !thin.includes(id));
+  return [...nearestFirst(prompt, (id) => transport.roundTripMs(id)), ...thin, ...disconnected];
 }

@@ -82,7 +82,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
 export function memberTransport(
   { parts: { identity }, transport }: ConnectedBase,
   host: GroupHost,
-): Pick<Transport, 'request' | 'connected' | 'linked' | 'outboundOnly' | 'roundTripMs'> {
+): Pick<Transport, 'request' | 'connected' | 'linked' | 'outboundOnly' | 'isThin' | 'roundTripMs'> {
   // Safety: a wiped initial member does not know yet whether its cluster requires tokens, so it forwards nothing.
   let hasFormed = false;
   const isMember = (): boolean => (hasFormed ||= identity.identity().formation.phase === 'formed');
@@ -93,6 +93,7 @@ export function memberTransport(
     connected: (peer) => isMember() && transport.connected(peer) && !host.peers.leaving.has(peer),
     linked: (peer) => transport.linked(peer) && !host.peers.leaving.has(peer),
     outboundOnly: (peer) => transport.outboundOnly?.(peer) === true && !host.peers.leaving.has(peer),
+    isThin: (peer) => transport.isThin?.(peer) === true,
     roundTripMs: (peer) => transport.roundTripMs(peer),
   };
 }
