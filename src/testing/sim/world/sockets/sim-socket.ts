@@ -65,14 +65,17 @@ export class SimSocket extends EventEmitter implements Stream {
 
   take(bytesMax: number): () => void {
     const other = this.#other;
-    const [first] = this.#queue;
-    if (first === undefined) {
+    if (this.queuedBytes === 0) {
       this.#mustSendEnd = false;
       return () => other?.receive('end');
     }
-    if (first.length > bytesMax) this.#queue[0] = first.subarray(bytesMax);
-    else this.#queue.shift();
-    const segment = first.subarray(0, bytesMax);
+    let chunks = 0;
+    for (let bytes = 0; bytes < bytesMax && chunks < this.#queue.length; chunks += 1) {
+      bytes += (this.#queue[chunks] as Buffer).length;
+    }
+    const taken = chunks === 1 ? (this.#queue.shift() as Buffer) : Buffer.concat(this.#queue.splice(0, chunks));
+    if (taken.length > bytesMax) this.#queue.unshift(taken.subarray(bytesMax));
+    const segment = taken.subarray(0, bytesMax);
     this.queuedBytes -= segment.length;
     return () => other?.receive('data', segment);
   }
