@@ -4,8 +4,10 @@
  *
  * An entry counts from when the first replica applies it. It is committed by then, so every read that is sent later
  * includes it, and no read that has ended does. A read that promises one moment must therefore equal a state between
- * its request and its response. A state lacks the keys that have expired by the log time of an applied entry.
+ * its request and its response. A state lacks the keys that have expired by the log time of an applied entry,
+ * unless a transaction had locked them by then: a locked key does not expire.
  */
+import type { TransactionRecord } from '../../../core/kv/intents.ts';
 import { formatLeaseId, type Attachment } from '../../../core/kv/leases.ts';
 import type { ChildRecord } from '../../../core/kv/range-record.ts';
 import { isExpired, type MachineState, type StateWrite, type ValueRecord } from '../../../core/kv/types.ts';
@@ -53,6 +55,8 @@ export class MomentChecker {
   readonly #stored = new Map<string, StoredKey>();
   readonly #states: KeyStates[] = [new Map()];
   readonly #attachments = new Map<string, Attachment | undefined>();
+  /** By partition and slot, the keys that each unfinished transaction locked before they had expired. */
+  readonly #locks = new Map<string, readonly string[]>();
   readonly #applied = new Map<PartitionId, Pick<MachineState, 'appliedIndex' | 'logTime'>>();
 
   constructor(prefix: string, checkWrite: WriteCheck) {
@@ -74,6 +78,7 @@ export class MomentChecker {
     this.#applied.set(partition, { appliedIndex, logTime });
     const records = new Map<string, ValueRecord | undefined>();
     for (const write of writes) {
+      if (write.type === 'transaction') this.#lock(`${partition}/${write.slot}`, write.record, logTime);
       if (write.type !== 'put' && write.type !== 'delete' && write.type !== 'attachment') continue;
       const key = textOf(write.key);
       if (!key.startsWith(this.prefix)) continue;
@@ -94,8 +99,21 @@ export class MomentChecker {
       this.#checkWrite(key, state.get(key), after, logTime);
       state.set(key, after);
     }
-    const live = [...state].filter(([, key]) => !isExpired(key, this.#applied.get(key.partition)?.logTime ?? 0));
+    const locked = new Set([...this.#locks.values()].flat());
+    const live = [...state].filter(
+      ([name, key]) => locked.has(name) || !isExpired(key, this.#applied.get(key.partition)?.logTime ?? 0),
+    );
     if (records.size > 0 || live.length !== this.#states.at(-1)?.size) this.#states.push(new Map(live));
+  }
+
+  /** An intent that is written again keeps its locks. */
+  #lock(slot: string, record: TransactionRecord | undefined, logTime: number): void {
+    if (record?.type !== 'intent') return void this.#locks.delete(slot);
+    const isLive = (key: string): boolean => {
+      const stored = this.#stored.get(key);
+      return stored !== undefined && (!isExpired(stored, logTime) || this.#locks.get(slot)?.includes(key) === true);
+    };
+    this.#locks.set(slot, record.keys.map(textOf).filter(isLive));
   }
 
   split(_parent: PartitionId, child: ChildRecord, logTime: number): void {

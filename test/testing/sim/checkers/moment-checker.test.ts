@@ -93,3 +93,16 @@ describe('a write', () => {
     expect(() => start().apply(3, writes)).toThrow('a write turned');
   });
 });
+
+test.each([
+  ['stays while a transaction that found it alive locks it', 900, true],
+  ['does not return when a transaction locks it too late', 1100, false],
+])('a key whose time has passed %s', (_, lockedAt, stays) => {
+  const { checker, apply } = start();
+  const intent = { type: 'intent', keys: [Buffer.from('m/b')] };
+  apply(3, [{ type: 'transaction', slot: 0, record: intent } as unknown as StateWrite], lockedAt);
+  apply(4, [], 1200);
+  checker.beginRead().oneMoment('a read', page(stays ? { a: {}, b: {} } : { a: {} }));
+  apply(5, [{ type: 'transaction', slot: 0, record: undefined }], 1300);
+  expect(() => checker.beginRead().oneMoment('a read', page({ a: {}, b: {} }))).toThrow('a read found');
+});
