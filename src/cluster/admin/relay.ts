@@ -1,5 +1,6 @@
 /**
- * Asks a node to which this one has no link, or only a slow one, through a third node, so that every node gives the same view of the cluster.
+ * Asks a node to which this one has no link, or only a slow one, through a third node, so that every node gives the same
+ * view of the cluster.
  *
  * Safety: the target sees the third node as the caller. Only calls that change nothing and ignore their caller are
  * relayed, and the relay itself is not among them, so a call takes two hops at most.
