@@ -1,16 +1,24 @@
-/** The calls that `everyday`, `fleet` and `distance` compare, in both client libraries. */
+/** The calls that `everyday`, `fleet`, `distance` and `neighbours` compare, in both client libraries. */
 import assert from 'node:assert/strict';
+import { importBuilt } from './checkout.js';
 
 const lockTtlSeconds = 10;
 const leaseTtlSeconds = 60;
 /** With HTTP/2's default of 64 KiB, a large response from a distant etcd would take several more round trips. */
 const wideWindow = { 'grpc-node.flow_control_window': 16 * 2 ** 20 };
 
-/** Both make each call in their fastest form that gives the same guarantee. On loopback, they have default options. */
+/**
+ * Both make each call in their fastest form that gives the same guarantee. On loopback, they have default options,
+ * unless `timeoutMs` is set.
+ */
 export const libraries = {
-  async flotilla(urls) {
-    const { connect } = await import('../../dist/client/connect.js');
-    const store = connect(urls);
+  async flotilla(urls, { checkout, timeoutMs } = {}) {
+    const { connect } = await importBuilt('client/connect.js', checkout);
+    const store = connect(urls, timeoutMs === undefined ? {} : { timeoutMs });
+    const putAll = async (puts) => {
+      const results = await store.batch(puts.map((put) => ({ op: 'put', ...put })));
+      assert(results.every(({ type }) => type === 'put'));
+    };
     return {
       set: (key, value) => store.set(key, value),
       get: async (key) => (await store.get(key))?.value,
@@ -36,15 +44,24 @@ export const libraries = {
         }),
       lock: async (name) => (await store.lock(name, { ttl: lockTtlSeconds })).release(),
       count: (prefix) => store.count({ prefix }),
-      async setAll(keys, value) {
-        const results = await store.batch(keys.map((key) => ({ op: 'put', key, value })));
-        assert(results.every(({ type }) => type === 'put'));
-      },
+      setAll: (keys, value) => putAll(keys.map((key) => ({ key, value }))),
+      setEach: putAll,
+      setExpiring: (keys, value, ttlMs) => putAll(keys.map((key) => ({ key, value, ttl: `${ttlMs}ms` }))),
       deletePrefix: async (prefix) => (await store.deletePrefix(prefix)).deleted,
       grant: async (ttl = leaseTtlSeconds) => (await store.leases.grant({ ttl })).id,
       openRenewals: () => ({ keepAlive: (id) => store.leases.keepAlive(id), close: () => undefined }),
       setLeased: (key, value, lease) => store.set(key, value, { lease }),
       revoke: async (id) => assert((await store.leases.revoke(id)).revoked),
+      grantMs: async (ttlMs) => (await store.leases.grant({ ttl: `${ttlMs}ms` })).id,
+      /** Unlike `revoke`, this accepts that a retry finds the lease gone. */
+      endLease: (id) => store.leases.revoke(id),
+      async holdLease(ttl) {
+        const lease = await store.lease({ ttl });
+        return { id: lease.id, isLost: () => lease.signal.aborted, revoke: () => lease.revoke() };
+      },
+      holdMirror: (prefix) => store.mirror(prefix),
+      backUp: () => sumOf(store.backup(), (chunk) => chunk.length),
+      dropHistory: () => undefined,
       queue: async (name) => (await import('../../dist/client/queue/queue.js')).queue(store, name),
       /** `target` is `{ key }` or `{ prefix }`. */
       async watch(target, onValue) {
@@ -62,9 +79,20 @@ export const libraries = {
     };
   },
 
-  async etcd3(hosts, { isDistant }) {
+  async etcd3(hosts, { isDistant, timeoutMs }) {
     const { Etcd3, Range } = await import('etcd3');
-    const client = new Etcd3({ hosts, ...(isDistant && { grpcOptions: wideWindow }) });
+    const client = new Etcd3({
+      hosts,
+      ...(isDistant && { grpcOptions: wideWindow }),
+      ...(timeoutMs !== undefined && heavyEtcdOptions(timeoutMs)),
+    });
+    const grantMs = async (ttlMs) => (await client.leaseClient.leaseGrant({ TTL: Math.round(ttlMs / 1000) })).ID;
+    const putAll = (puts) =>
+      client.kv.txn({
+        success: puts.map(({ key, value, lease }) => ({
+          request_put: { key: Buffer.from(key), value: Buffer.from(value), lease },
+        })),
+      });
     let idleWatch;
     const readTogether = async (keys) => {
       const success = keys.map((key) => ({ request_range: { key: Buffer.from(key) } }));
@@ -115,10 +143,13 @@ export const libraries = {
       },
       lock: async (name) => (await client.lock(name).ttl(lockTtlSeconds).acquire()).release(),
       count: (prefix) => client.getAll().prefix(prefix).count(),
-      setAll: (keys, value) =>
-        client.kv.txn({
-          success: keys.map((key) => ({ request_put: { key: Buffer.from(key), value: Buffer.from(value) } })),
-        }),
+      setAll: (keys, value) => putAll(keys.map((key) => ({ key, value }))),
+      setEach: putAll,
+      /** etcd has no TTL for a key, so the keys of a batch share a lease. */
+      async setExpiring(keys, value, ttlMs) {
+        const lease = await grantMs(ttlMs);
+        await putAll(keys.map((key) => ({ key, value, lease })));
+      },
       deletePrefix: async (prefix) => Number((await client.delete().prefix(prefix).exec()).deleted),
       /** `client.lease()` would also open a stream for renewals. */
       grant: async (ttl = leaseTtlSeconds) => (await client.leaseClient.leaseGrant({ TTL: ttl })).ID,
@@ -138,6 +169,22 @@ export const libraries = {
       },
       setLeased: (key, value, lease) => client.put(key).value(value).lease(lease).exec(),
       revoke: (id) => client.leaseClient.leaseRevoke({ ID: id }),
+      grantMs,
+      endLease: (id) => client.leaseClient.leaseRevoke({ ID: id }),
+      async holdLease(ttl) {
+        const lease = client.lease(ttl);
+        return { id: await lease.grant(), isLost: () => lease.revoked(), revoke: () => lease.revoke() };
+      },
+      async holdMirror(prefix) {
+        const { header } = await client.getAll().prefix(prefix).exec();
+        await client.watch().prefix(prefix).startRevision(nextRevision(header)).create();
+      },
+      backUp: async () => sumOf(await client.maintenance.snapshot(), ({ blob }) => blob.length),
+      /** etcd keeps every old value until it is compacted. The write ensures that there is a revision to compact. */
+      async dropHistory() {
+        const { header } = await client.put('compacted').value('').exec();
+        await client.kv.compact({ revision: header.revision, physical: true });
+      },
       async watch({ key, prefix }, onValue) {
         const watcher = await (key === undefined ? client.watch().prefix(prefix) : client.watch().key(key)).create();
         watcher.on('put', ({ value }) => onValue(value.toString()));
@@ -147,6 +194,20 @@ export const libraries = {
     };
   },
 };
+
+/** By default, all `etcd3` clients of a process share one connection. */
+function heavyEtcdOptions(timeoutMs) {
+  return {
+    grpcOptions: { ...wideWindow, 'grpc.use_local_subchannel_pool': 1 },
+    defaultCallOptions: ({ isStream }) => (isStream ? {} : { deadline: Date.now() + timeoutMs }),
+  };
+}
+
+async function sumOf(items, sizeOf) {
+  let sum = 0;
+  for await (const item of items) sum += sizeOf(item);
+  return sum;
+}
 
 async function scanValues(reader, prefix) {
   const values = [];

@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import http from 'node:http';
 import { join } from 'node:path';
-import { startCluster } from '../../dist/testing/cluster.js';
 import { freePorts } from '../../dist/testing/ports.js';
+import { importBuilt } from './checkout.js';
 import { partitionOf, partitionsWithLeaders } from './partitions.js';
 import { makeDirectory, removeDirectory, spawnTied } from './processes.js';
 import { sleep } from './report.js';
@@ -20,14 +20,26 @@ async function expectSuccess(response, what) {
   throw new Error(`${what}: ${response.status} ${response.body}`);
 }
 
-/** The replication factor is 3 for any number of nodes. With `dataRoot`, data and logs are kept there. */
-export async function startFlotilla({ nodes = 3, partitions = 12, settings = {}, dataRoot } = {}) {
+/**
+ * The replication factor is 3 for any number of nodes. With `dataRoot`, data and logs are kept there. With `checkout`,
+ * the nodes run the build in that directory.
+ */
+export async function startFlotilla({
+  nodes = 3,
+  partitions = 12,
+  settings = {},
+  dataRoot,
+  checkout,
+  environment,
+} = {}) {
+  const { startCluster } = await importBuilt('testing/cluster.js', checkout);
   const where = dataRoot === undefined ? {} : { dataRoot };
   const cluster = await startCluster({
     nodes,
     partitions,
     replicationFactor: 3,
     settings,
+    environment,
     timeoutMs: 60_000,
     ...where,
   });

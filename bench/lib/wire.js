@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { randomText } from './report.js';
 
 /** `body` is text or bytes. */
-function toWire(url, { method, path, headers = {}, body }) {
+export function toWire(url, { method, path, headers = {}, body }) {
   const head = [`${method} ${path} HTTP/1.1`, `Host: ${new URL(url).host}`];
   for (const [name, value] of Object.entries(headers)) head.push(`${name}: ${value}`);
   if (body === undefined) return Buffer.from(`${head.join('\r\n')}\r\n\r\n`);

@@ -1,0 +1,84 @@
+/** The heavy client of `npm run bench -- neighbours`. Each load gets a new process, and each job one reply. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { anyOf, keyOf, numbersBelow, values } from './application.js';
+import { closedLoop } from './closed-loop.js';
+import { fill, loads } from './heavy-loads.js';
+import { libraries } from './libraries.js';
+
+const timeoutMs = 60_000;
+/** `etcd3` fails calls at once while its circuit breaker is open, so a caller would spin without this pause. */
+const pauseAfterErrorMs = 10;
+
+const clients = [];
+const errors = new Set();
+let failed = 0;
+let load;
+
+function contextOf({ library, urls, checkout, keys }) {
+  const connect = async () => {
+    const client = await libraries[library](urls, { checkout, timeoutMs });
+    clients.push(client);
+    return client;
+  };
+  /** Each client has made a call, so it has connected before the run begins. */
+  const connectMany = async (count) => {
+    const connected = [];
+    for (const number of numbersBelow(count)) {
+      connected.push(await connect());
+      await connected[number].get(keyOf(number));
+    }
+    return connected;
+  };
+  return { library, urls, keys, connect, connectMany };
+}
+
+/** Resolves to whether the call succeeded. A call fails by rejecting, or by resolving to false. */
+async function attempt(call) {
+  try {
+    if ((await call()) !== false) return true;
+  } catch (error) {
+    errors.add(String(error.code ?? error.message));
+    await sleep(pauseAfterErrorMs);
+  }
+  failed += 1;
+  return false;
+}
+
+async function runSteady({ callers, call }, seconds) {
+  const result = await closedLoop({ callers, seconds, call: (caller) => attempt(() => call(caller)) });
+  return { seconds: result.seconds, perSecond: result.succeeded / result.seconds };
+}
+
+async function runBurst({ burst }) {
+  const startedAt = performance.now();
+  await Promise.all(burst.map(attempt));
+  return { seconds: (performance.now() - startedAt) / 1000 };
+}
+
+const jobs = {
+  async preload(target) {
+    const client = await contextOf(target).connect();
+    // New nodes still load code, so they get a few single calls first.
+    for (const number of numbersBelow(8)) await client.set(keyOf(number), anyOf(values));
+    await fill(client, numbersBelow(target.keys).map(keyOf));
+  },
+
+  async prepare({ name, ...target }) {
+    load = await loads[name].prepare(contextOf(target));
+    return { isTimed: load.isTimed };
+  },
+
+  async run({ seconds }) {
+    const speed = await (load.burst === undefined ? runSteady(load, seconds) : runBurst(load));
+    return { ...speed, failed, errors: [...errors] };
+  },
+
+  /** Removes what the load has left, so that every load finds the same data. */
+  async cleanUp(target) {
+    await load.cleanUp?.();
+    await (await contextOf(target).connect()).dropHistory();
+    await Promise.all(clients.map((client) => client.close()));
+  },
+};
+
+process.on('message', async ({ job, ...args }) => process.send({ ...(await jobs[job](args)) }));

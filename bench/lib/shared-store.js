@@ -1,0 +1,152 @@
+/** One target of `npm run bench -- neighbours`: a cluster, its light client, and a heavy client for each load. */
+import http from 'node:http';
+import { Helper } from './helper.js';
+import { partitionsWithLeaders } from './partitions.js';
+import { cpuSeconds, waitAtRest } from './processes.js';
+import { sleep } from './report.js';
+import { send } from './requests.js';
+import { startEtcd, startFlotilla } from './targets.js';
+
+/** A call is normal while it takes at most this many times the quiet p99. */
+const normalSlowdownMax = 5;
+/** Leaders that are kept off an unfit node stay uneven for longer, and the next load then starts regardless. */
+const rebalanceMsMax = 60_000;
+
+const agent = new http.Agent({ keepAlive: false });
+
+export class SharedStore {
+  name;
+  #options;
+  #target;
+  #neighbour;
+  #neighbourUrls;
+  #quietP99Ms;
+
+  /** `name` is `etcd3` for etcd. Any other is Flotilla, from `checkout` if that is set. */
+  constructor(name, options) {
+    this.name = name;
+    this.#options = options;
+  }
+
+  get #isEtcd() {
+    return this.name === 'etcd3';
+  }
+
+  async start() {
+    const { partitions, checkout, nodeOptions, seconds } = this.#options;
+    const environment = () => (nodeOptions === '' ? {} : { NODE_OPTIONS: nodeOptions });
+    this.#target = await (this.#isEtcd ? startEtcd() : startFlotilla({ partitions, checkout, environment }));
+    this.#neighbour = new Helper('neighbour.js');
+    const access = await this.#access();
+    await withHeavyClient((heavy) => heavy.ask({ job: 'preload', ...access }));
+    await this.#connectNeighbour(access);
+    await this.#neighbour.ask({ job: 'warmUp', seconds: seconds / 2 });
+    await this.#waitUntilCalm();
+  }
+
+  /** The first load must be `quiet`. Leaves the cluster calm. */
+  async measure(name) {
+    const { seconds } = this.#options;
+    const access = await this.#access();
+    await this.#connectNeighbour(access);
+    const result = await withHeavyClient(async (heavyClient) => {
+      const { isTimed } = await heavyClient.ask({ job: 'prepare', name, ...access });
+      if (!isTimed) await this.#waitUntilCalm();
+      const before = await this.#counters();
+      await this.#neighbour.ask({ job: 'begin' });
+      const heavy = await heavyClient.ask({ job: 'run', seconds });
+      const normalMs = this.#quietP99Ms && normalSlowdownMax * this.#quietP99Ms;
+      const calls = await this.#neighbour.ask({ job: 'finish', seconds, normalMs });
+      const counted = difference(await this.#counters(), before);
+      const lease = await this.#neighbour.ask({ job: 'release' });
+      await heavyClient.ask({ job: 'cleanUp', ...access });
+      return { neighbour: { ...calls, ...lease }, heavy, ...counted };
+    });
+    await this.#waitUntilCalm();
+    this.#quietP99Ms ??= result.neighbour.p99Ms;
+    return { ...result, slowdown: result.neighbour.p99Ms / this.#quietP99Ms };
+  }
+
+  async close() {
+    await this.#neighbour?.stop();
+    // A process writes its profile only if it exits by itself.
+    const nodes = this.#options.nodeOptions === '' ? [] : (this.#target?.cluster?.nodes ?? []);
+    await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
+    await this.#target?.close();
+  }
+
+  /** Clients of etcd talk to its leader, so that no member forwards a call. */
+  async #access() {
+    const { checkout, keys } = this.#options;
+    if (this.#isEtcd) return { library: 'etcd3', urls: [await this.#target.leaderUrl()], keys };
+    return { library: 'flotilla', urls: this.#urls(), checkout, keys };
+  }
+
+  #urls() {
+    return this.#target.urls ?? this.#target.cluster.nodes.map(({ url }) => url);
+  }
+
+  /** The neighbour keeps its client, unless etcd has a new leader. */
+  async #connectNeighbour(access) {
+    if (this.#neighbourUrls === access.urls.join()) return;
+    this.#neighbourUrls = access.urls.join();
+    await this.#neighbour.ask({ job: 'connect', ...access });
+  }
+
+  /** Waits for even leaders too, so that the transfers after one load's elections do not count against the next. */
+  async #waitUntilCalm() {
+    const until = performance.now() + rebalanceMsMax;
+    while (!this.#isEtcd && !(await hasEvenLeaders(this.#target.cluster)) && performance.now() < until)
+      await sleep(250);
+    await waitAtRest(this.#target.pids());
+  }
+
+  async #counters() {
+    const pages = await Promise.all(this.#urls().map(async (url) => (await send(agent, 'GET', `${url}/metrics`)).body));
+    const serverCpuSeconds = cpuSeconds(this.#target.pids());
+    if (this.#isEtcd) {
+      const seen = samplesOf(pages, 'etcd_server_leader_changes_seen_total').map(({ value }) => value);
+      return { elections: Math.max(...seen), serverCpuSeconds };
+    }
+    const elections = samplesOf(pages, 'flotilla_elections_started_total').reduce((sum, { value }) => sum + value, 0);
+    const refusals = {};
+    for (const { labels, value } of samplesOf(pages, 'flotilla_http_refusals_total')) {
+      const [, reason] = /reason="(\w+)"/.exec(labels);
+      refusals[reason] = (refusals[reason] ?? 0) + value;
+    }
+    return { elections, refusals, serverCpuSeconds };
+  }
+}
+
+async function withHeavyClient(work) {
+  const heavy = new Helper('heavy-client.js');
+  try {
+    return await work(heavy);
+  } finally {
+    await heavy.stop();
+  }
+}
+
+async function hasEvenLeaders(cluster) {
+  const partitions = await partitionsWithLeaders(cluster);
+  const led = cluster.nodes.map(({ nodeId }) => partitions.filter(({ leader }) => leader === nodeId).length);
+  return Math.max(...led) - Math.min(...led) <= 1;
+}
+
+function samplesOf(pages, metric) {
+  const line = new RegExp(`^${metric}(\\{.*\\})? (\\S+)$`, 'gm');
+  return pages
+    .flatMap((page) => [...page.matchAll(line)])
+    .map(([, labels, value]) => ({ labels, value: Number(value) }));
+}
+
+function difference(after, before) {
+  const grown = Object.entries(after.refusals ?? {})
+    .map(([reason, count]) => [reason, count - (before.refusals[reason] ?? 0)])
+    .filter(([, count]) => count > 0);
+  return {
+    elections: after.elections - before.elections,
+    refusals: after.refusals && Object.fromEntries(grown),
+    serverCpuSeconds: after.serverCpuSeconds - before.serverCpuSeconds,
+  };
+}
