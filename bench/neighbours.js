@@ -24,7 +24,8 @@
  * --seconds, or until the load's last call has ended if that is later. Its latency counts from the time that a call was
  * due, and includes failed calls. "normal s" is the time from the end of the load until a second begins in which no
  * call takes more than five times the quiet p99. "refused" counts the error responses of Flotilla's nodes, including
- * those that a client has retried.
+ * those that a client has retried, but no redirects. Flotilla's elections include failed ones and leadership transfers,
+ * which its metrics do not tell apart. For etcd, they are the changes of leader.
  *
  * --baseline adds the target `baseline`: the server and client of another checkout, which must be built.
  * --node-options sets NODE_OPTIONS for Flotilla's nodes, which then stop cleanly. On Node.js 24, this writes profiles:

@@ -9,17 +9,12 @@ const timeoutMs = 60_000;
 /** `etcd3` fails calls at once while its circuit breaker is open, so a caller would spin without this pause. */
 const pauseAfterErrorMs = 10;
 
-const clients = [];
 const errors = new Set();
 let failed = 0;
 let load;
 
 function contextOf({ library, urls, checkout, keys }) {
-  const connect = async () => {
-    const client = await libraries[library](urls, { checkout, timeoutMs });
-    clients.push(client);
-    return client;
-  };
+  const connect = () => libraries[library](urls, { checkout, timeoutMs });
   /** Each client has made a call, so it has connected before the run begins. */
   const connectMany = async (count) => {
     const connected = [];
@@ -49,9 +44,11 @@ async function runSteady({ callers, call }, seconds) {
   return { seconds: result.seconds, perSecond: result.succeeded / result.seconds };
 }
 
+/** A call of a burst may consist of several, or wait without a deadline, so it has a time limit of its own. */
 async function runBurst({ burst }) {
   const startedAt = performance.now();
-  await Promise.all(burst.map(attempt));
+  const timeUp = sleep(timeoutMs, false);
+  await Promise.all(burst.map((call) => attempt(() => Promise.race([call(), timeUp]))));
   return { seconds: (performance.now() - startedAt) / 1000 };
 }
 
@@ -74,11 +71,13 @@ const jobs = {
   },
 
   /** Removes what the load has left, so that every load finds the same data. */
-  async cleanUp(target) {
-    await load.cleanUp?.();
-    await (await contextOf(target).connect()).dropHistory();
-    await Promise.all(clients.map((client) => client.close()));
+  async cleanUp({ name, ...target }) {
+    const client = await contextOf(target).connect();
+    await loads[name].cleanUp?.(client);
+    await client.dropHistory();
   },
 };
 
+// Each blocked mirror would print a warning.
+process.removeAllListeners('warning');
 process.on('message', async ({ job, ...args }) => process.send({ ...(await jobs[job](args)) }));

@@ -1,7 +1,7 @@
 /**
  * The loads of `npm run bench -- neighbours`. `prepare` runs before the measurement. It returns `{ callers, call }` for
- * a steady load or `{ burst }`, a list of calls that start together, and optionally `cleanUp`. With `isTimed`, the load
- * begins by itself as `prepare` ends.
+ * a steady load or `{ burst }`, a list of calls that start together. With `isTimed`, the load begins by itself as
+ * `prepare` ends. `cleanUp` runs in another process, after that of the load has been killed.
  */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
@@ -41,6 +41,10 @@ async function leaseEach(client, keys, ttlMs) {
     leases.push(lease);
   });
   return leases;
+}
+
+async function waitUntilGone(client, prefix) {
+  while ((await client.count(prefix)) > 0) await sleep(250);
 }
 
 /** A random prefix of 10 ** `digits` preloaded keys, or of all if there are fewer. */
@@ -89,21 +93,17 @@ export const loads = {
     async prepare({ connect, connectMany, keys }) {
       // Loads the library's code.
       await connectMany(1);
-      const leases = [];
       const start = async (key) => {
         const client = await connect();
         const register = async () => {
           const lease = await client.holdLease(10);
-          leases.push(lease);
           await client.setLeased(key, anyOf(values), lease.id);
         };
         await Promise.all([register(), ...numbersBelow(5).map(() => client.holdMirror(anyRange(keys, 2).prefix))]);
       };
-      return {
-        burst: namesOf('started/', keys / 1000).map((key) => () => start(key)),
-        cleanUp: () => inParallel(leases, 4, (lease) => lease.revoke()),
-      };
+      return { burst: namesOf('started/', keys / 1000).map((key) => () => start(key)) };
     },
+    cleanUp: (client) => waitUntilGone(client, 'started/'),
   },
 
   backup: {
@@ -135,11 +135,7 @@ export const loads = {
         }),
       );
       const send = async (at) => isSuccess(await pools[at].request(anyOf(requests[at])));
-      return {
-        callers: floodConnections,
-        call: (caller) => send(caller % urls.length),
-        cleanUp: () => pools.forEach((pool) => pool.close()),
-      };
+      return { callers: floodConnections, call: (caller) => send(caller % urls.length) };
     },
   },
 
@@ -156,9 +152,6 @@ export const loads = {
     title: '40,000 keys and 2,000 leases expire at once',
     async prepare({ connect, keys }) {
       const client = await connect();
-      const waitUntilGone = async () => {
-        while ((await client.count('leased/')) > 0) await sleep(250);
-      };
       // The moment is chosen before the writes. If they take too long, they are repeated for a later one.
       for (let allowedMs = 2 * ttlMsMin + keys / 20; ; allowedMs *= 2) {
         const expiresAt = performance.now() + allowedMs;
@@ -168,9 +161,9 @@ export const loads = {
         await leaseEach(client, namesOf('leased/', keys / 100), ttlMs);
         if (leftMs() > ttlMsMin) {
           await sleep(leftMs() - roundingMs);
-          return { burst: [waitUntilGone], isTimed: true };
+          return { burst: [() => waitUntilGone(client, 'leased/')], isTimed: true };
         }
-        await waitUntilGone();
+        await waitUntilGone(client, 'leased/');
       }
     },
   },
@@ -180,12 +173,9 @@ export const loads = {
     async prepare({ connectMany }) {
       const [client] = await connectMany(1);
       const largeValues = numbersBelow(16).map(() => randomBytes(1_000_000));
-      return {
-        callers: 16,
-        call: () => client.set(`large/${below(64)}`, anyOf(largeValues)),
-        cleanUp: () => client.deletePrefix('large/'),
-      };
+      return { callers: 16, call: () => client.set(`large/${below(64)}`, anyOf(largeValues)) };
     },
+    cleanUp: (client) => client.deletePrefix('large/'),
   },
 };
 

@@ -26,10 +26,9 @@ export function stolenSeconds() {
 }
 
 const restSpanMs = 1000;
-const restPercent = 10;
 
 /** Waits until compaction and catch-up are over: for a second, the processes use under 10% of a core per three. */
-export async function waitAtRest(pids, timeoutMs = 120_000) {
+export async function waitAtRest(pids, timeoutMs = 120_000, restPercent = 10) {
   const until = performance.now() + timeoutMs;
   for (;;) {
     const [before, startedAt] = [cpuSeconds(pids), performance.now()];

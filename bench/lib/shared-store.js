@@ -1,16 +1,16 @@
 /** One target of `npm run bench -- neighbours`: a cluster, its light client, and a heavy client for each load. */
 import http from 'node:http';
 import { Helper } from './helper.js';
+import { rebalanceLeaders } from './membership.js';
 import { partitionsWithLeaders } from './partitions.js';
 import { cpuSeconds, waitAtRest } from './processes.js';
-import { sleep } from './report.js';
 import { send } from './requests.js';
 import { startEtcd, startFlotilla } from './targets.js';
 
 /** A call is normal while it takes at most this many times the quiet p99. */
 const normalSlowdownMax = 5;
-/** Leaders that are kept off an unfit node stay uneven for longer, and the next load then starts regardless. */
-const rebalanceMsMax = 60_000;
+/** The sampling of a profiler takes about 7% of a core in each idle node. */
+const profiledRestPercent = 35;
 
 const agent = new http.Agent({ keepAlive: false });
 
@@ -49,22 +49,25 @@ export class SharedStore {
     const { seconds } = this.#options;
     const access = await this.#access();
     await this.#connectNeighbour(access);
-    const result = await withHeavyClient(async (heavyClient) => {
+    const { before, heavy, calls } = await withHeavyClient(async (heavyClient) => {
       const { isTimed } = await heavyClient.ask({ job: 'prepare', name, ...access });
       if (!isTimed) await this.#waitUntilCalm();
-      const before = await this.#counters();
+      const counters = await this.#counters();
       await this.#neighbour.ask({ job: 'begin' });
-      const heavy = await heavyClient.ask({ job: 'run', seconds });
+      const speed = await heavyClient.ask({ job: 'run', seconds });
       const normalMs = this.#quietP99Ms && normalSlowdownMax * this.#quietP99Ms;
-      const calls = await this.#neighbour.ask({ job: 'finish', seconds, normalMs });
-      const counted = difference(await this.#counters(), before);
-      const lease = await this.#neighbour.ask({ job: 'release' });
-      await heavyClient.ask({ job: 'cleanUp', ...access });
-      return { neighbour: { ...calls, ...lease }, heavy, ...counted };
+      return { before: counters, heavy: speed, calls: await this.#neighbour.ask({ job: 'finish', seconds, normalMs }) };
     });
+    // The heavy client is gone, because its retries can keep a cluster too busy to respond to anything else.
+    await this.#waitAtRest();
+    const counted = difference(await this.#counters(), before);
+    const lease = await this.#neighbour.ask({ job: 'release' });
+    await withHeavyClient((heavyClient) => heavyClient.ask({ job: 'cleanUp', name, ...access }));
+    if (name === 'quiet') this.#quietP99Ms = calls.p99Ms;
+    const result = { neighbour: { ...calls, ...lease }, slowdown: calls.p99Ms / this.#quietP99Ms, heavy, ...counted };
+    // Otherwise this target's compactions would overlap the other's next load.
     await this.#waitUntilCalm();
-    this.#quietP99Ms ??= result.neighbour.p99Ms;
-    return { ...result, slowdown: result.neighbour.p99Ms / this.#quietP99Ms };
+    return result;
   }
 
   async close() {
@@ -93,12 +96,19 @@ export class SharedStore {
     await this.#neighbour.ask({ job: 'connect', ...access });
   }
 
-  /** Waits for even leaders too, so that the transfers after one load's elections do not count against the next. */
+  /** Leaders that a load has moved are spread again, so that their transfers do not count against the next load. */
   async #waitUntilCalm() {
-    const until = performance.now() + rebalanceMsMax;
-    while (!this.#isEtcd && !(await hasEvenLeaders(this.#target.cluster)) && performance.now() < until)
-      await sleep(250);
-    await waitAtRest(this.#target.pids());
+    const { cluster } = this.#target;
+    if (!this.#isEtcd && !(await hasEvenLeaders(cluster))) {
+      // Leaders are kept off a node that has lost many, and the next load then starts regardless.
+      await rebalanceLeaders(cluster).catch((error) => console.warn(`${this.name}: ${error.message}`));
+    }
+    await this.#waitAtRest();
+  }
+
+  #waitAtRest() {
+    const isProfiled = !this.#isEtcd && this.#options.nodeOptions.includes('-prof');
+    return waitAtRest(this.#target.pids(), undefined, isProfiled ? profiledRestPercent : undefined);
   }
 
   async #counters() {
@@ -112,7 +122,7 @@ export class SharedStore {
     const refusals = {};
     for (const { labels, value } of samplesOf(pages, 'flotilla_http_refusals_total')) {
       const [, reason] = /reason="(\w+)"/.exec(labels);
-      refusals[reason] = (refusals[reason] ?? 0) + value;
+      if (reason !== 'not_leader') refusals[reason] = (refusals[reason] ?? 0) + value;
     }
     return { elections, refusals, serverCpuSeconds };
   }
