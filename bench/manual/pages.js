@@ -2,11 +2,12 @@
  * Regenerates the figures of README.md and docs/reference/benchmarks.md (`npm run docs`) from `bench/results/`. Each
  * stands between `<!-- bench NAME -->` and `<!-- end -->`. The text around them is edited in the page itself.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
 import { distance, distanceHeadline } from './distance.js';
 import { source } from './format.js';
+import { neighbours, neighboursHeadline } from './neighbours.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
 import { zones } from './zones.js';
 import { scale, traffic } from './scaling.js';
@@ -20,18 +21,21 @@ const sections = {
   ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
   distance,
+  neighbours,
   scale,
   traffic,
 };
 
 /** The parts of the README, which draw on all results. */
-const headlines = { headline, distanceHeadline };
+const headlines = { headline, distanceHeadline, neighboursHeadline };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
 
+/** Omits a benchmark that has no saved results. A page that shows it then fails to generate. */
 export function readResults() {
-  const read = (name) => JSON.parse(readFileSync(new URL(`../results/${name}.json`, import.meta.url), 'utf8'));
-  return Object.fromEntries(Object.keys(sections).map((name) => [name, read(name)]));
+  const fileOf = (name) => new URL(`../results/${name}.json`, import.meta.url);
+  const saved = Object.keys(sections).filter((name) => existsSync(fileOf(name)));
+  return Object.fromEntries(saved.map((name) => [name, JSON.parse(readFileSync(fileOf(name), 'utf8'))]));
 }
 
 /** Returns the page with the figures of `results`. */

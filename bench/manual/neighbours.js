@@ -1,0 +1,44 @@
+/** The figures of `neighbours`. Each function takes saved results and returns Markdown. */
+import { p99Ratio } from '../lib/neighbour-figures.js';
+import { capitalized, figure, ratio, table } from './format.js';
+
+/** A cell with a slash shows Flotilla and then etcd. */
+export function neighbours({ runs }) {
+  const rows = pairsOf(runs).map(({ own, etcd }) => {
+    const both = (cell) => `${cell(own)} / ${cell(etcd)}`;
+    return [
+      capitalized(own.title),
+      both(({ neighbour }) => figure(neighbour.p99Ms)),
+      own.slowdown,
+      both(({ neighbour }) => figure(neighbour.failed) + (neighbour.isLeaseLost ? ', lease lost' : '')),
+      both(({ elections }) => elections),
+      own.load === 'quiet' ? '' : both(({ heavy }) => speedText(heavy)),
+    ];
+  });
+  return table(
+    ['Heavy load: Flotilla / etcd', "Neighbour's p99 ms", 'Times quiet', 'Failed calls', 'Elections', 'Heavy client'],
+    [...rows, ['Geometric mean of the ratios', `**${ratio(p99Ratio(runs))}**`, '', '', '', '']],
+  );
+}
+
+/** The README's sentence. */
+export function neighboursHeadline({ neighbours: { runs } }) {
+  const pairs = pairsOf(runs).filter(({ own }) => own.load !== 'quiet');
+  const worst = (side) => figure(Math.max(...pairs.map((pair) => pair[side].neighbour.p99Ms)));
+  return (
+    `Beside the worst of ${pairs.length} [heavy loads](docs/reference/benchmarks.md#heavy-clients), a light client's ` +
+    `p99 is ${worst('own')} ms. On etcd it is ${worst('etcd')} ms.`
+  );
+}
+
+function pairsOf(runs) {
+  return runs
+    .filter(({ target }) => target === 'flotilla')
+    .map((own) => ({ own, etcd: runs.find(({ load, target }) => load === own.load && target === 'etcd3') }));
+}
+
+function speedText({ perSecond, seconds, failed }) {
+  const speed =
+    perSecond === undefined ? `${ratio(seconds)} s` : `${(perSecond < 10 ? ratio : figure)(perSecond)} per s`;
+  return failed === 0 ? speed : `${speed}, ${figure(failed)} failed`;
+}
