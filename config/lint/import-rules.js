@@ -62,7 +62,7 @@ const library = [
   'api/ttl',
   'base',
 ];
-const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'network/rpc', ...shared];
+const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'cluster/scheduler', 'network/rpc', ...shared];
 const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
 
 /** @type {Record<string, Module>} */
@@ -163,6 +163,8 @@ const modules = {
   },
 
   cluster: { values: ['api/limits', 'api/member-fields', ...consensus], types: ['api/schemas'], packages: ['node:'] },
+  /** Knows neither replicas nor peers, so it cannot wait for them. */
+  'cluster/scheduler': { values: ['core/kv/command', ...shared] },
   'cluster/replica': { values: consensus, packages: ['node:'] },
   'cluster/snapshot': { values: consensus, types: ['cluster/map'], packages: ['node:'] },
   'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },
@@ -185,6 +187,7 @@ const modules = {
       'api',
       'api/backup',
       'server/service',
+      'cluster/scheduler',
       'core/kv/types',
       'core/kv/conditions',
       'network/sockets',
@@ -203,7 +206,7 @@ const modules = {
   /** Other modules count through ports. Only this one knows the exposition format. */
   'server/metrics': {
     values: ['api/errors', ...shared],
-    types: ['cluster', 'cluster/replica/options', 'network/sockets/certificates'],
+    types: ['cluster/scheduler', 'cluster', 'cluster/replica/options', 'network/sockets/certificates'],
     packages: ['node:', 'prom-client'],
   },
 

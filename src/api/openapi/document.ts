@@ -119,8 +119,8 @@ function operation(one: OperationDescription, { isHead } = { isHead: false }): J
     ...(description === undefined ? {} : { description }),
     // OpenAPI 3.1 lists the required roles where OAuth has its scopes.
     ...(access === 'token' ? {} : { security: access === 'public' ? [] : [{ bearer: [access] }, {}] }),
-    parameters: [...(one.parameters ?? []), 'clusterId', ...(hasMapHints(tag) ? ['leaderOf'] : [])].map((each) =>
-      typeof each === 'string' ? reference('parameters', each) : each,
+    parameters: [...(one.parameters ?? []), 'clusterId', 'client', ...(hasMapHints(tag) ? ['leaderOf'] : [])].map(
+      (each) => (typeof each === 'string' ? reference('parameters', each) : each),
     ),
     ...(body === undefined ? {} : { requestBody: requestBody(body) }),
     responses: {

@@ -87,6 +87,11 @@ export const parameters = {
     'The expected cluster id. A node of another cluster responds 421.',
     nonEmptyText,
   ),
+  client: inHeader(
+    'Flotilla-Client',
+    'Names the calling process, which then gets a share of its own under overload. Up to 64 visible ASCII characters.',
+    { type: 'string' },
+  ),
   eventsLimit: inQuery('limit', 'The maximum number of events.', {
     type: 'integer',
     minimum: 1,

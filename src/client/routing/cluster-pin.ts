@@ -10,6 +10,7 @@
  *
  * The token is added only here, after check 2 and only for addresses that `TokenGuard` trusts. Probes never carry it.
  */
+import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
@@ -53,6 +54,8 @@ interface Check {
 
 export class ClusterPin {
   readonly stalls: LoopStalls;
+  /** Nodes share their time fairly among clients, which they could not tell apart by their connections. */
+  readonly #clientId = randomUUID().slice(0, 8);
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #guard: TokenGuard;
@@ -178,7 +181,7 @@ export class ClusterPin {
 
   #pinned(request: HttpRequest): HttpRequest {
     if (this.#clusterId === undefined) return request;
-    const headers = { 'Flotilla-Cluster': this.#clusterId, ...request.headers };
+    const headers = { 'Flotilla-Cluster': this.#clusterId, 'Flotilla-Client': this.#clientId, ...request.headers };
     this.#guard.authorize(request.node, headers);
     return { ...request, headers };
   }

@@ -223,6 +223,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     partition,
     state: reader,
     storage,
+    slots: options.rangeSlots,
     clock,
     now: () => logClock.now(),
     appliedTime: () => applier.state.logTime,

@@ -17,6 +17,7 @@ import type { SweepLimits } from './expiry/sweeper.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
+import type { RangeSlots } from '../scheduler/range-queue.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, ProposalBatchLimits {
   /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
@@ -27,7 +28,6 @@ export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits
   readonly mailboxMessagesMax: number;
   readonly pendingRequestsMax: number;
   /** The number of concurrent range reads from storage. */
-  readonly rangeReadsMax: number;
   readonly readiesPerTurnMax: number;
   /** Proposals are refused while the node has more staged bytes than this that are not durable yet. */
   readonly pendingBytesMax: number;
@@ -97,6 +97,7 @@ export interface ReplicaOptions {
   readonly onRemoved: () => void;
   /** Nodes that are known to be low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
+  readonly rangeSlots: RangeSlots;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
   readonly observer: StateObserver | undefined;

@@ -5,6 +5,7 @@ import type { LeaseQuery } from '../../core/kv/leases.ts';
 import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
 import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
+import type { Account } from '../scheduler/account.ts';
 import type { WholeRange } from './lineage.ts';
 import type { CollectQuery } from './read/collections.ts';
 
@@ -141,6 +142,8 @@ export interface PointQuery {
 
 export interface WaitingRead<Outcome> extends Waiting<Outcome> {
   readonly query: ReadQuery;
+  /** Pays for a read from storage. Default: the node's own account. */
+  readonly account?: Account | undefined;
 }
 
 interface Unconfirmed<Outcome> {

@@ -12,6 +12,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
 import type { PeerStamp } from '../replica/read/confirmers.ts';
+import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
 import { beginSearch, neverSent } from './leader-search.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
@@ -37,6 +38,8 @@ export interface TaskScope {
   readonly partition: PartitionId;
   /** On the monotonic clock. */
   readonly deadlineAt: number;
+  /** See `RequestOptions`. */
+  readonly account?: Account | undefined;
 }
 
 /** After `declined`, no step has run. After `lost`, any step may have run, or may still run. */
@@ -48,6 +51,8 @@ interface TaskRequest<Input> {
   readonly remainingMs: number;
   /** Sampled after the caller's request began, so it can confirm the task's reads. */
   readonly termStamp: number;
+  /** Older versions ignore it. */
+  readonly account: Account | undefined;
 }
 
 /** A peer that does not know a task is asked again after this long, because it may have been upgraded. */
@@ -65,7 +70,7 @@ export class Delegation {
   async send<Input, Result extends object>(
     task: LeaderTask<Input, Result>,
     input: Input,
-    { partition, deadlineAt }: TaskScope,
+    { partition, deadlineAt, account }: TaskScope,
   ): Promise<Delegated<Result>> {
     const { clock, transport, termStamp } = this.#ports;
     const peer = this.#peerFor(partition);
@@ -74,7 +79,7 @@ export class Delegation {
     const remainingMs = remainingAtPeer(this.#ports, peer, leftMs);
     // With a very short timeout, the reserve for the response would leave the peer no time for a second step.
     if (remainingMs < leftMs / 2) return 'declined';
-    const request = { partition, input, remainingMs, termStamp: termStamp() };
+    const request = { partition, input, remainingMs, termStamp: termStamp(), account };
     try {
       return (await call(transport, peer, rpcOf(task), request, leftMs)) ?? 'lost';
     } catch (failure) {
@@ -90,10 +95,10 @@ export class Delegation {
     run: (input: Input, scope: TaskScope, stamp: PeerStamp) => Promise<Result | 'declined'>,
   ): void {
     const { nodeId, replicas, clock, limits } = this.#ports;
-    server.register(rpcOf(task), ({ partition, input, remainingMs, termStamp }, from) => {
+    server.register(rpcOf(task), ({ partition, input, remainingMs, termStamp, account }, from) => {
       if (replicas.leader(partition)?.nodeId !== nodeId) return 'declined';
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
-      return run(input, { partition, deadlineAt }, { nodeId: from, termStamp });
+      return run(input, { partition, deadlineAt, account }, { nodeId: from, termStamp });
     });
   }
 
@@ -111,12 +116,13 @@ function rpcOf<Input, Result extends object>(
 ): Rpc<TaskRequest<Input>, Result | 'declined'> {
   return {
     name: task.name,
+    encodeRequest: ({ account, ...request }) => ({ ...request, ...(account && { account: encodeAccount(account) }) }),
     decodeRequest(payload) {
-      const { partition, input: encoded, remainingMs, termStamp } = fieldsOf(payload);
+      const { partition, input: encoded, remainingMs, termStamp, account } = fieldsOf(payload);
       if (!isPartitionId(partition) || partition === metadataPartition) return undefined;
       const input = task.decodeInput(fieldsOf(encoded));
       if (input === undefined || !isCount(remainingMs) || !isCount(termStamp)) return undefined;
-      return { partition, input, remainingMs, termStamp };
+      return { partition, input, remainingMs, termStamp, account: decodeAccount(account) };
     },
     encodeResponse: (result) => (result === 'declined' ? null : task.encodeResult(result)),
     decodeResponse: (payload) => (payload === null ? 'declined' : task.decodeResult(fieldsOf(payload))),

@@ -28,6 +28,7 @@ import { metadataPartition } from '../map/records.ts';
 import type { KvOutcome, KvRequest, Origin } from './requests.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { keyHash } from '../../base/key-hash.ts';
+import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 
 export interface ForwardedRequest {
   readonly request: KvRequest;
@@ -44,6 +45,8 @@ export interface ForwardedRequest {
   readonly termStamp?: number | undefined;
   /** The sender cannot reach the leader, so the receiver may forward the request once more. Older versions ignore it. */
   readonly isDetour?: boolean | undefined;
+  /** The caller that pays for the work. Older versions ignore it. */
+  readonly account?: Account | undefined;
 }
 
 /** Spread it into a forwarded request. */
@@ -82,10 +85,11 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf' | 'partition'>)
 }
 
 export function encodeForward(forwarded: ForwardedRequest): Fields {
-  const { request, child, termStamp } = forwarded;
+  const { request, child, termStamp, account } = forwarded;
   let fields = encodeRequest(forwarded);
   if (child !== undefined) fields = { child, ...fields };
   if (termStamp !== undefined) fields = { termStamp, ...fields };
+  if (account !== undefined) fields = { account: encodeAccount(account), ...fields };
   if (forwarded.isDetour === true) fields = { isDetour: true, ...fields };
   if ('splits' in request && request.splits !== undefined) fields = { splits: request.splits, ...fields };
   return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
@@ -125,7 +129,15 @@ function decodeForward(payload: unknown, roots: Roots): ForwardedRequest | undef
   const decoded = decodeRequest(payload, roots);
   if (decoded === undefined || (child !== undefined && !isPartitionId(child))) return undefined;
   const request = withFailOnStall(withSplits(decoded, splits), failOnStall);
-  const forwarded = { request, hops, remainingMs, child, termStamp: isCount(termStamp) ? termStamp : undefined };
+  const account = decodeAccount(payload['account']);
+  const forwarded = {
+    request,
+    hops,
+    remainingMs,
+    child,
+    account,
+    termStamp: isCount(termStamp) ? termStamp : undefined,
+  };
   return payload['isDetour'] === true ? { isDetour: true, ...forwarded } : forwarded;
 }
 

@@ -1,6 +1,7 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { Account } from '../scheduler/account.ts';
 import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from './requests.ts';
 import type { ReadRequest } from './shared-read-messages.ts';
 
@@ -9,7 +10,7 @@ export interface LocalReplicas {
   /** The leader known to the local replica. Undefined if it knows none, or if there is no local replica. */
   leader(partition: PartitionId): LeaderHint | undefined;
   /** Runs the request on the local replica and responds by `deadlineAt`. The replica takes over a write's body. */
-  execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome>;
+  execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number, account?: Account): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined;
   /** Defined if `staleRead` would block on the disk. Resolves well before `deadlineAt`. */
@@ -23,7 +24,14 @@ export interface RoutedReplicas extends LocalReplicas {
     request: LeaderRequest,
     deadlineAt: number,
     answer: (outcome: LocalOutcome) => void,
+    account?: Account,
   ): void;
+}
+
+export interface StampedRead {
+  readonly deadlineAt: number;
+  readonly stamp: PeerStamp | undefined;
+  readonly account?: Account | undefined;
 }
 
 export interface StampedReplicas extends LocalReplicas {
@@ -33,7 +41,7 @@ export interface StampedReplicas extends LocalReplicas {
   read(
     partition: PartitionId,
     request: ReadRequest,
-    options: { readonly deadlineAt: number; readonly stamp: PeerStamp | undefined },
+    options: StampedRead,
     answer: (outcome: LocalOutcome) => void,
   ): void;
 }

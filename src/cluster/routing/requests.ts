@@ -11,6 +11,7 @@ import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery, Tentative } from '../replica/pending.ts';
 import type { Collected, CollectQuery } from '../replica/read/collections.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
+import type { Account } from '../scheduler/account.ts';
 
 export type KvRequest =
   | ({ readonly type: 'read'; readonly key: Uint8Array } & LockWait)
@@ -53,6 +54,8 @@ export interface RequestOptions {
   readonly deadlineAt: number;
   /** How many times the request has been forwarded. Forwarding stops at `limits.hopsMax`. */
   readonly hops: number;
+  /** Pays for the work at the leader. Default: that node's own account. */
+  readonly account?: Account | undefined;
   /**
    * Sends a request with a key to this partition only. Without it, the request follows its key to a split's child, which
    * is right only for a command that has one key and names no lease.

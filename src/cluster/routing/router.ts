@@ -121,12 +121,12 @@ export class Router {
       if (typeof next === 'string') this.#route(state, next).then(settle, onError);
       else this.#deferred.add(settle, next);
     };
-    const { deadlineAt, stamp } = options;
+    const { deadlineAt, stamp, account } = options;
     try {
       if (stamp === undefined || request.type === 'write') {
-        replicas.perform(partition.id, forReplica(state), deadlineAt, onOutcome);
+        replicas.perform(partition.id, forReplica(state), deadlineAt, onOutcome, account);
       } else {
-        replicas.read(partition.id, request, { deadlineAt, stamp }, onOutcome);
+        replicas.read(partition.id, request, { deadlineAt, stamp, account }, onOutcome);
       }
     } catch (error) {
       onError(error);
@@ -135,11 +135,20 @@ export class Router {
 
   register(server: RpcRegistry): void {
     const { clock, limits } = this.#ports;
-    server.register(this.#forwardRpc, ({ request, remainingMs, child, termStamp, ...way }, from) => {
+    server.register(this.#forwardRpc, ({ request, remainingMs, child, termStamp, account, ...way }, from) => {
       const hops = way.isDetour === true ? 0 : way.hops;
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
       const stamp = termStamp === undefined ? undefined : { nodeId: from, termStamp };
-      return this.execute(request, { route: 'forward', deadlineAt, hops, partition: child, isFromPeer: true, stamp });
+      const options = {
+        route: 'forward',
+        deadlineAt,
+        hops,
+        partition: child,
+        isFromPeer: true,
+        stamp,
+        account,
+      } as const;
+      return this.execute(request, options);
     });
   }
 
@@ -188,8 +197,8 @@ export class Router {
   }
 
   async #executeLocally(state: RoutingState, hint: LeaderHint): Promise<KvOutcome | Next> {
-    const { partition, options } = state;
-    const outcome = await this.#ports.replicas.execute(partition.id, forReplica(state), options.deadlineAt);
+    const { deadlineAt, account } = state.options;
+    const outcome = await this.#ports.replicas.execute(state.partition.id, forReplica(state), deadlineAt, account);
     return this.#onLocalOutcome(state, hint, outcome);
   }
 
@@ -291,7 +300,9 @@ export class Router {
     let outcome: KvOutcome | undefined;
     try {
       const hops = options.hops + 1;
-      const forwarded = { request, hops, remainingMs, termStamp, isDetour, ...addressOf(state.partition) };
+      // The read of a key waits in no queue of the leader.
+      const account = request.type === 'read' ? undefined : options.account;
+      const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(state.partition) };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {
       // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).

@@ -4,6 +4,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
+import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from './forwarding.ts';
 import type { KvOutcome, LeaderRequest } from './requests.ts';
 
@@ -19,6 +20,8 @@ export interface SharedRequest {
   readonly remainingMs: number;
   /** Limits the keys and values of all outcomes together. */
   readonly bytesMax: number;
+  /** The caller that pays for the reads. Older versions ignore it. */
+  readonly account?: Account | undefined;
 }
 
 export interface SharedResponse {
@@ -35,9 +38,13 @@ export function readManyRpc(
   const forward = forwardRpc(map);
   return {
     name: 'read.many',
-    encodeRequest: (request) => ({ ...request, reads: encodeReads(request.reads) }),
+    encodeRequest: ({ reads, account, ...request }) => ({
+      reads: encodeReads(reads),
+      ...request,
+      ...(account && { account: encodeAccount(account) }),
+    }),
     decodeRequest(payload) {
-      const { reads: runs, termStamp, remainingMs, bytesMax } = fieldsOf(payload);
+      const { reads: runs, termStamp, remainingMs, bytesMax, account } = fieldsOf(payload);
       if (!Array.isArray(runs) || !isCount(termStamp) || !isCount(remainingMs) || !isCount(bytesMax)) return undefined;
       const reads: ReadRequest[] = [];
       for (const run of runs) {
@@ -51,7 +58,7 @@ export function readManyRpc(
           reads.push({ ...read, partition });
         }
       }
-      return { reads, termStamp, remainingMs, bytesMax };
+      return { reads, termStamp, remainingMs, bytesMax, account: decodeAccount(account) };
     },
     encodeResponse: ({ nodeId, outcomes, termStamp }) => ({ nodeId, outcomes: outcomes.map(encodeShared), termStamp }),
     decodeResponse(payload, { reads }) {

@@ -21,10 +21,11 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';
 import { beginSearch } from './leader-search.ts';
-import type { StampedReplicas } from './local-replicas.ts';
+import type { StampedRead, StampedReplicas } from './local-replicas.ts';
 import { ReadResults } from './read-results.ts';
 import { isMoved } from './requests.ts';
 import {
@@ -51,6 +52,8 @@ export interface SharedReadOptions {
   readonly deadlineAt: number;
   /** Limits the keys and values that the outcomes from one node have on average. Default: no limit but the frame. */
   readonly bytesEach?: number;
+  /** See `RequestOptions`. */
+  readonly account?: Account | undefined;
 }
 
 /** A read, and its position in the call. */
@@ -79,7 +82,7 @@ export class SharedReads {
   /** Resolves by the deadline, at most `deadlineSweepMs` late. */
   read(
     reads: readonly ReadRequest[],
-    { deadlineAt, bytesEach = Infinity }: SharedReadOptions,
+    { deadlineAt, bytesEach = Infinity, account }: SharedReadOptions,
   ): Promise<SharedOutcomes> {
     const { nodeId, clock, transport } = this.#ports;
     const nowMs = clock.monotonicMs();
@@ -96,7 +99,7 @@ export class SharedReads {
     const startLocal = (stamp?: PeerStamp): void => {
       held = held.filter((item) => {
         if (this.#awaitsStamp(item.partition, asked, stamp)) return true;
-        this.#readLocally(item, results, stamp);
+        this.#readLocally(item, results, { deadlineAt, stamp, account });
         return false;
       });
     };
@@ -105,7 +108,7 @@ export class SharedReads {
       startLocal();
     });
     for (const [peer, items] of byNode) {
-      this.#ask(peer, items, { deadlineAt, bytesEach })
+      this.#ask(peer, items, { deadlineAt, bytesEach, account })
         .then((response) => {
           asked.delete(peer);
           startLocal(response && { nodeId: peer, termStamp: response.termStamp });
@@ -120,13 +123,13 @@ export class SharedReads {
 
   register(server: RpcRegistry): void {
     const { nodeId, clock, limits, frameBytesMax } = this.#ports;
-    server.register(this.#rpc, async ({ reads, termStamp, remainingMs, bytesMax }, from) => {
+    server.register(this.#rpc, async ({ reads, termStamp, remainingMs, bytesMax, account }, from) => {
       const deadlineAt = clock.monotonicMs() + Math.min(remainingMs, limits.requestTimeoutMsMax);
       const counts = { reads: reads.length, expected: reads.length };
       const results = new ReadResults(this.#deadlines, { deadlineAt, bytesMax, frameBytesMax, ...counts });
-      const stamp = { nodeId: from, termStamp };
+      const options = { deadlineAt, stamp: { nodeId: from, termStamp }, account };
       for (const [at, read] of reads.entries()) {
-        this.#readLocally({ at, partition: this.#partitionOf(read), read }, results, stamp);
+        this.#readLocally({ at, partition: this.#partitionOf(read), read }, results, options);
       }
       return { nodeId, outcomes: await results.done, termStamp: this.#ports.termStamp() };
     });
@@ -166,8 +169,8 @@ export class SharedReads {
     return 'key' in read ? this.#ports.map.partitionOf(keyHash(read.key)).id : read.partition;
   }
 
-  #readLocally({ at, partition, read }: Item, results: ReadResults, stamp: PeerStamp | undefined): void {
-    this.#ports.replicas.read(partition, read, { deadlineAt: results.deadlineAt, stamp }, (outcome) => {
+  #readLocally({ at, partition, read }: Item, results: ReadResults, options: StampedRead): void {
+    this.#ports.replicas.read(partition, read, options, (outcome) => {
       if (outcome.type === 'not_leader' || outcome.type === 'unknown' || isMoved(outcome)) results.add(at, undefined);
       else results.addIfFits(at, outcome);
     });
@@ -177,7 +180,7 @@ export class SharedReads {
   async #ask(
     peer: NodeId,
     items: readonly Item[],
-    { deadlineAt, bytesEach }: Required<SharedReadOptions>,
+    { deadlineAt, bytesEach, account }: Required<SharedReadOptions>,
   ): Promise<SharedResponse | undefined> {
     const { clock, transport, frameBytesMax } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
@@ -186,6 +189,7 @@ export class SharedReads {
       termStamp: this.#ports.termStamp(),
       remainingMs: remainingAtPeer(this.#ports, peer, leftMs),
       bytesMax: Math.min(frameBytesMax, items.length * bytesEach),
+      account,
     };
     try {
       return await call(transport, peer, this.#rpc, request, leftMs);

@@ -155,7 +155,7 @@ export const limits = section(description, {
   requestsMax: integer({
     default: 4096,
     range: [1, 1_000_000],
-    description: 'Requests in flight. Further ones get 429.',
+    description: 'Requests in flight. Beyond it, heavy callers get 429, and beyond 1.5 times as many, all do.',
   }),
   writeWaitMs: milliseconds({
     // A retry is better than a long queue.
@@ -185,7 +185,7 @@ export const limits = section(description, {
   loopLagMsMax: milliseconds({
     default: 250,
     range: [1, minuteMs],
-    description: 'After a second of higher event loop lag, requests get 429, except health checks and metrics.',
+    description: 'If changed, heavy callers get 429 after a second of higher event loop lag.',
   }),
   drainTimeoutMs: milliseconds({
     default: 5000,

@@ -73,7 +73,7 @@ export const raft = section(description, {
   rangeReadsMax: integer({
     default: 64,
     range: [1, 65_536],
-    description: 'Concurrent range reads from disk. Further ones wait.',
+    description: 'If changed, the range reads that a node runs at once. By default, the scheduler decides.',
   }),
   readiesPerTurnMax: integer({
     default: 8,

@@ -32,6 +32,8 @@ export const commandHeaderBytes = 20;
 const dedupFlag = 1;
 /** The slots of transaction records are numbered in 16 bits. */
 const limitFactorMax = 15;
+const bytesPerOperation = 256;
+const estimatedOperationsMax = 256;
 
 /** The header fields that only the leader knows. */
 export interface CommandStamp {
@@ -112,8 +114,28 @@ export function requestOf({ dedup, command }: DecodedCommand): Dedup | undefined
 
 /** Whether an encoded command is a step that ends a transaction. Refusing one would keep keys locked. */
 export function settlesTransaction(body: Buffer): boolean {
-  const nameLength = body[1] === dedupFlag ? body.readUInt8(commandHeaderBytes) : undefined;
-  return isSettlement(body, commandHeaderBytes + (nameLength === undefined ? 0 : 1 + nameLength + dedupDigestBytes));
+  return isSettlement(body, commandStart(body));
+}
+
+/** The operations of an encoded command, which is not decoded. For a transaction or a lease step, it is an estimate. */
+export function operationsIn(body: Buffer): number {
+  const start = commandStart(body);
+  const code = body.readUInt8(start);
+  // The codes of single operations precede those of all other commands.
+  if (code < batchCode) return 1;
+  if (code !== batchCode) return Math.min(estimatedOperationsMax, Math.ceil(body.length / bytesPerOperation));
+  let count = 0;
+  for (let at = start + compoundHeadBytes; at < body.length; count += 1) {
+    const nameLength = body.readUInt8(at);
+    at += nameLength === 0 ? 1 : 1 + nameLength + dedupDigestBytes;
+    at += 4 + body.readUInt32BE(at);
+  }
+  return count;
+}
+
+function commandStart(body: Buffer): number {
+  if (body[1] !== dedupFlag) return commandHeaderBytes;
+  return commandHeaderBytes + 1 + body.readUInt8(commandHeaderBytes) + dedupDigestBytes;
 }
 
 /** Whether an encoded command is a step of a split. Its leader bounds how many are in flight. */

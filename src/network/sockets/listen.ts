@@ -21,10 +21,13 @@ export function isTls(socket: Socket): socket is TLSSocket {
   return 'encrypted' in socket;
 }
 
+/** The system drops a connection attempt beyond this, or beyond its own limit, and the client repeats it a second later. */
+const backlog = 4096;
+
 /** Resolves with the port, which is a free one if 0 was given. Rejects with the system's error. */
 export async function listen(server: Server, { host, port }: Address): Promise<number> {
   const bound = isIP(host) !== 0 || host === 'localhost' ? host : await hostNames.resolve(host, resolveTimeoutMs);
-  await once(server.listen({ host: bound, port }), 'listening');
+  await once(server.listen({ host: bound, port, backlog }), 'listening');
   return (server.address() as AddressInfo).port;
 }
 

@@ -5,6 +5,7 @@ import { backupGauges } from './backup-gauges.ts';
 import { changeGauges } from './change-gauges.ts';
 import type { NodeReadings } from './ports.ts';
 import { restoreMetrics } from './restore-metrics.ts';
+import { schedulerGauges } from './scheduler-gauges.ts';
 import { scrubGauges } from './scrub-gauges.ts';
 import { transactionGauges } from './transaction-gauges.ts';
 import { unfitGauge } from './unfit-gauge.ts';
@@ -99,6 +100,7 @@ export class NodeGauges {
       ),
       total('snapshots_installed', 'snapshots: installed on this node.', ({ snapshots }) => snapshots.installed),
       snapshotsEnded(registry),
+      schedulerGauges(registry),
       scrubGauges(registry),
       prefetches(registry),
       gauge('watchers', 'watches: open on this node.', ({ watchers }) => watchers),

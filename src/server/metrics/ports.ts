@@ -8,6 +8,7 @@ import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
 import type { ScrubReadings, SnapshotReadings } from '../../core/ports/meters.ts';
 import type { ReplicaQueues } from '../../cluster/replica/options.ts';
 import type { ErrorCode } from '../../api/errors.ts';
+import type { SchedulerReadings } from '../../cluster/scheduler/scheduler.ts';
 
 /** The simple routes count as get, put or delete. `none`: the response was sent before routing. */
 export type Operation =
@@ -109,6 +110,7 @@ export interface NodeReadings {
   readonly writesUnderWayMax: number;
   /** Writes that wait for admission because the log's disk has stalled. */
   readonly writesStalled: number;
+  readonly scheduler: SchedulerReadings;
   /** The writes that have waited for a follower to catch up, and the partitions in which some do now. */
   readonly catchUps: { readonly delayedWrites: number; readonly delayingPartitions: number };
   readonly snapshots: SnapshotReadings;

@@ -22,6 +22,7 @@ import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partitio
 import { decodeMapChange } from '../../cluster/map/records.ts';
 import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
 import type { Replica } from '../../cluster/replica/replica.ts';
+import type { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
 import type { BootstrapConfig, Config } from '../../config/config.ts';
 import type { IdentityStore, NodeIdentity } from '../../core/ports/identity.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -39,7 +40,6 @@ import type { Services } from '../service/services.ts';
 import type { RebuildNote } from '../../storage/directory/quarantine-directory.ts';
 import type { CompactionCycle } from '../../storage/leveldb/compaction-cycle.ts';
 import type { DiskStall } from './admission/storage-watch.ts';
-import type { WriteAdmission } from './admission/write-admission.ts';
 import { withAutoLimits } from './auto-limits.ts';
 import { partitionLimits } from './groups/partition-limits.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
@@ -116,6 +116,8 @@ export interface NodeParts {
   readonly onElection?: EventLogPorts['onElection'];
   /** The owner must report each flush of the log to it. */
   readonly admission: WriteAdmission;
+  /** The size of the thread pool on which storage reads. */
+  readonly threads: number;
   /** Undefined while the disk responds. Absent in the simulator. */
   readonly diskStall?: () => DiskStall | undefined;
   /** The disk has become low on space, or has recovered. While it is low, storage should reclaim space eagerly. */

@@ -17,8 +17,9 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { KvBackend, LeaderState } from '../service/backend.ts';
 import { layoutOf, type Layout } from '../service/layout.ts';
 import type { WatchCall, WatchHub, WatchOutcome } from '../service/watch/hub.ts';
-import type { WriteAdmission } from './admission/write-admission.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
+import type { Account } from '../../cluster/scheduler/account.ts';
+import type { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
 
 export interface NodeKvBackendOptions {
   readonly map: LiveMap;
@@ -29,7 +30,7 @@ export interface NodeKvBackendOptions {
   readonly watches: WatchHub;
   readonly admission: Pick<WriteAdmission, 'isFull'>;
   /** The outcome of any write to the partition, if this node leads it and is certain to refuse it. */
-  readonly refusal: (partition: PartitionId) => KvOutcome | undefined;
+  readonly refusal: (partition: PartitionId, account: Account) => KvOutcome | undefined;
   readonly issueTransactionId: KvBackend['issueTransactionId'];
   readonly appliedRead: (partition: PartitionId, key: Uint8Array, lease: LeaseId) => LeaderState | undefined;
   readonly observe: KvBackend['observe'];
@@ -70,10 +71,10 @@ export class NodeKvBackend implements KvBackend {
     return this.#shuttingDown ? Promise.resolve('declined') : this.#options.delegation.send(task, input, scope);
   }
 
-  refusal(key: Uint8Array): KvOutcome | undefined {
+  refusal(key: Uint8Array, account: Account): KvOutcome | undefined {
     if (this.#shuttingDown) return { type: 'shutting_down' };
     // This runs for every put, so the key is hashed only when admission is full.
-    return this.#options.admission.isFull ? this.#options.refusal(this.partitionOf(key)) : undefined;
+    return this.#options.admission.isFull ? this.#options.refusal(this.partitionOf(key), account) : undefined;
   }
 
   activeLevel(): number {

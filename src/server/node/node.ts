@@ -54,8 +54,9 @@ import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
 import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
 import { StorageWatch } from './admission/storage-watch.ts';
-import { WriteAdmission } from './admission/write-admission.ts';
 import { asError } from '../../base/errors.ts';
+import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
+import { poolThreads } from '../../storage/leveldb/thread-pool.ts';
 
 export interface NodeOptions {
   readonly config: Config;
@@ -251,6 +252,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       activity: options.activity,
       onElection: (partition, leader) => elections.record(partition, leader),
       admission,
+      threads: poolThreads(),
       diskStall: () => watch.stall(),
       onDiskChange: (isLow) => storage.saveSpace(isLow),
       onDiskFull: full.report,

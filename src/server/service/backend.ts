@@ -14,6 +14,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
 import type { Observation } from '../../cluster/replica/read/collections.ts';
+import type { Account } from '../../cluster/scheduler/account.ts';
 import type { Layout } from './layout.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
 
@@ -28,8 +29,8 @@ export interface KvBackend {
   readShared(reads: readonly ReadRequest[], options: SharedReadOptions): Promise<SharedOutcomes>;
   /** Tries to run a task on the peer that leads a partition. */
   readonly delegate: Delegation['send'];
-  /** The outcome of any write of `key`, if this node is certain to refuse it now. */
-  refusal(key: Uint8Array): KvOutcome | undefined;
+  /** The outcome of any write of `key`, if this node is certain to refuse it to this caller now. */
+  refusal(key: Uint8Array, account: Account): KvOutcome | undefined;
   /** The feature level that clients may use. Pass it to `featureRefusal` before proposing a newer command. */
   activeLevel(): number;
   /** Whether a split may have created partitions that this node does not know yet. */
@@ -78,9 +79,10 @@ export async function readAll(
   backend: KvBackend,
   reads: readonly ReadRequest[],
   deadlineAt: number,
+  account?: Account,
 ): Promise<readonly KvOutcome[]> {
-  const shared = await backend.readShared(reads, { deadlineAt });
+  const shared = await backend.readShared(reads, { deadlineAt, account });
   if (reads.every((_, at) => shared[at] !== undefined)) return shared as readonly KvOutcome[];
-  const options = { route: 'forward', hops: 0, deadlineAt } as const;
+  const options = { route: 'forward', hops: 0, deadlineAt, account } as const;
   return Promise.all(reads.map(async (read, at) => shared[at] ?? backend.execute(read, options)));
 }

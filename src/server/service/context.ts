@@ -1,10 +1,13 @@
 /** The context of a call to `KvService`. */
 import type { RequestOptions } from '../../cluster/routing/requests.ts';
+import type { Account } from '../../cluster/scheduler/account.ts';
 import type { Principal } from './access.ts';
 import type { ServicePorts } from './backend.ts';
 
 export interface RequestContext {
   readonly principal: Principal;
+  /** The scheduler charges the work to it, on every node. Default: the node's own. */
+  readonly account?: Account | undefined;
   /**
    * Sets the deadline, counted from the call. Undefined selects `limits.requestTimeoutMsDefault`, which a batch or a
    * prefix delete renews while it makes progress.
@@ -34,12 +37,13 @@ export function deadlineOf(ports: ServicePorts, context: RequestContext): number
 
 /** The routing options of a request to one leader that starts now. */
 export function routed(ports: ServicePorts, context: RequestContext): RequestOptions {
-  return { route: context.route ?? 'forward', hops: context.hops ?? 0, deadlineAt: deadlineOf(ports, context) };
+  const { route = 'forward', hops = 0, account } = context;
+  return { route, hops, deadlineAt: deadlineOf(ports, context), account };
 }
 
 /** The routing options of a request that cannot be redirected, such as one of several to different leaders. */
 export function forwarded(context: RequestContext, deadlineAt: number): RequestOptions {
-  return { route: 'forward', hops: context.hops ?? 0, deadlineAt };
+  return { route: 'forward', hops: context.hops ?? 0, deadlineAt, account: context.account };
 }
 
 /** The context for the rest of a request that must end by `deadlineAt`. */

@@ -12,6 +12,7 @@ import {
   type OutcomeCallbacks,
   type RequestOptions,
 } from '../../cluster/routing/requests.ts';
+import type { Account } from '../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
@@ -28,7 +29,6 @@ import { dedupFor } from './idempotency.ts';
 import type { Layout } from './layout.ts';
 import { Leases, namesLease } from './leases/leases.ts';
 import { checkCount, checkKey, checkOperation, checkScanLimit } from './limits.ts';
-import { LoadShedder } from './load-shedder.ts';
 import { Locks } from './locks/locks.ts';
 import { MemoryBudget, type RequestMemory } from './memory-budget.ts';
 import { deletePrefix, type PrefixDeleteOutcome, type PrefixDeleteRequest } from './prefix-delete/prefix-delete.ts';
@@ -129,8 +129,8 @@ export class KvService {
   }
 
   /** The outcome of any write of `key`, if the node is certain to refuse it now. Lets a protocol skip the body. */
-  writeRefusal(key: Uint8Array): KvOutcome | undefined {
-    return this.#ports.backend.refusal(key);
+  writeRefusal(key: Uint8Array, account: Account): KvOutcome | undefined {
+    return this.#ports.backend.refusal(key, account);
   }
 
   /** Each operation is atomic, but the batch is not. If one is invalid or forbidden, none is sent. */
@@ -260,11 +260,6 @@ export class KvService {
   /** Ends all watches and lock waits on this node and refuses new ones, because the node is about to stop. */
   endWatches(): void {
     this.#ports.backend.endWatches();
-  }
-
-  /** Starts to measure the load. The caller closes the result when it stops accepting requests. */
-  startLoadShedder(): LoadShedder {
-    return new LoadShedder(this.#ports.limits, this.#ports.clock);
   }
 
   /** For `rejectionOf`, when a protocol renders the results of a batch. */

@@ -1,5 +1,6 @@
 /** The services that a node offers to protocols. All of them authorize through the same `AccessControl`. */
 import { Quotas } from '../../base/quotas.ts';
+import type { Scheduler } from '../../cluster/scheduler/scheduler.ts';
 import type { Config } from '../../config/config.ts';
 import type { Admin } from './admin.ts';
 import { AccessControl, type AccessControlPorts } from './auth/access-control.ts';
@@ -23,6 +24,8 @@ export interface Services {
   readonly access: AccessControl;
   /** A protocol counts its watch streams here. It holds no data, so it needs no authorization. */
   readonly watchBalance: WatchBalance;
+  /** A protocol asks it when a request may start. */
+  readonly scheduler: Pick<Scheduler, 'requests' | 'accepted'>;
 }
 
 export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'audit'> {
@@ -32,10 +35,11 @@ export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'au
   readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
   readonly restore: RestoreBackend;
   readonly watchBalance: WatchBalance;
+  readonly scheduler: Services['scheduler'];
 }
 
 export function createServices(backends: ServiceBackends): Services {
-  const { kv, admin, auth, backup, restore, policy, audit, watchBalance } = backends;
+  const { kv, admin, auth, backup, restore, policy, audit, watchBalance, scheduler } = backends;
   const { clock, limits } = kv;
   const access = new AccessControl({ policy, audit, clock });
   const authService = new AuthService({ backend: auth, access, audit, clock, limits });
@@ -49,5 +53,6 @@ export function createServices(backends: ServiceBackends): Services {
     restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),
     access,
     watchBalance,
+    scheduler,
   };
 }

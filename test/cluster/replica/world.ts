@@ -11,6 +11,8 @@ import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../.
 import type { ReplicaOutcome, TermStampService, SnapshotDue } from '../../../src/cluster/replica/options.ts';
 import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
+import { Pace } from '../../../src/cluster/scheduler/pace.ts';
+import { RangeQueue } from '../../../src/cluster/scheduler/range-queue.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
 import {
@@ -111,7 +113,17 @@ export class World {
     const founder = this.members.find((member) => member.nodeId === nodeId) as ReplicaDescriptor;
     const self = { nodeId, replicaId: (replicaId ?? founder.replicaId) as ReplicaId };
     const snapshots = this.#snapshotsOf(nodeId);
+    const wake = (): void => queueMicrotask(() => rangeSlots.turn(false));
+    const rangeSlots = new RangeQueue({
+      clock: this.clock,
+      pace: new Pace(this.clock),
+      threads: 8,
+      readsMax: limits.rangeReadsMax,
+      wake,
+      onProgress: () => undefined,
+    });
     const replica = new Replica({
+      rangeSlots,
       partition,
       epoch: 1,
       self,
@@ -331,4 +343,4 @@ interface WorldOptions {
   readonly snapshots?: Partial<SnapshotLimits>;
 }
 
-type Limits = ConstructorParameters<typeof Replica>[0]['limits'];
+type Limits = ConstructorParameters<typeof Replica>[0]['limits'] & { rangeReadsMax?: number };

@@ -28,7 +28,7 @@ import type { Admin } from '../../../src/server/service/admin.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';
 import { allowAll } from '../../../src/server/service/access.ts';
-import type { Config } from '../../../src/config/config.ts';
+import { defaults, type Config } from '../../../src/config/config.ts';
 import { systemClock } from '../../../src/server/node/clock.ts';
 import { asBuffer } from '../../../src/base/bytes.ts';
 import type { WatchCall, WatchOutcome } from '../../../src/server/service/watch/hub.ts';
@@ -43,6 +43,8 @@ import { Partition } from '../../core/kv/partition.ts';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import { silentLogger, type Logger } from '../../../src/base/logger.ts';
+import { Scheduler } from '../../../src/cluster/scheduler/scheduler.ts';
+import { WriteAdmission } from '../../../src/cluster/scheduler/write-admission.ts';
 import { AuditLog } from '../../../src/server/service/auth/audit-log.ts';
 import { createServices, type Services } from '../../../src/server/service/services.ts';
 import { WatchBalance, type PeerStreams } from '../../../src/server/service/watch/balance.ts';
@@ -120,8 +122,19 @@ export class FakeNode implements KvBackend, Admin {
       random: () => 0,
       survey: () => Promise.resolve([...this.peerStreams]),
     });
+    const scheduler = new Scheduler({
+      config: { ...defaults, ...config },
+      clock: kv.clock,
+      schedule: (turn) => void setImmediate(turn),
+      threads: 8,
+      admission: new WriteAdmission({ limits: config.limits, now: () => this.nowMs() }),
+      pendingBytes: () => 0,
+      farthestMs: () => 0,
+      wakeWrites: () => undefined,
+    });
     const { auth } = this;
-    return createServices({ kv, admin: this, auth, backup, restore: noRestores, policy: auth, audit, watchBalance });
+    const backends = { kv, admin: this, auth, backup, restore: noRestores, policy: auth, audit };
+    return createServices({ ...backends, watchBalance, scheduler });
   }
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {

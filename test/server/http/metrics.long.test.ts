@@ -235,6 +235,12 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
     writesUnderWay: 8,
     writesUnderWayMax: Infinity,
     writesStalled: 3,
+    scheduler: {
+      requests: { waiting: 9, longestWaitMs: 250, waited: 40, waitedMs: 1500, refused: 2 },
+      range_requests: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
+      range_reads: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
+      writes: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
+    },
     catchUps: { delayedWrites: 7, delayingPartitions: 1 },
     snapshots: { sending: 0, receiving: 0, failing: 0, sentBytes: 6, ended: { installed: 1 }, installed: 1 },
     restoredKeys: 0,

@@ -164,11 +164,3 @@ test.each<[string, string, Call]>([
 test('a key and a value at their limits are accepted', async () => {
   expect(await run(write(put('1234', '1234')))).toMatchObject({ outcome: { type: 'done' }, sent: 1 });
 });
-
-test('the load shedder refuses requests beyond the limit', () => {
-  const shedder = new FakeNode().service(defaults).startLoadShedder();
-  const { requestsMax } = defaults.limits;
-  const verdicts = [shedder.check(requestsMax), shedder.check(requestsMax + 1)?.code];
-  shedder.close();
-  expect(verdicts).toEqual([undefined, 'overloaded']);
-});

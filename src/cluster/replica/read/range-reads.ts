@@ -1,7 +1,7 @@
 /**
  * Answers the linearizable reads that go to storage: pages of a key range, and lease queries.
  *
- * A read holds one of the partition's slots only while storage works for it, not while it waits for a lock or for a
+ * A read holds one of the node's slots only while storage works for it, not while it waits for a lock or for a
  * log entry. Storage ends a page once half of the read's time is used, so a slow disk gives short pages. A read that
  * still runs out of time says why, shortly before the router would report `no_leader`.
  */
@@ -17,10 +17,11 @@ import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
+import { nodeAccount } from '../../scheduler/account.ts';
+import type { RangeRead, RangeSlot, RangeSlots } from '../../scheduler/range-queue.ts';
 import type { LockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
-import { ReadSlots } from './read-slots.ts';
 
 type Read = WaitingRead<ReplicaOutcome>;
 type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unchanged' | 'collect' }>;
@@ -30,12 +31,13 @@ export interface RangeReadsOptions {
   readonly partition: PartitionId;
   readonly state: StateReader;
   readonly storage: Pick<Storage, 'values' | 'leaseIndex'>;
+  readonly slots: RangeSlots;
   readonly clock: Clock;
   /** Log time now, ms. */
   readonly now: () => number;
   /** The log time of the newest applied command, ms. */
   readonly appliedTime: () => number;
-  readonly limits: Pick<ReplicaLimits, 'rangeReadsMax' | 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
+  readonly limits: Pick<ReplicaLimits, 'pendingRequestsMax' | 'sweepItemsMax' | 'tickMs'>;
   readonly term: () => number;
   /** The applied position. */
   readonly point: () => ChangePoint;
@@ -51,12 +53,15 @@ export interface RangeReadsOptions {
 /** A read, and when it stops waiting for a slot, storage or a log entry. */
 interface TimedRead extends Read {
   readonly giveUpAt: number;
+  readonly keys: number;
 }
 
 /** What a range read must do before it can return a page. */
 type Obstacle =
   | { readonly type: 'expired' }
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
+
+const leaseScanKeys = 128;
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 const moved: ReplicaOutcome = { type: 'moved' };
@@ -68,13 +73,12 @@ const tooSlow: ReplicaOutcome = {
 
 export class RangeReads {
   readonly #options: RangeReadsOptions;
-  readonly #slots: ReadSlots;
+  #waitingForSlots = 0;
   /** The clock checkpoint in flight, which concurrent reads share. */
   #checkpoint: Promise<unknown> | undefined;
 
   constructor(options: RangeReadsOptions) {
     this.#options = options;
-    this.#slots = new ReadSlots(options.clock, options.limits.rangeReadsMax);
   }
 
   answer(query: RangeQuery, request: Read): void {
@@ -82,7 +86,7 @@ export class RangeReads {
     const leftMs = request.deadlineAt - clock.monotonicMs();
     // A node that is too slow for a read also runs its timers late.
     const marginMs = Math.min(Math.max(2 * limits.tickMs, leftMs / 10), leftMs / 4);
-    const read = { giveUpAt: request.deadlineAt - marginMs, ...request };
+    const read = { giveUpAt: request.deadlineAt - marginMs, keys: keysOf(query), ...request };
     const reading = query.type === 'range' ? this.#readRange(query, read) : this.#readLeases(query, read);
     void reading.catch((error: unknown) => failedBy(error, onFailure)).then(request.answer);
   }
@@ -212,25 +216,33 @@ export class RangeReads {
   }
 
   /** Starts `work` in this turn if a slot is free. Safety: a replica that stopped meanwhile may have lost its state. */
-  async #inSlot<Found>(read: TimedRead, work: () => Promise<Found>): Promise<Found | ReplicaOutcome> {
-    const { state, limits, leads } = this.#options;
-    const slots = this.#slots;
-    const { giveUpAt } = read;
-    if (!slots.maybeTake() && (slots.waiting >= limits.pendingRequestsMax || !(await slots.wait(giveUpAt)))) {
-      return {
-        type: 'overloaded',
-        detail: `${limits.rangeReadsMax + slots.waiting} range reads are in flight or waiting on this partition`,
-      };
-    }
+  async #inSlot<Found extends ReplicaOutcome | Obstacle>(
+    read: TimedRead,
+    work: () => Promise<Found>,
+  ): Promise<Found | ReplicaOutcome> {
+    const { state, slots, leads } = this.#options;
+    const wanted = { account: read.account ?? nodeAccount, keys: read.keys, giveUpAt: read.giveUpAt };
+    const slot = slots.maybeTake(wanted) ?? (await this.#waitForSlot(wanted));
+    if (typeof slot === 'string') return { type: 'overloaded', detail: slot };
     const run = async (): Promise<Found | ReplicaOutcome> => {
+      let found: Found | undefined;
       try {
         if (!leads()) return notLeader;
-        return isRestoring(state.restoreRecord()) ? restoring : await work();
+        return isRestoring(state.restoreRecord()) ? restoring : (found = await work());
       } finally {
-        slots.release();
+        slot.release(found === undefined ? 0 : keysVisited(found, read.keys));
       }
     };
     return this.#inTime(run(), read);
+  }
+
+  async #waitForSlot(wanted: RangeRead): Promise<RangeSlot | string> {
+    const { slots, limits } = this.#options;
+    if (this.#waitingForSlots >= limits.pendingRequestsMax) {
+      return `${this.#waitingForSlots} range reads are waiting on this partition`;
+    }
+    this.#waitingForSlots += 1;
+    return slots.wait(wanted).finally(() => (this.#waitingForSlots -= 1));
   }
 
   /** Work that is late continues and keeps its slot, but the read no longer waits for it. */
@@ -246,6 +258,19 @@ export class RangeReads {
       work.then(end, (error: unknown) => end(failedBy(error, onFailure)));
     });
   }
+}
+
+/** The most keys that a read visits. A scan of the lease index usually finds a few. */
+function keysOf(read: RangeQuery): number {
+  if (read.type === 'range') return read.range.limit;
+  return read.query.type === 'list' ? read.query.limit : leaseScanKeys;
+}
+
+/** A page that ends early has passed large values or expired keys, and counts as full. */
+function keysVisited(found: ReplicaOutcome | Obstacle, keysMax: number): number {
+  if (found.type !== 'values') return keysMax;
+  const { values, counted = values.length, moreAfter } = found.page;
+  return moreAfter === undefined ? counted : keysMax;
 }
 
 /** Any error but corruption means that storage has failed or closed, which stops the node. */

@@ -71,7 +71,7 @@ export function parseKeyOptions(
   if ('type' in consistency) return consistency;
   const route = chooseRoute(exchange, values.get('route'), settings.routing);
   if (typeof route !== 'string') return route;
-  const timeoutMs = parseClientTimeout(headers, settings.limits);
+  const timeoutMs = parseClientTimeout(exchange, settings.limits);
   if (typeof timeoutMs === 'object') return timeoutMs;
   const hops = wholeNumber(headers['flotilla-hops'], 0);
   if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
@@ -79,6 +79,7 @@ export function parseKeyOptions(
   return {
     type: 'options',
     principal: exchange.principal,
+    account: exchange.account,
     route,
     timeoutMs,
     hops,
@@ -121,15 +122,15 @@ export function parseRequestOptions(exchange: Exchange, settings: Settings): Key
   return parseKeyOptions(exchange, 'POST', splitTarget(exchange.request.url ?? '').query, settings);
 }
 
-/** Undefined if the client set no timeout. */
+/** The part of the client's timeout that the request has not spent in the scheduler. Undefined if it set none. */
 export function parseClientTimeout(
-  headers: IncomingHttpHeaders,
+  { request, waitedMs }: Exchange,
   { requestTimeoutMsMax }: Config['limits'],
 ): number | undefined | Failure {
-  const sent = headers['flotilla-timeout-ms'];
+  const sent = request.headers['flotilla-timeout-ms'];
   if (sent === undefined) return undefined;
   const timeoutMs = wholeNumber(sent, 0);
-  if (timeoutMs >= 1 && timeoutMs <= requestTimeoutMsMax) return timeoutMs;
+  if (timeoutMs >= 1 && timeoutMs <= requestTimeoutMsMax) return timeoutMs - waitedMs;
   return failure('invalid_request', `Flotilla-Timeout-Ms must be a whole number from 1 to ${requestTimeoutMsMax}.`);
 }
 

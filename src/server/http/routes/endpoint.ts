@@ -61,13 +61,13 @@ export function endpoint<const Declared extends Input>(
   const parse = input.query === 'ignored' ? undefined : queryParser(input.query ?? {});
   const serve: Endpoint['serve'] = (context, exchange, variable, memory) => {
     const { limits } = context.config;
-    const { principal, request: head } = exchange;
+    const { principal, account, request: head } = exchange;
     const query = parse?.(splitTarget(head.url ?? '').query, limits);
     if (isFailure(query)) return query;
-    const sentMs = input.timed && parseClientTimeout(head.headers, limits);
+    const sentMs = input.timed && parseClientTimeout(exchange, limits);
     if (isFailure(sentMs)) return sentMs;
     const timeoutMs = sentMs ?? limits.requestTimeoutMsDefault;
-    const caller = { principal, timeoutMs: sentMs, idempotencyKey: undefined };
+    const caller = { principal, account, timeoutMs: sentMs, idempotencyKey: undefined };
     const refused =
       (input.metered && context.kv.charge(caller)) ??
       (input.body === 'stream' ? checkDeclaredBody(exchange, Infinity) : undefined);

@@ -154,6 +154,7 @@ function callFor(request: Request, key: Buffer): KeyCall | Failure {
   const options = {
     type: 'options',
     principal: exchange.principal,
+    account: exchange.account,
     route: 'forward',
     timeoutMs,
     consistency: linearizable,

@@ -40,7 +40,7 @@ export function putKey(call: KeyCall): void {
     return exchange.problem(failure('unsupported_media_type', detail));
   }
   // Checked before the body is read, because refusals must be cheap under overload.
-  const refusal = context.kv.writeRefusal(key);
+  const refusal = context.kv.writeRefusal(key, exchange.account);
   if (refusal !== undefined) {
     // A request that could never succeed gets its permanent error, so that the client does not retry it.
     const permanent = checkDeclaredBody(exchange, limits.valueBytesMax);

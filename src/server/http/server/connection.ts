@@ -6,12 +6,14 @@ import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { bytesFlushed } from '../../../network/sockets/write-progress.ts';
 import { ConnectionPrincipal } from './authorization.ts';
+import type { ConnectionAccount } from './connection-account.ts';
 import type { DirectConnection } from './direct-connection.ts';
 import type { Exchange } from './exchange.ts';
 
 export class Connection {
   readonly socket: Socket;
   readonly principal: ConnectionPrincipal;
+  readonly account: ConnectionAccount;
   /** The fast path's reader. Undefined once Node's parser has taken over. */
   direct: DirectConnection | undefined;
   /** The header limit with which Node's parser has taken over. */
@@ -36,9 +38,10 @@ export class Connection {
   readonly #onClosed = new Set<() => void>();
   readonly #start: (exchange: Exchange) => void;
 
-  constructor(socket: Socket, start: (exchange: Exchange) => void) {
+  constructor(socket: Socket, account: ConnectionAccount, start: (exchange: Exchange) => void) {
     this.socket = socket;
     this.principal = new ConnectionPrincipal(socket.remoteAddress);
+    this.account = account;
     this.#start = start;
     socket.once('close', () => {
       for (const callback of this.#onClosed) callback();

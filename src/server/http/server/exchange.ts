@@ -4,6 +4,7 @@
  */
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
+import type { Account } from '../../../cluster/scheduler/account.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
@@ -31,7 +32,7 @@ export interface ExchangeHost {
   refused(code: ErrorCode): void;
   finished(exchange: Exchange): void;
   /** A request stays open, but no longer counts as in flight. */
-  detached(): void;
+  detached(exchange: Exchange): void;
 }
 
 export class Exchange {
@@ -39,6 +40,7 @@ export class Exchange {
   readonly connection: Connection;
   /** The request's credentials. The services decide whether they are valid. */
   readonly principal: Principal;
+  readonly account: Account;
   /** Set only on the fast path, where the body arrives with the headers. */
   readonly body: Buffer | undefined;
   /** The request cannot change any state (RFC 9110, section 9.2.1). */
@@ -52,6 +54,8 @@ export class Exchange {
   operation: Operation = 'none';
   /** When its headers arrived, in monotonic ms, plus any time that it asked to wait. Its duration counts from here. */
   startedAt = performance.now();
+  /** How long it waited in the scheduler before it started. */
+  waitedMs = 0;
   responseStarted = false;
   readonly #response: (NodeCarrier | DirectCarrier)['response'];
   readonly #node: NodeCarrier | undefined;
@@ -74,6 +78,7 @@ export class Exchange {
     else this.#node = carrier;
     this.connection = options.connection;
     this.principal = options.connection.principal.of(carrier.request.headers.authorization);
+    this.account = options.connection.account.of(this.principal, carrier.request.headers['flotilla-client']);
     this.safe = (method === 'GET' && !changesByGet(url)) || method === 'HEAD';
     this.allowedOrigin = allowedOriginOf(carrier.request, options.host.corsOrigins);
     this.#awaitsContinue = options.awaitsContinue;
@@ -152,7 +157,7 @@ export class Exchange {
   detach(): void {
     assert(!this.detached && !this.#finished, 'an exchange is detached once, while it is open');
     this.detached = true;
-    this.#host.detached();
+    this.#host.detached(this);
   }
 
   get isFinished(): boolean {

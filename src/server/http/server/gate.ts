@@ -1,38 +1,44 @@
 /** The checks that every request passes before routing, on both the fast path and Express. */
 import type { Config } from '../../../config/config.ts';
-import type { Refusal } from '../../service/refusal.ts';
+import type { HttpContext } from '../http-context.ts';
 import type { RequestHead } from './carrier.ts';
 import { isCrossSite } from './cross-site.ts';
 import type { Exchange } from './exchange.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
+import { failure, type Failure } from '../failure.ts';
 import { cursorInUrl } from '../watch-resume.ts';
-
-export interface Load {
-  readonly draining: boolean;
-  readonly overload: Refusal | undefined;
-  /** In flight, including the new one. */
-  readonly requests: number;
-}
 
 const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
 const renewalUrl = /^\/v1\/leases\/(?:[^/?]+\/)?keepalive(?:\?|$)/;
 
-/** Sheds load on arrival. Health checks and metrics are exempt, so that a busy or draining node does not look dead. */
-export function checkAdmission(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
-  const refusal = checkLoad(limits, exchange, load);
-  return refusal === undefined || monitoringUrl.test(exchange.request.url ?? '') ? undefined : refusal;
+/** Health checks and metrics are never refused or delayed, so that a busy or draining node does not look dead. */
+export function isMonitoring({ url = '' }: RequestHead): boolean {
+  return monitoringUrl.test(url);
 }
 
-function checkLoad(limits: Config['limits'], exchange: Exchange, load: Load): Failure | undefined {
-  if (load.draining) {
+export function isRenewal({ method, url = '' }: RequestHead): boolean {
+  return method === 'POST' && renewalUrl.test(url);
+}
+
+/** Sheds load on arrival. */
+export function checkAdmission(context: HttpContext, exchange: Exchange, isDraining: boolean): Failure | undefined {
+  return isMonitoring(exchange.request) ? undefined : checkLoad(context, exchange, isDraining);
+}
+
+/** `reason` comes from the scheduler. */
+export function busy(reason: string): Failure {
+  return overloaded(`This node is busy: ${reason}. Retry later, or send fewer requests at once.`);
+}
+
+function checkLoad(
+  { config: { limits }, scheduler }: HttpContext,
+  exchange: Exchange,
+  isDraining: boolean,
+): Failure | undefined {
+  if (isDraining) {
     return failure('shutting_down', 'This node is shutting down. Try another node.', { headers: ['Retry-After', '1'] });
   }
-  if (load.overload !== undefined) {
-    // Shedding renewals would cost clients their leases and locks, so they have a reserve of their own.
-    const { method, url = '' } = exchange.request;
-    const isReserved = method === 'POST' && renewalUrl.test(url) && load.requests <= 2 * limits.requestsMax;
-    if (!isReserved) return refusalFailure(load.overload);
-  }
+  const reason = scheduler.requests.overload(exchange.account, isRenewal(exchange.request));
+  if (reason !== undefined) return busy(reason);
   if (exchange.connection.pendingRequests >= limits.pipelinedRequestsMax) {
     return overloaded(
       `More than ${limits.pipelinedRequestsMax} requests are pipelined on this connection. Send fewer at once.`,

@@ -13,7 +13,6 @@ import {
   stopAccepting,
 } from '../../../network/sockets/listen.ts';
 import type { TlsAcceptor } from '../../../network/sockets/tls-acceptor.ts';
-import type { LoadShedder } from '../../service/load-shedder.ts';
 import type { Application } from '../application.ts';
 import { closeIdleConnection, refuseBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
@@ -31,6 +30,8 @@ import { addMapHints } from './map-hints.ts';
 import { RequestIds } from './request-ids.ts';
 import { RequestObserver } from './request-observer.ts';
 import { refuse } from '../watch-resume.ts';
+import { ConnectionAccount } from './connection-account.ts';
+import { maybeStartNow } from './scheduling.ts';
 
 export interface HttpServer {
   /** The URL that it listens on, without a trailing slash. */
@@ -127,9 +128,9 @@ class Listener implements ExchangeHost {
   readonly #connections = new Map<Socket, Connection>();
   readonly #requestIds = new RequestIds();
   readonly #observer: RequestObserver;
-  readonly #shedder: LoadShedder;
   readonly #acceptor: TlsAcceptor | undefined;
   acceptedCount = 0;
+  #trackedCount = 0;
   #requests = 0;
   #closesConnections = false;
   #draining = false;
@@ -147,7 +148,6 @@ class Listener implements ExchangeHost {
     this.unreadBytesMax = context.config.limits.unreadBytesMax;
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.corsOrigins = context.config.cors.origins;
-    this.#shedder = context.kv.startLoadShedder();
     this.#observer = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
@@ -194,12 +194,13 @@ class Listener implements ExchangeHost {
     this.#context.metrics.requests.refused(code);
   }
 
-  detached(): void {
+  detached({ account }: Exchange): void {
     this.#requests -= 1;
+    this.#context.scheduler.requests.end(account);
   }
 
   finished(exchange: Exchange): void {
-    if (!exchange.detached) this.#requests -= 1;
+    if (!exchange.detached) this.detached(exchange);
     if (!exchange.responseStarted) this.#observer.gone(exchange);
     const { connection } = exchange;
     if (exchange.entered) connection.leave();
@@ -241,7 +242,6 @@ class Listener implements ExchangeHost {
     clearTimeout(graceTimer);
     this.#cancelChecks();
     this.#observer.close();
-    this.#shedder.close();
     // Stops Node's connection check timer, which is all that remains.
     this.server.close(() => undefined);
   }
@@ -310,6 +310,7 @@ class Listener implements ExchangeHost {
     const acceptor = createClientAcceptor(this.#context, this, (socket) => this.#read(socket, readByNode));
     const readByNode = interceptConnections(this.server, (socket) => {
       this.acceptedCount += 1;
+      this.#context.scheduler.accepted();
       if (acceptor === undefined) this.#read(socket, readByNode);
       else acceptor.accept(socket);
     });
@@ -377,7 +378,8 @@ class Listener implements ExchangeHost {
   }
 
   #track(socket: Socket): Connection {
-    const connection = new Connection(socket, (exchange) => this.#serve(exchange));
+    const account = new ConnectionAccount(this.#context.access, String((this.#trackedCount += 1)));
+    const connection = new Connection(socket, account, (exchange) => this.#enter(exchange));
     this.#connections.set(socket, connection);
     socket.once('close', () => this.#connections.delete(socket));
     return connection;
@@ -390,8 +392,10 @@ class Listener implements ExchangeHost {
   ): Exchange | undefined {
     // No request is served after the response that closes a connection (RFC 9112, section 9.6).
     if (connection === undefined || connection.closing || this.#dropsRequests) return undefined;
+    const exchange = new Exchange({ carrier, connection, awaitsContinue, host: this });
     this.#requests += 1;
-    return new Exchange({ carrier, connection, awaitsContinue, host: this });
+    this.#context.scheduler.requests.begin(exchange.account);
+    return exchange;
   }
 
   #accept(carrier: NodeCarrier | DirectCarrier, connection: Connection | undefined, awaitsContinue: boolean): void {
@@ -402,14 +406,16 @@ class Listener implements ExchangeHost {
     if (exchange.allowedOrigin !== undefined && isPreflight(exchange.request)) {
       return exchange.respond(204, preflightHeaders(exchange.request), '');
     }
-    const requests = this.#requests;
-    const load = { draining: this.#draining, overload: this.#shedder.check(requests), requests };
-    const refusal = checkAdmission(this.#context.config.limits, exchange, load);
+    const refusal = checkAdmission(this.#context, exchange, this.#draining);
     if (refusal === undefined) exchange.connection.enter(exchange);
     else refuse(this.#context, exchange, refusal);
   }
 
-  #serve(exchange: Exchange): void {
+  #enter(exchange: Exchange): void {
+    if (maybeStartNow(this.#context, exchange, this.#serve)) this.#serve(exchange);
+  }
+
+  readonly #serve = (exchange: Exchange): void => {
     // The client disconnected while the request was queued, so it is dropped without being started.
     if (exchange.connection.socket.destroyed) return exchange.abandon();
     const refusal =
@@ -422,7 +428,7 @@ class Listener implements ExchangeHost {
     if (this.#application === undefined) return void this.loadApplication().then(() => this.#serve(exchange));
     this.#application(exchange);
     if (isOpenWatch(exchange)) exchange.connection.closeWithClient();
-  }
+  };
 }
 
 function serverOptions(context: HttpContext): ServerOptions {

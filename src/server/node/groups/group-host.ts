@@ -15,14 +15,14 @@ import type { QuarantineStore, Storage } from '../../../core/ports/storage.ts';
 import type { PeerMessage, Transport } from '../../../core/ports/transport.ts';
 import type { Driven, ReplicaOptions, StateObserver } from '../../../cluster/replica/options.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
+import { Scheduler } from '../../../cluster/scheduler/scheduler.ts';
+import type { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { HistoryLeases } from '../../service/watch/history-leases.ts';
 import { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
 import { spareBytesOf } from '../../../cluster/split/space.ts';
 import type { DiskWatch } from '../admission/disk-watch.ts';
-import { StalledWrites } from '../admission/stalled-writes.ts';
-import type { WriteAdmission } from '../admission/write-admission.ts';
 import { handOver } from '../lifecycle/hand-over.ts';
 import { QuarantinePolicy } from '../quarantine/policy.ts';
 import { QuarantinedReplicas, type QuarantinedReplicasOptions } from '../quarantine/quarantined-replicas.ts';
@@ -69,6 +69,8 @@ export interface GroupHostOptions {
   readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
   readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'freeBytes'>;
   readonly admission: WriteAdmission;
+  /** The size of the thread pool. */
+  readonly threads: number;
   /** Observes the state of the metadata replica, if this node hosts one. */
   readonly metadata: StateObserver & { dropped(): void };
 }
@@ -78,6 +80,7 @@ type GroupReadings = Pick<
   | 'replicas'
   | 'queues'
   | 'writesStalled'
+  | 'scheduler'
   | 'electionsStarted'
   | 'electionsWon'
   | 'lockWaits'
@@ -87,6 +90,7 @@ type GroupReadings = Pick<
 >;
 
 export class GroupHost {
+  readonly scheduler: Scheduler;
   readonly replicas: HostedReplicas;
   readonly groups: LedGroups;
   readonly peers: PeerLiveness;
@@ -96,7 +100,6 @@ export class GroupHost {
   readonly lifecycle: ReplicaLifecycle;
   readonly quarantined: QuarantinedReplicas;
   readonly #options: GroupHostOptions;
-  readonly #stalledWrites: StalledWrites;
   readonly #leaderships: OwnLeaderships;
   readonly #loop: DriveLoop;
   readonly #ticker: Ticker;
@@ -115,7 +118,7 @@ export class GroupHost {
 
   constructor(options: GroupHostOptions) {
     const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
-    const { admission, disks, history, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
+    const { disks, history, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
     const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
     const replicas = (): readonly Replica[] => this.replicas.all();
     const wake = (driven: Driven): void => this.#loop.wake(driven);
@@ -127,11 +130,17 @@ export class GroupHost {
     // Requests.
     const peers = new PeerLiveness({ nodeId, map, transport });
     this.peers = peers;
-    this.#stalledWrites = new StalledWrites({ admission, limits: config.limits, now: () => clock.monotonicMs() });
+    const nextTurn: Driven = { isWaiting: false, drive: () => undefined };
+    this.scheduler = new Scheduler({
+      ...options,
+      pendingBytes: () => storage.pendingBytes(),
+      farthestMs: () => farthestMs({ map, transport }),
+      wakeWrites: () => wake(nextTurn),
+    });
     this.replicas = new HostedReplicas({
       nodeId,
-      admission,
-      stalled: this.#stalledWrites,
+      writes: this.scheduler.writes,
+      diskWaitMs: () => options.admission.waitMs,
       leaving: peers.leaving,
       willHost: (partition) => this.lifecycle.willHost(partition),
       isHalted,
@@ -149,10 +158,7 @@ export class GroupHost {
     this.#leaderships = new OwnLeaderships({ ...options, replicas: this.replicas, peers, fitness });
 
     // Turns and ticks.
-    const onTurn = (): void => {
-      admission.turn();
-      this.#stalledWrites.turn();
-    };
+    const onTurn = (): void => this.scheduler.writes.turn();
     this.#loop = new DriveLoop({ transport, storage, schedule, onTurn, contain, onFailure });
     const termStamps: TermStamps = new TermStamps({
       incarnation,
@@ -229,6 +235,7 @@ export class GroupHost {
           onDelayed: (partition, follower) => this.#catchUps.delayed(partition, follower),
           onOutrun: (partition, follower, lagBytes) => this.#catchUps.outrun(partition, follower, lagBytes),
         },
+        rangeSlots: this.scheduler.ranges,
         quotas: options.quotas,
         onLeasesDue,
         onTransactionOverdue,
@@ -341,7 +348,7 @@ export class GroupHost {
     this.#loop.stop();
     this.#removed.stop();
     this.quarantined.stop();
-    this.#stalledWrites.stop();
+    this.scheduler.stop();
     for (const replica of this.replicas.all()) replica.stop();
     this.#termStamps.stop();
     await Promise.all([this.#snapshots.stop(), this.#digests.stop()]);
@@ -410,7 +417,8 @@ export class GroupHost {
     return {
       replicas: this.statuses(),
       queues: this.replicas.queues(),
-      writesStalled: this.#stalledWrites.size,
+      writesStalled: this.scheduler.writes.stalled,
+      scheduler: this.scheduler.readings(),
       electionsStarted: this.#factory.elections.started,
       electionsWon: this.#factory.elections.won,
       lockWaits: this.lockWaits,

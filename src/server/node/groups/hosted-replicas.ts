@@ -16,22 +16,27 @@ import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/chang
 import type { LogEnd, ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
 import type { WaitingRead } from '../../../cluster/replica/pending.ts';
 import type { Observation } from '../../../cluster/replica/read/collections.ts';
-import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { Subscription } from '../../../cluster/replica/subscriptions.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
-import type { LocalOutcome, RoutedReplicas, StampedReplicas } from '../../../cluster/routing/local-replicas.ts';
+import type {
+  LocalOutcome,
+  RoutedReplicas,
+  StampedRead,
+  StampedReplicas,
+} from '../../../cluster/routing/local-replicas.ts';
 import type { ReadRequest } from '../../../cluster/routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../cluster/admin/transfer-types.ts';
+import { nodeAccount, type Account } from '../../../cluster/scheduler/account.ts';
+import type { AdmittedWrite, WriteQueue } from '../../../cluster/scheduler/write-queue.ts';
 import type { LeaderState } from '../../service/backend.ts';
 import type { LocalChanges } from '../../service/watch/local-changes.ts';
-import type { StalledWrites } from '../admission/stalled-writes.ts';
-import type { WriteAdmission } from '../admission/write-admission.ts';
 import { PartitionCounters } from './partition-counters.ts';
 
-interface Write extends WriteOptions {
+interface Write extends Omit<WriteOptions, 'load'> {
+  readonly account: Account;
   readonly body: Buffer;
   readonly deadlineAt: number;
   readonly respond: (outcome: ReplicaOutcome) => void;
@@ -41,8 +46,9 @@ type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
 
 export interface HostedReplicasOptions {
   readonly nodeId: NodeId;
-  readonly admission: WriteAdmission;
-  readonly stalled: Pick<StalledWrites, 'add' | 'isOpen' | 'size'>;
+  readonly writes: Pick<WriteQueue, 'add' | 'refusal'>;
+  /** The disk time that the writes in flight need. */
+  readonly diskWaitMs: () => number;
   /** Peers that have announced their shutdown. */
   readonly leaving: ReadonlySet<NodeId>;
   /** Whether a node that has not started its groups yet will host the partition. */
@@ -170,8 +176,13 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     return this.#readable(partition)?.subscriptions.add(ranges, afterIndex);
   }
 
-  execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number): Promise<LocalOutcome> {
-    return new Promise((resolve) => this.perform(partition, request, deadlineAt, resolve));
+  execute(
+    partition: PartitionId,
+    request: LeaderRequest,
+    deadlineAt: number,
+    account?: Account,
+  ): Promise<LocalOutcome> {
+    return new Promise((resolve) => this.perform(partition, request, deadlineAt, resolve, account));
   }
 
   perform(
@@ -179,6 +190,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     request: LeaderRequest,
     deadlineAt: number,
     respond: (outcome: LocalOutcome) => void,
+    account = nodeAccount,
   ): void {
     const replica = this.#replicas.get(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
@@ -186,18 +198,18 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     this.#count(replica, request);
     if (request.type === 'write') {
       const { body, failOnStall } = request;
-      const write = { body, deadlineAt, respond: settle, failOnStall, load: this.#options.admission };
+      const write = { body, deadlineAt, respond: settle, failOnStall, account };
       if (!('ifUnchanged' in request)) return this.#write(replica, write);
       const waiting = { deadlineAt, answer: settle };
       return replica.guards.admit(request.ifUnchanged, waiting, (guard) => this.#write(replica, { guard, ...write }));
     }
-    replica.readWithStamp(waitingRead(request, deadlineAt, settle), undefined);
+    replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), undefined);
   }
 
   read(
     partition: PartitionId,
     request: ReadRequest,
-    { deadlineAt, stamp }: { readonly deadlineAt: number; readonly stamp: PeerStamp | undefined },
+    { deadlineAt, stamp, account }: StampedRead,
     respond: (outcome: LocalOutcome) => void,
   ): void {
     const replica = this.#readable(partition);
@@ -209,7 +221,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     };
     this.#count(replica, request);
     try {
-      replica.readWithStamp(waitingRead(request, deadlineAt, settle), stamp);
+      replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), stamp);
     } catch (error) {
       this.#options.onFailure(error);
       settle({ type: 'not_leader' });
@@ -221,11 +233,9 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
-  refusal(partition: PartitionId): Overloaded | undefined {
-    const replica = this.#replicas.get(partition);
-    const { admission, stalled } = this.#options;
-    if (replica?.leads !== true || !admission.isFull || stalled.isOpen) return undefined;
-    return this.#overloaded(partition, admission.reason());
+  refusal(partition: PartitionId, account: Account): Overloaded | undefined {
+    const reason = this.#replicas.get(partition)?.leads === true ? this.#options.writes.refusal(account) : undefined;
+    return reason === undefined ? undefined : this.#overloaded(partition, reason);
   }
 
   transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer {
@@ -320,27 +330,22 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   #admit(replica: Replica, write: Write): void {
-    const { admission, stalled } = this.#options;
-    const { body, deadlineAt, respond } = write;
+    const { account, body, deadlineAt, respond } = write;
     // A split or a catch-up may have held the write for a while.
     if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
-    if (stalled.size === 0 && admission.begin() === undefined) return this.#propose(replica, write);
+    const start = (admitted: AdmittedWrite): void => this.#propose(replica, write, admitted);
     const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
-    const start = (): void => {
-      if (this.#replicas.get(replica.partition) === replica) return this.#propose(replica, write);
-      // The replica ended while the write waited.
-      admission.end();
-      respond({ type: 'not_leader' });
-    };
-    stalled.add({ bytes: body.length, deadlineAt, start, refuse });
+    this.#options.writes.add({ account, body, deadlineAt, start, refuse });
   }
 
-  #propose(replica: Replica, write: Write): void {
+  #propose(replica: Replica, { body, deadlineAt, respond, failOnStall, guard }: Write, load: AdmittedWrite): void {
     const settle = (outcome: ReplicaOutcome): void => {
-      this.#options.admission.end();
-      write.respond(outcome);
+      load.end(outcome.type === 'result');
+      respond(outcome);
     };
-    replica.propose(write.body, write.deadlineAt, settle, write);
+    // The replica may have ended while the write waited.
+    if (this.#replicas.get(replica.partition) !== replica) return settle({ type: 'not_leader' });
+    replica.propose(body, deadlineAt, settle, { load, failOnStall, guard });
   }
 
   #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {
@@ -393,7 +398,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   #overloaded(partition: PartitionId, detail: string): Overloaded {
-    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.admission.waitMs) };
+    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.diskWaitMs()) };
   }
 
   #origin(replica: Replica, term: number) {
@@ -458,9 +463,10 @@ function waitingRead(
   request: ReadRequest,
   deadlineAt: number,
   answer: (outcome: ReplicaOutcome) => void,
+  account: Account | undefined,
 ): WaitingRead<ReplicaOutcome> {
   const query = request.type === 'read' ? ({ type: 'key', key: request.key } as const) : request;
-  return { query, deadlineAt, answer, failOnStall: 'failOnStall' in request && request.failOnStall };
+  return { query, deadlineAt, answer, account, failOnStall: 'failOnStall' in request && request.failOnStall };
 }
 
 function isLearner({ configuration, replicaId }: RaftStatus): boolean {

@@ -19,6 +19,7 @@ type SharedOptions = Pick<
   | 'stamps'
   | 'lowDisks'
   | 'catchUps'
+  | 'rangeSlots'
   | 'quotas'
   | 'onLeasesDue'
   | 'onTransactionOverdue'
@@ -75,6 +76,7 @@ export class ReplicaFactory {
       stamps,
       // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
       lowDisks: isMetadata ? noLowDisks : lowDisks,
+      rangeSlots: shared.rangeSlots,
       quotas: shared.quotas,
       observer: isMetadata ? metadata : undefined,
       pinnedIndex: (id) => {

@@ -55,7 +55,7 @@ export function buildServices(
     delegation,
     watches,
     admission: parts.admission,
-    refusal: (partition) => host.replicas.refusal(partition),
+    refusal: (partition, account) => host.replicas.refusal(partition, account),
     leaderOf: (partition) => (host.replicas.leader(partition) ?? hints.get(partition))?.nodeId,
     leads: (partition) => host.replicas.replica(partition)?.leads === true,
     logEnd: (partition) => host.replicas.logEnd(partition),
@@ -112,15 +112,26 @@ export function buildServices(
   const watchBalance = new WatchBalance({ clock, random: parts.random, survey: () => surveyStreams(ports) });
   server.register(streamCountRpc, () => (health.readiness().ready ? watchBalance.streams : null));
   const policy = auth.cache;
-  const services = createServices({ kv: servicePorts, admin, auth, backup, restore, policy, audit, watchBalance });
+  const { scheduler } = host;
+  const services = createServices({
+    kv: servicePorts,
+    admin,
+    auth,
+    backup,
+    restore,
+    policy,
+    audit,
+    watchBalance,
+    scheduler,
+  });
   return { services, servicePorts, backend, admin, health, resolver, reaper };
 }
 
 /** The peer that delegates a task has authorized it. */
 function serveTasks(server: RpcServer, delegation: Delegation, ports: ServicePorts): void {
   const cleanups = new SharedCleanups(ports);
-  delegation.register(server, endLeasesTask, (leases, { partition, deadlineAt }) =>
-    cleanups.end(new LeasePartitions(ports, deadlineAt), partition, leases),
+  delegation.register(server, endLeasesTask, (leases, { partition, deadlineAt, account }) =>
+    cleanups.end(new LeasePartitions(ports, deadlineAt, account), partition, leases),
   );
   for (const task of [deletePageTask, olderDeletePageTask]) {
     delegation.register(server, task, (page, scope, stamp) => deletePageForPeer(ports, page, scope, stamp));

@@ -107,6 +107,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     metadata: records,
     disks,
     admission: parts.admission,
+    threads: parts.threads,
     onLeasesDue: hooks.onLeasesDue,
     onTransactionOverdue: hooks.onTransactionOverdue,
   });

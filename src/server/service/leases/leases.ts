@@ -173,7 +173,7 @@ export class Leases {
       this.#admit(context) ??
       checkTokenId(request.owner) ??
       this.#checkOwner(request.owner, context) ??
-      revokeAll(this.#ports, request, timeoutOf(this.#ports, context))
+      revokeAll(this.#ports, request, context)
     );
   }
 
@@ -276,14 +276,14 @@ export class Leases {
   ): Promise<Result | Refusal> {
     const deadlineAt = deadlineOf(this.#ports, context);
     for (;;) {
-      const partitions = new LeasePartitions(this.#ports, deadlineAt);
+      const partitions = new LeasePartitions(this.#ports, deadlineAt, context.account);
       const result = await read(partitions);
       if (!isRefusal(result) || !hasSplitSince(partitions.layout, this.#ports.backend.layout())) return result;
     }
   }
 
   #partitions(context: RequestContext): LeasePartitions {
-    return new LeasePartitions(this.#ports, deadlineOf(this.#ports, context));
+    return new LeasePartitions(this.#ports, deadlineOf(this.#ports, context), context.account);
   }
 }
 

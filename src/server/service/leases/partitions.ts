@@ -8,6 +8,7 @@ import { splitKey } from '../../../cluster/map/split-records.ts';
 import type { Tentative } from '../../../cluster/replica/pending.ts';
 import type { Delegated, LeaderTask } from '../../../cluster/routing/delegation.ts';
 import type { KvOutcome, KvRequest, Origin } from '../../../cluster/routing/requests.ts';
+import type { Account } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { LeaseStep } from '../../../core/kv/commands/lease.ts';
 import type { LeaseId, LeaseQuery, LeaseRecord } from '../../../core/kv/leases.ts';
@@ -34,11 +35,13 @@ export class LeasePartitions {
   readonly layout: Layout;
   readonly deadlineAt: number;
   readonly #ports: ServicePorts;
+  readonly #account: Account | undefined;
 
-  constructor(ports: ServicePorts, deadlineAt: number, layout = ports.backend.layout()) {
+  constructor(ports: ServicePorts, deadlineAt: number, account?: Account, layout = ports.backend.layout()) {
     this.layout = layout;
     this.#ports = ports;
     this.deadlineAt = deadlineAt;
+    this.#account = account;
   }
 
   get maySplit(): boolean {
@@ -83,6 +86,7 @@ export class LeasePartitions {
     return this.#ports.backend.delegate(task, input, {
       partition: partition as PartitionId,
       deadlineAt: this.deadlineAt,
+      account: this.#account,
     });
   }
 
@@ -141,7 +145,8 @@ export class LeasePartitions {
   }
 
   #execute(request: KvRequest): Promise<KvOutcome> {
-    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt: this.deadlineAt });
+    const { deadlineAt } = this;
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt, account: this.#account });
   }
 
   async #send<Type extends 'leases' | 'keys'>(

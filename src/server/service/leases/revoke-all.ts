@@ -1,6 +1,7 @@
 /** Ends all leases of one owner, a page of records at a time. */
 import { isStub, type LeaseId } from '../../../core/kv/leases.ts';
 import type { ServicePorts } from '../backend.ts';
+import { timeoutOf, type RequestContext } from '../context.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { endLeases } from './cleanup.ts';
 import { recordPages } from './listings.ts';
@@ -26,13 +27,15 @@ const workMsMax = 2500;
 export async function revokeAll(
   ports: ServicePorts,
   { owner, after }: RevokeAllRequest,
-  timeoutMs: number,
+  context: RequestContext,
 ): Promise<RevokedLeases | Refusal> {
   const { backend, clock } = ports;
+  const timeoutMs = timeoutOf(ports, context);
   const stopAt = clock.monotonicMs() + Math.min(workMsMax, timeoutMs / 2);
   let count = 0;
   const layout = backend.layout();
-  const partitions = (): LeasePartitions => new LeasePartitions(ports, clock.monotonicMs() + timeoutMs, layout);
+  const partitions = (): LeasePartitions =>
+    new LeasePartitions(ports, clock.monotonicMs() + timeoutMs, context.account, layout);
   for await (const [home, page] of recordPages(partitions, after)) {
     if (isRefusal(page)) return count === 0 ? page : unfinished(page);
     const leases = page.records.filter((record) => record.owner === owner && !isStub(record));

@@ -64,7 +64,12 @@ export class Acquisition {
     this.#seemsFree = options.seemsFree;
     this.#deadlineAt = waitUntil + timeoutOf(ports, context);
     const key = contenderKey(name, formatLeaseId(lease));
-    this.#contender = new Contender(ports, key, () => this.#now() + this.#stepContext().timeoutMs);
+    this.#contender = new Contender(
+      ports,
+      key,
+      () => this.#now() + this.#stepContext().timeoutMs,
+      options.context.account,
+    );
   }
 
   async run(): Promise<Grant | Refusal> {
@@ -233,7 +238,7 @@ export class Acquisition {
   async #cleanUp(failure: Refusal): Promise<Refusal> {
     const { ports, leases, context, lease, ownTtlMs, stay } = this.#options;
     const deadlineAt = this.#now() + timeoutOf(ports, context);
-    const contender = new Contender(ports, this.#contender.key, () => deadlineAt);
+    const contender = new Contender(ports, this.#contender.key, () => deadlineAt, context.account);
     const isDenied = failure.code === 'forbidden' || failure.code === 'unauthenticated';
     if (ownTtlMs !== undefined) {
       // If this fails, the lease expires. A caller who has lost its token cannot revoke it.

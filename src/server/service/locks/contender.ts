@@ -1,6 +1,7 @@
 /** The reads and writes of one contender for a lock. The caller has authorized them. */
 import { assert } from '../../../base/assert.ts';
 import { isSameLeadership, type KvOutcome, type KvRequest, type Origin } from '../../../cluster/routing/requests.ts';
+import type { Account } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
@@ -34,6 +35,7 @@ export class Contender {
   readonly key: Buffer;
   readonly #ports: ServicePorts;
   readonly #deadlineAt: () => number;
+  readonly #account: Account | undefined;
   /** The leader that served this contender's latest transaction, or found its place. */
   #lastLeader: Origin | undefined;
 
@@ -41,10 +43,11 @@ export class Contender {
   preparedIn: PartitionId | undefined;
 
   /** `deadlineAt` gives the deadline of a step that starts now. */
-  constructor(ports: ServicePorts, key: Buffer, deadlineAt: () => number) {
+  constructor(ports: ServicePorts, key: Buffer, deadlineAt: () => number, account: Account | undefined) {
     this.key = key;
     this.#ports = ports;
     this.#deadlineAt = deadlineAt;
+    this.#account = account;
   }
 
   putOf(lease: LeaseId, value: Uint8Array): PutOperation {
@@ -159,7 +162,7 @@ export class Contender {
   /** A direct put can keep the content type but detach the lease. Such a key would hold the lock forever. */
   async #isLeased(record: ValueRecord, lease: LeaseId): Promise<boolean | Refusal> {
     if (record.contentType !== contentType) return false;
-    const partitions = new LeasePartitions(this.#ports, this.#deadlineAt());
+    const partitions = new LeasePartitions(this.#ports, this.#deadlineAt(), this.#account);
     const attached = await partitions.keys(partitions.layout.ownerOf(this.key), [lease]);
     return isRefusal(attached) ? attached : attached.more || attached.keys.some((key) => this.key.equals(key));
   }
@@ -192,6 +195,7 @@ export class Contender {
       hops: 0,
       deadlineAt: this.#deadlineAt(),
       partition,
+      account: this.#account,
     });
   }
 }

@@ -104,7 +104,7 @@ export class Locks {
       checkKey(key, this.#ports.limits.keyBytesMax) ??
       this.#access.authorize(context.principal, 'write', key);
     if (refused !== undefined) return refused;
-    const outcome = await new Contender(this.#ports, key, () => deadlineAt).release(token);
+    const outcome = await new Contender(this.#ports, key, () => deadlineAt, context.account).release(token);
     return isRefusal(outcome) ? namingLock(name, outcome) : outcome;
   }
 

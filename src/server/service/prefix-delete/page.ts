@@ -56,10 +56,10 @@ export async function deletePage(
 export async function deletePageForPeer(
   { backend }: ServicePorts,
   page: DelegatedPage,
-  { partition, deadlineAt }: TaskScope,
+  { partition, deadlineAt, account }: TaskScope,
   stamp: PeerStamp,
 ): Promise<PageOutcomes | 'declined'> {
-  const options = { route: 'redirect', hops: 1, isFromPeer: true, partition, deadlineAt, stamp } as const;
+  const options = { route: 'redirect', hops: 1, isFromPeer: true, partition, deadlineAt, stamp, account } as const;
   const execute = (request: KvRequest): Promise<KvOutcome> => backend.execute(request, options);
   const listing = await list({ partition, execute }, page, true);
   if (needsRouting(listing)) return 'declined';

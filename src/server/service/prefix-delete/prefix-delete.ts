@@ -128,7 +128,7 @@ async function sendPage(
     if (outcome.type !== 'no_leader' || isMoved(outcome) || !isLate) return outcome;
     return { type: 'overloaded', partition, detail: 'the delete was not complete within the timeout', retryAfterMs: 0 };
   };
-  const scope = { partition, deadlineAt: stepDeadline(beganAt) };
+  const scope = { partition, deadlineAt: stepDeadline(beganAt), account: context.account };
   const fence = backend.logEnd(partition);
   const mayForward = (context.hops ?? 0) < limits.hopsMax;
   const delegated = mayForward ? await backend.delegate(deletePageTask, { ...page, fence }, scope) : 'declined';

@@ -143,7 +143,7 @@ function stepsOf(ports: ServicePorts, { range, cursor, mayBeAbandoned }: CountRe
         const rest = from === range.from ? whole : { from, limit, ...step };
         return { type: 'range', partition: id, range: rest, failOnStall, ...wholeRangeOf(layout, id) };
       });
-      return readAll(backend, reads, deadlineAt);
+      return readAll(backend, reads, deadlineAt, context.account);
     },
     /** A leader is not to blame for a step that started with little time left. */
     explain: (outcome: KvOutcome): KvOutcome =>

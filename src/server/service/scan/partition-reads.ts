@@ -29,7 +29,7 @@ export function scanPorts(
   page?: PageTime,
 ): Omit<ScanPorts, 'partitions'> {
   const { backend, limits, frameBytesMax } = ports;
-  const { failOnStall, hops = 0 } = context;
+  const { failOnStall, account, hops = 0 } = context;
   const responded = new Set<PartitionId>();
   const unserved = new Map<PartitionId, Start>();
   const begin = (): Start => ({
@@ -65,7 +65,7 @@ export function scanPorts(
       if (hops >= limits.hopsMax) return [];
       const start = begin();
       const requests = reads.map(requestOf);
-      const outcomes = await backend.readShared(requests, { deadlineAt: start.deadlineAt, bytesEach });
+      const outcomes = await backend.readShared(requests, { deadlineAt: start.deadlineAt, bytesEach, account });
       return reads.map(({ partition }, at) => {
         const outcome = outcomes[at];
         if (outcome === undefined) unserved.set(partition, start);

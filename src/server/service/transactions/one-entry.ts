@@ -22,7 +22,7 @@ import type { SpanningTransaction } from './steps.ts';
 /** Undefined if nothing was applied, and the transaction needs two-phase commit. */
 export async function attemptOneEntry(
   { backend, limits }: ServicePorts,
-  { shares, dedup, deadlineAt, failOnStall }: SpanningTransaction,
+  { shares, dedup, deadlineAt, failOnStall, account }: SpanningTransaction,
   { condition, count }: LocalRanges,
 ): Promise<KvOutcome | undefined> {
   const [{ partition, transaction }] = shares as [Share];
@@ -31,7 +31,7 @@ export async function attemptOneEntry(
   // The command and its ranges are forwarded in one message.
   if (body.length + requestBytesOf(condition.ranges) > limits.commandBytesMax) return undefined;
   const write = { type: 'write', partition, failOnStall } as const;
-  const options = { route: 'forward', hops: 0, deadlineAt } as const;
+  const options = { route: 'forward', hops: 0, deadlineAt, account } as const;
   const outcome = await backend.execute({ body, ifUnchanged: condition, ...write }, options);
   if (outcome.type === 'done' && !outcome.replayed) count('unchanged');
   if (outcome.type !== 'conflict' || outcome.ranges === undefined) return outcome;

@@ -4,6 +4,7 @@
  */
 import { sleep } from '../../../base/clock.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { Account } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
 import type { Decision, TransactionId, TransactionRecord } from '../../../core/kv/intents.ts';
@@ -14,6 +15,7 @@ import type { ServicePorts } from '../backend.ts';
 type Settled = Extract<KvOutcome, { type: 'done' }> & { readonly result: Extract<CommandResult, { type: 'settled' }> };
 
 interface StepOptions {
+  readonly account?: Account | undefined;
   readonly deadlineAt?: number | undefined;
   readonly dedup?: Dedup | undefined;
   readonly failOnStall?: boolean | undefined;
@@ -34,10 +36,10 @@ export class Resolver {
 
   /** Sends a step once. */
   send(partition: number, step: TwoPhaseStep, options: StepOptions = {}): Promise<KvOutcome> {
-    const { deadlineAt = this.#deadline(), dedup, failOnStall } = options;
+    const { deadlineAt = this.#deadline(), dedup, failOnStall, account } = options;
     const body = encodeCommand({ type: 'two_phase', ...step }, dedup);
     const request = { type: 'write', partition: partition as PartitionId, body, failOnStall } as const;
-    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt });
+    return this.#ports.backend.execute(request, { route: 'forward', hops: 0, deadlineAt, account });
   }
 
   /** Safety: only the home's log decides. A participant that released its intent alone could tear a commit. */

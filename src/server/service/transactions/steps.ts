@@ -1,6 +1,7 @@
 /** Sends the prepares and the decision of an attempt, for `coordinator.ts` and `two-rounds.ts`. */
 import { stalledMs } from '../../../cluster/replica/write/lock-queue.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
+import type { Account } from '../../../cluster/scheduler/account.ts';
 import { transactionReadBytesMax } from '../../../core/kv/commands/transaction.ts';
 import type { Prepare, TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
 import { isReplay } from '../../../core/kv/idempotency.ts';
@@ -12,6 +13,7 @@ import { Resolver } from './resolver.ts';
 import type { PreparedShare, Share } from './shares.ts';
 
 export interface SpanningTransaction {
+  readonly account?: Account | undefined;
   /** At least two, or one with `validate`. */
   readonly shares: readonly Share[];
   /** Compares the transaction's ranges, if it has any. Safety: call it only while every share is prepared. */
@@ -113,7 +115,7 @@ export class Steps {
   }
 
   async prepare(
-    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall }: Attempt,
+    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: Attempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
   ): Promise<Prepared | KvOutcome | Retry> {
@@ -124,7 +126,7 @@ export class Steps {
     const { partition, transaction } = share;
     const failsEarly = shares.every((one) => one.transaction.otherwise.length === 0);
     const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
-    const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall });
+    const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall, account });
     if (outcome.type === 'conflict' && outcome.stalled !== true) {
       // After a long wait, the leader may only be checking that this coordinator is alive.
       const hasWaited = step.id.revision === 0 && clock.monotonicMs() - sentAt >= stalledMs;
@@ -166,7 +168,11 @@ export class Steps {
     const { clock } = this.ports;
     const sentAt = clock.monotonicMs();
     const deadlineAt = Math.max(attempt.deadlineAt, sentAt + decideMsMin);
-    const outcome = await this.resolver.send(step.id.home, step, { deadlineAt, dedup: attempt.dedup });
+    const outcome = await this.resolver.send(step.id.home, step, {
+      deadlineAt,
+      dedup: attempt.dedup,
+      account: attempt.account,
+    });
     const tookMs = clock.monotonicMs() - sentAt;
     if (outcome.type === 'done') this.#decideMs = (7 * (this.#decideMs ?? tookMs) + tookMs) / 8;
     return { outcome, deadlineAt };

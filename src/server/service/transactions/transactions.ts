@@ -173,6 +173,7 @@ export class Transactions {
         dedup,
         deadlineAt: deadlineOf(this.#ports, context),
         failOnStall: context.failOnStall,
+        account: context.account,
       })
     );
   }

@@ -16,7 +16,6 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import { silentLogger } from '../../../base/logger.ts';
 import { composeNode, type ComposedNode } from '../../../server/node/composition.ts';
-import { WriteAdmission } from '../../../server/node/admission/write-admission.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { openMemoryStorage } from '../memory-storage.ts';
 import { SimQuarantineStore } from '../world/disk-quarantine.ts';
@@ -28,6 +27,7 @@ import { Scheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 import { Trace } from '../trace.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
+import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 
 const seed = 1;
 const goodQuality = {
@@ -234,6 +234,7 @@ export class TrafficWorld {
       schedule: (turn) => this.#soon(turnMs, turn),
       identity,
       storage,
+      threads: 8,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() }),
       disk: { measure: (then) => then(undefined) },
       quarantineStore: new SimQuarantineStore(),

@@ -103,7 +103,7 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
     logEnd: (partition) => (node.servicePorts() === ports ? backend.logEnd(partition) : undefined),
     committedTermAfter: (partition, end) =>
       node.servicePorts() === ports ? backend.committedTermAfter(partition, end) : undefined,
-    refusal: (key) => backend.refusal(key),
+    refusal: (key, account) => backend.refusal(key, account),
     maySplit: () => backend.maySplit(),
     layout: () => backend.layout(),
     partitionOf: (key) => backend.partitionOf(key),

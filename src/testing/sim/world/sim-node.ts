@@ -22,13 +22,13 @@ import {
   type TransportBinding,
 } from '../../../server/node/composition.ts';
 import { awaitAdmission } from '../../../server/node/lifecycle/join-phase.ts';
-import { WriteAdmission } from '../../../server/node/admission/write-admission.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
+import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 import { StorageCorruption } from '../../../storage/corruption.ts';
 import { openGroupCommit } from '../../../storage/group-commit.ts';
 import type { SimDisk } from './disk.ts';
@@ -352,6 +352,7 @@ export class SimNode {
       storage: observedStorage(storage, world, { nodeId, disk: this.disk }, this.#keys),
       disk: this.disk.space,
       admission,
+      threads: 8,
       startTransport,
       ...(world.announces === true && { advertised: { http: `http://${nodeId}:1`, peer: `${nodeId}:1` } }),
       keepsBootstrapPlacement: world.keepsBootstrapPlacement,

@@ -7,7 +7,7 @@ import { silentLogger } from '../../../../src/base/logger.ts';
 import { Quotas } from '../../../../src/base/quotas.ts';
 import { GroupHost } from '../../../../src/server/node/groups/group-host.ts';
 import { partitionLimits } from '../../../../src/server/node/groups/partition-limits.ts';
-import { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
+import { WriteAdmission } from '../../../../src/cluster/scheduler/write-admission.ts';
 import { encodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type Message, type ReplicaId, type Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
@@ -93,6 +93,7 @@ class World {
         throw error;
       },
       disks: { low: new Map(), refusal: () => undefined, freeBytes: undefined },
+      threads: 8,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
       quarantineStore: new SimQuarantineStore(),
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },

@@ -3,20 +3,20 @@ import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { NodeKvBackend, type NodeKvBackendOptions } from '../../../../src/server/node/kv-backend.ts';
 import { HostedReplicas, type HostedReplicasOptions } from '../../../../src/server/node/groups/hosted-replicas.ts';
-import type { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../../src/cluster/replica/replica.ts';
+import { nodeAccount } from '../../../../src/cluster/scheduler/account.ts';
 
 const nodeId = 'n1' as NodeId;
 const [led, followed, elsewhere] = [1, 2, 3] as PartitionId[] as [PartitionId, PartitionId, PartitionId];
 
 function node() {
-  const admission = { isFull: true, waitMs: 119.2, reason: () => '40 writes wait' };
-  const stalled = { size: 0, isOpen: false, add: () => undefined };
+  const admission = { isFull: true };
+  const writes = { add: () => undefined, refusal: (): string | undefined => '40 writes wait' };
   const hosted = new HostedReplicas({
     nodeId,
-    admission: admission as unknown as WriteAdmission,
-    stalled,
+    writes,
+    diskWaitMs: () => 119.2,
     leaving: new Set(),
     willHost: () => false,
     isHalted: () => false,
@@ -33,15 +33,15 @@ function node() {
   let asked = led;
   const backend = new NodeKvBackend({
     admission,
-    refusal: (partition: PartitionId) => hosted.refusal(partition),
+    refusal: (partition: PartitionId) => hosted.refusal(partition, nodeAccount),
     map: { partitionOf: () => ({ id: asked }) } as unknown as LiveMap,
     watches: { stop: () => undefined },
   } as unknown as NodeKvBackendOptions);
   const refusal = (partition: PartitionId) => {
     asked = partition;
-    return backend.refusal(Buffer.from('key'));
+    return backend.refusal(Buffer.from('key'), nodeAccount);
   };
-  return { admission, stalled, backend, refusal };
+  return { admission, writes, backend, refusal };
 }
 
 test('a full node refuses writes to the partitions that it leads, with a retry delay', () => {
@@ -61,9 +61,9 @@ test('a node that is not full refuses nothing', () => {
   expect(refusal(led)).toBeUndefined();
 });
 
-test('a node whose disk stalls briefly refuses nothing, because the write will wait', () => {
-  const { stalled, refusal } = node();
-  stalled.isOpen = true;
+test('a full node does not refuse a write that its scheduler lets wait', () => {
+  const { writes, refusal } = node();
+  writes.refusal = () => undefined;
   expect(refusal(led)).toBeUndefined();
 });
 

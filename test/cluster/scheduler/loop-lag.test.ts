@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/server/node/clock.ts';
-import { LoopLag } from '../../../src/server/service/loop-lag.ts';
+import { LoopLag } from '../../../src/cluster/scheduler/loop-lag.ts';
 
 let lag: LoopLag;
 let at: number;

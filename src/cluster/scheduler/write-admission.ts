@@ -1,4 +1,4 @@
-import type { LimitsConfig } from '../../../config/config.ts';
+import type { LimitsConfig } from '../../config/config.ts';
 
 export interface WriteAdmissionOptions {
   readonly limits: Pick<LimitsConfig, 'writesUnderWayMin' | 'writeWaitMs'>;
@@ -19,7 +19,7 @@ const longFlushFraction = 1 / 3;
 /** A long flush is divided by at least this many writes. With fewer, it says nothing about the cost of one. */
 const longFlushWrites = 64;
 /** A long flush alone never lowers the limit below this. It may be a stall, in which retries gain nothing. */
-export const longFlushInFlightMin = 128;
+const longFlushInFlightMin = 128;
 
 interface Sample {
   /** The total duration of its flushes. */
@@ -30,7 +30,7 @@ interface Sample {
 }
 
 /**
- * Limits the client writes that a node has in flight. The log's disk serves writes in order, so a new one waits for all
+ * Measures how many client writes a node's disk can have in flight. The log's disk serves writes in order, so a new one waits for all
  * earlier ones. If that would take longer than `limits.writeWaitMs`, it is refused before it has any effect. (Little's
  * law; like CoDel, RFC 8289, this bounds a queue by its waiting time.)
  *
@@ -94,16 +94,14 @@ export class WriteAdmission {
     return this.#inFlight * this.#msPerWrite();
   }
 
-  /** Whether a client write would be refused now. */
+  /** Whether the disk can take no further write. */
   get isFull(): boolean {
     return this.#inFlight >= this.inFlightMax;
   }
 
-  /** Admits a client write, or returns the reason to refuse it. Call `end` when an admitted write completes. */
-  begin(): string | undefined {
-    if (this.isFull) return this.reason();
+  /** A client write was admitted, or its wait for a locked key has ended. Call `end` when it completes. */
+  begin(): void {
     this.#inFlight += 1;
-    return undefined;
   }
 
   reason(): string {
@@ -121,11 +119,6 @@ export class WriteAdmission {
   /** An admitted write starts to wait for a locked key, which costs the disk nothing. */
   suspend(): void {
     this.#inFlight -= 1;
-  }
-
-  /** Its wait has ended. Call it before `end`. */
-  resume(): void {
-    this.#inFlight += 1;
   }
 
   /** Called at the start of each event loop turn. */

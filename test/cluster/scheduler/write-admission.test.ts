@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { WriteAdmission } from '../../../../src/server/node/admission/write-admission.ts';
+import { WriteAdmission } from '../../../src/cluster/scheduler/write-admission.ts';
 
 const limits = { writeWaitMs: 150, writesUnderWayMin: 20 };
 
@@ -26,9 +26,10 @@ describe('while writes queue', () => {
     expect(admission.inFlightMax).toBe(150);
     expect(admission.waitMs).toBe(100);
     take(50);
-    expect(admission.begin()).toBe("150 writes are waiting for this node's disk, which takes 1.0 ms per write");
+    expect(admission.isFull).toBe(true);
+    expect(admission.reason()).toBe("150 writes are waiting for this node's disk, which takes 1.0 ms per write");
     admission.end();
-    expect(admission.begin()).toBeUndefined();
+    expect(admission.isFull).toBe(false);
   });
 
   test('flushes that complete few writes count together', () => {
@@ -94,10 +95,11 @@ describe('a long flush', () => {
     lastOn(1000);
     expect(admission.inFlightMax).toBe(128);
     take(28);
-    expect(admission.begin()).toMatch(/^128 writes are waiting/);
+    expect(admission.isFull).toBe(true);
+    expect(admission.reason()).toMatch(/^128 writes are waiting/);
     durable();
     expect(admission.inFlightMax).toBe(Infinity);
-    expect(admission.begin()).toBeUndefined();
+    expect(admission.isFull).toBe(false);
   });
 
   test('does not indicate a slow disk while few writes wait', () => {
@@ -148,14 +150,17 @@ test('a partial sample of an earlier queue does not carry over to the next', () 
 });
 
 function take(writes: number): void {
-  for (let write = 0; write < writes; write += 1) expect(admission.begin()).toBeUndefined();
+  for (let write = 0; write < writes; write += 1) {
+    expect(admission.isFull).toBe(false);
+    admission.begin();
+  }
 }
 
 /** Completes `writes` writes, and admits as many new ones. */
 function answer(writes: number): void {
   for (let write = 0; write < writes; write += 1) {
     admission.end();
-    admission.begin();
+    if (!admission.isFull) admission.begin();
   }
 }
 

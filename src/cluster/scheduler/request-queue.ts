@@ -1,0 +1,135 @@
+/**
+ * Decides whether a node takes a client's request, and when it starts. A protocol asks on arrival, before it reads the
+ * body. A request that has started holds nothing for which another waits, and the requests of peers never wait here.
+ */
+import type { Clock } from '../../base/clock.ts';
+import type { LimitsConfig } from '../../config/config.ts';
+import type { Account } from './account.ts';
+import type { LoopLag } from './loop-lag.ts';
+import type { Pace } from './pace.ts';
+import { Shares } from './shares.ts';
+import { StepQueue, type QueueReadings, type Step } from './step-queue.ts';
+
+export interface RequestQueueOptions {
+  readonly clock: Clock;
+  readonly pace: Pace;
+  readonly limits: Pick<LimitsConfig, 'requestsMax' | 'loopLagMsMax'>;
+  /** Set if the operator has changed `limits.loopLagMsMax`. */
+  readonly lag: Pick<LoopLag, 'lastingMs'> | undefined;
+  /** The reads that wait for storage. */
+  readonly waitingReads: () => number;
+  readonly wake: () => void;
+}
+
+/** The work of a request, as far as its first line and its headers tell. */
+export interface RequestWork {
+  readonly cost: number;
+  readonly readsRanges: boolean;
+}
+
+const turnCostMax = 128;
+const quantum = 16;
+/** See `Shares.isLight`. */
+const lightCostMax = 48;
+/** Callers below their share, and renewals of leases, are taken up to these multiples of `limits.requestsMax`. */
+const lightReserveFactor = 1.5;
+const renewalReserveFactor = 2;
+const heavyRequestsMin = 48;
+/**
+ * While more reads than this wait for storage, only one request that needs some starts in each interval. So a flood of
+ * scans waits before it holds any memory, and those that start also finish in time.
+ */
+const waitingReadsMax = 8;
+const rangeIntervalMs = 100;
+
+export class RequestQueue {
+  readonly #options: RequestQueueOptions;
+  readonly #queue: StepQueue;
+  /** For the requests that read ranges. */
+  readonly #rangeQueue: StepQueue;
+  readonly #shares = new Shares();
+  #rangeStartedAt = -Infinity;
+
+  constructor(options: RequestQueueOptions) {
+    const { clock, pace, wake } = options;
+    this.#options = options;
+    const explain = (account: Account): string => `too many requests are waiting, and ${this.#describe(account)}`;
+    const common = { clock, pace, wake, quantum, turnCostMax, explain };
+    this.#queue = new StepQueue({ ...common, hasRoom: () => true });
+    this.#rangeQueue = new StepQueue({
+      ...common,
+      hasRoom: (isLight) => isLight || this.#mayReadRanges(),
+      onStart: () => (this.#rangeStartedAt = clock.monotonicMs()),
+    });
+  }
+
+  /** The requests between `begin` and `end`. */
+  get inFlight(): number {
+    return this.#shares.total;
+  }
+
+  begin(account: Account): void {
+    this.#shares.add(account, 1);
+  }
+
+  end(account: Account): void {
+    this.#shares.add(account, -1);
+  }
+
+  /** The reason to refuse a request that has just begun, if there is one. A refused renewal could cost a lock. */
+  overload(account: Account, isRenewal: boolean): string | undefined {
+    const { limits, lag } = this.#options;
+    const { requestsMax, loopLagMsMax } = limits;
+    const lagMs = lag?.lastingMs ?? 0;
+    const { inFlight } = this;
+    if (inFlight <= requestsMax && lagMs <= loopLagMsMax) return undefined;
+    const reserveFactor = isRenewal ? renewalReserveFactor : this.#isHeavy(account) ? 0 : lightReserveFactor;
+    if (inFlight <= reserveFactor * requestsMax) return undefined;
+    this.#queue.countRefusal();
+    const cause =
+      inFlight > requestsMax
+        ? `more than ${requestsMax} requests are in flight`
+        : `the event loop is lagging by ${Math.round(lagMs)} ms`;
+    return `${cause}, and ${this.#describe(account)}`;
+  }
+
+  /** Returns whether the request may start now. If not, call `wait`. */
+  maybeStart(account: Account, { cost, readsRanges }: RequestWork): boolean {
+    const isLight = this.#shares.isLight(account, cost, lightCostMax);
+    this.#options.pace.note(account, isLight);
+    return (readsRanges ? this.#rangeQueue : this.#queue).maybeStart(cost, isLight);
+  }
+
+  wait(step: Step & RequestWork): void {
+    (step.readsRanges ? this.#rangeQueue : this.#queue).wait(step);
+  }
+
+  /** Call it when fewer reads may be waiting for storage. */
+  readEnded(): void {
+    if (this.#rangeQueue.size > 0 && this.#mayReadRanges()) this.#options.wake();
+  }
+
+  turn(isShort: boolean): void {
+    this.#queue.turn(isShort);
+    this.#rangeQueue.turn(isShort);
+  }
+
+  readings(): Readonly<Record<'requests' | 'range_requests', QueueReadings>> {
+    return { requests: this.#queue.readings(), range_requests: this.#rangeQueue.readings() };
+  }
+
+  #mayReadRanges(): boolean {
+    const { waitingReads, clock, pace } = this.#options;
+    if (waitingReads() <= waitingReadsMax * pace.factor) return true;
+    return clock.monotonicMs() >= this.#rangeStartedAt + rangeIntervalMs;
+  }
+
+  /** In a crowd of callers with a few requests each, all have an equal share, and none is the cause. */
+  #isHeavy(account: Account): boolean {
+    return this.#shares.isHeavy(account) && this.#shares.of(account) >= Math.min(heavyRequestsMin, this.inFlight);
+  }
+
+  #describe(account: Account): string {
+    return this.#shares.describe(account, 'requests');
+  }
+}
