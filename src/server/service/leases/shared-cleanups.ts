@@ -16,12 +16,17 @@ import type { LeasePartitions } from './partitions.ts';
 /** How long a revoke waits for the cleanup that it shares, and the round trips that it allows in addition. */
 const shareMsMax = 200;
 const shareRoundTrips = 3;
-/** A group has the deadline of its first revoke, from which those of the others differ by at most this. */
+/** It also allows this multiple of its time so far, because separate cleanups would slow a busy node further. */
+const shareLoadFactor = 4;
+/** A group has the earliest deadline of its revokes. The others are later by at most this, or this share of the time left. */
 const deadlineSlackMs = 25;
+const deadlineSlackShare = 0.25;
 
 interface Group {
   readonly ids: LeaseId[];
-  readonly deadlineAt: number;
+  /** Those of the revoke with the earliest deadline. */
+  partitions: LeasePartitions;
+  latestDeadlineAt: number;
   /** Set until the group lists its keys. */
   isOpen: boolean;
   readonly listing: Promise<unknown>;
@@ -39,15 +44,21 @@ export class SharedCleanups {
 
   /** Ends the leases and deletes their keys. `partitions` has the caller's deadline. */
   readonly end = async (partitions: LeasePartitions, partition: number, leases: LeasesToEnd): Promise<EndedLeases> => {
+    const { clock, farthestMs } = this.#ports;
+    const startedAt = clock.monotonicMs();
     const group = this.#groupFor(partitions, partition, leases);
     group.ids.push(...leases.ids);
+    if (partitions.deadlineAt < group.partitions.deadlineAt) group.partitions = partitions;
+    group.latestDeadlineAt = Math.max(group.latestDeadlineAt, partitions.deadlineAt);
     const ending = await group.ending;
     if (isRefusal(ending)) return { records: [], failure: ending };
     if (group.ids.length === leases.ids.length) return { records: ending.records, failure: await ending.cleaning };
 
     const records = ending.records.filter((record) => leases.ids.some((id) => isSameLease(id, record.id)));
     const isClean = ending.cleaning.then((failure) => failure === undefined);
-    const waitMs = shareMsMax + shareRoundTrips * (this.#ports.farthestMs?.() ?? 0);
+    const waitMs =
+      shareMsMax +
+      Math.max(shareRoundTrips * (farthestMs?.() ?? 0), shareLoadFactor * (clock.monotonicMs() - startedAt));
     if ((await partitions.waitFor(isClean, Math.ceil(waitMs))) === true) return { records, failure: undefined };
     return { records, failure: await cleanUp(partitions, partition, records) };
   };
@@ -56,29 +67,32 @@ export class SharedCleanups {
     const { owner } = leases;
     const name = JSON.stringify([partition, owner]);
     const newest = this.#groups.get(name);
-    if (newest?.isOpen === true && fits(newest, leases, partitions.deadlineAt)) return newest;
+    if (newest?.isOpen === true && this.#fits(newest, leases, partitions.deadlineAt)) return newest;
 
     const ids: LeaseId[] = [];
     // A group does not queue after one that still waits itself, so it waits for at most one listing.
     const turn = newest?.isOpen === false ? newest.listing : Promise.resolve();
     const listing = turn.then(() => {
       group.isOpen = false;
-      return guessKeys(partitions, partition, { ids, owner });
+      return guessKeys(group.partitions, partition, { ids, owner });
     });
     const ending = listing.then((keys) => {
       if (this.#groups.get(name) === group) this.#groups.delete(name);
-      return beginEnding(partitions, partition, { ids, owner }, keys);
+      return beginEnding(group.partitions, partition, { ids, owner }, keys);
     });
-    const group: Group = { ids, deadlineAt: partitions.deadlineAt, isOpen: true, listing, ending };
+    const group: Group = { ids, partitions, latestDeadlineAt: partitions.deadlineAt, isOpen: true, listing, ending };
     this.#groups.set(name, group);
     return group;
+  }
+
+  #fits(group: Group, { ids }: LeasesToEnd, deadlineAt: number): boolean {
+    const earliestAt = Math.min(group.partitions.deadlineAt, deadlineAt);
+    const slackMs = Math.max(deadlineSlackMs, deadlineSlackShare * (earliestAt - this.#ports.clock.monotonicMs()));
+    const spreadMs = Math.max(group.latestDeadlineAt, deadlineAt) - earliestAt;
+    return group.ids.length + ids.length <= operationsMax && spreadMs <= slackMs;
   }
 }
 
 function isSameLease(one: LeaseId, other: LeaseId): boolean {
   return one.revision === other.revision && one.home === other.home;
-}
-
-function fits(group: Group, { ids }: LeasesToEnd, deadlineAt: number): boolean {
-  return group.ids.length + ids.length <= operationsMax && Math.abs(deadlineAt - group.deadlineAt) <= deadlineSlackMs;
 }
