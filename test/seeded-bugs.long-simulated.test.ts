@@ -18,6 +18,7 @@ const storyFiles = [
   () => import('./seeded/reads.ts'),
   () => import('./seeded/splits.ts'),
   () => import('./seeded/liveness.ts'),
+  () => import('./seeded/scheduler.ts'),
 ];
 
 for (const load of storyFiles) {

@@ -154,12 +154,17 @@ function addDev(program: Command): void {
     });
 }
 
+const faultRunFlags = [
+  ...['--trace', '--minimize', '--seconds', '--clients', '--nodes', '--faults', '--transactions', '--increments'],
+  ...['--cold-reads', '--zoned', '--splits', '--no-splits', '--liveness', '--workers'],
+];
+
 function addSim(program: Command): void {
   program
     .command('sim')
     .description('simulate clusters under injected faults and check their invariants')
     .option('--seed <number>', 'run one seed; the result is the same on every machine', seedNumber)
-    .option('--seeds <count>', 'number of seeds to run (default: 200)', countNumber)
+    .option('--seeds <count>', 'number of seeds to run (default: 200, or 20 with --neighbours)', countNumber)
     .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
     .option('--minutes <minutes>', 'keep running seeds for this long', countNumber)
     .option('--trace', 'print every event (with --seed)')
@@ -181,10 +186,12 @@ function addSim(program: Command): void {
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')
     .option('--liveness [fault]', 'require progress while one fault stays and the clients keep writing')
+    .option('--neighbours [load]', 'give work a cost, and require that a heavy load does not hurt a light client')
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions, command: Command) => {
       if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
       else warnOfNoEffect(command, ['--seeds', '--from', '--minutes'], 'with --seed');
+      if (options.neighbours !== undefined) warnOfNoEffect(command, faultRunFlags, 'with --neighbours');
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');
       const flags = parseSimFlags(options);
       if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);
@@ -244,6 +251,7 @@ interface ChaosOptions {
 
 interface SimOptions {
   readonly liveness?: string | true;
+  readonly neighbours?: string | true;
   readonly seed?: number;
   readonly seeds?: number;
   readonly from?: number;

@@ -11,10 +11,11 @@ import {
 import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
 import { lastingKinds, type LastingKind } from '../../testing/sim/liveness/lasting-faults.ts';
 import { minimize } from '../../testing/sim/minimize.ts';
-import { loadSimulate } from '../../testing/sim/mutants/load.ts';
+import { loadSimulate, loadSimulateNeighbours } from '../../testing/sim/mutants/load.ts';
 import { seededBugs, simulatedBugs, type SeededBug } from '../../testing/sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../../testing/sim/mutants/patch.ts';
 import { suitsBug } from '../../testing/sim/mutants/seed-filters.ts';
+import { loadNames, type LoadName } from '../../testing/sim/neighbours/loads.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
 import type { Swarm } from '../../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
@@ -39,20 +40,23 @@ export interface SimFlags {
   readonly increments?: boolean;
   readonly splits?: boolean;
   readonly liveness?: LastingKind | 'any';
+  readonly neighbours?: LoadName | 'any';
   readonly workers?: number;
 }
 
 /** The flags as typed, before the names of bugs and faults are validated. */
-export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults' | 'liveness'> & {
+export type RawSimFlags = Omit<SimFlags, 'bug' | 'faults' | 'liveness' | 'neighbours'> & {
   readonly bug?: string;
   readonly faults?: string;
   readonly liveness?: string | true;
+  readonly neighbours?: string | true;
 };
 
 export function parseSimFlags({
   bug,
   faults,
   liveness,
+  neighbours,
   ...others
 }: RawSimFlags): { type: 'ok'; flags: SimFlags } | { type: 'bad'; problem: string } {
   const knownBug = seededBugs.find((name) => name === bug);
@@ -68,6 +72,10 @@ export function parseSimFlags({
   if (liveness !== undefined && lasting === undefined) {
     return { type: 'bad', problem: `unknown fault in --liveness; choose from ${lastingKinds.join(', ')}` };
   }
+  const load = neighbours === true ? 'any' : loadNames.find((name) => name === neighbours);
+  if (neighbours !== undefined && load === undefined) {
+    return { type: 'bad', problem: `unknown load in --neighbours; choose from ${loadNames.join(', ')}` };
+  }
   return {
     type: 'ok',
     flags: {
@@ -75,11 +83,13 @@ export function parseSimFlags({
       ...(knownBug === undefined ? {} : { bug: knownBug }),
       ...(knownFaults === undefined ? {} : { faults: knownFaults }),
       ...(lasting === undefined ? {} : { liveness: lasting }),
+      ...(load === undefined ? {} : { neighbours: load }),
     },
   };
 }
 
 const seedsByDefault = 200;
+const neighbourSeedsByDefault = 20;
 const progressEveryMs = 5000;
 const seedsPerCommit = 100_000;
 /** There is no time limit, so that the result does not depend on the machine. */
@@ -90,7 +100,8 @@ const brokenMutantExitCode = 70;
 /** Exits with code 1 on a violation. */
 export async function runSim(flags: SimFlags): Promise<void> {
   try {
-    await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
+    if (flags.neighbours !== undefined) await runNeighbours(flags.neighbours, flags);
+    else await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
   } catch (error) {
     if (!isBrokenMutant(error)) throw error;
     process.stderr.write(`flotilla: the patch of ${flags.bug} is broken: ${error.message}\n`);
@@ -137,6 +148,29 @@ async function runSeeds(flags: SimFlags): Promise<void> {
   if (flags.bug !== undefined) rejectCrash(failure);
   process.exitCode = 1;
   printViolation(failure.violation, commandFor(failure.seed, flags));
+}
+
+/** Runs the seeds one after the other, and prints a line for each. */
+async function runNeighbours(load: LoadName | 'any', flags: SimFlags): Promise<void> {
+  const simulate = await loadSimulateNeighbours(flags.bug);
+  const { partitions, minutes = Infinity } = flags;
+  const fixed = { ...(load === 'any' ? {} : { load }), ...(partitions === undefined ? {} : { partitions }) };
+  const firstSeed = flags.seed ?? flags.from ?? defaultFirstSeed();
+  const seedsMax = flags.seeds ?? (minutes === Infinity ? neighbourSeedsByDefault : Infinity);
+  const endSeed = firstSeed + (flags.seed === undefined ? seedsMax : 1);
+  const endsAt = performance.now() + minutes * 60_000;
+  for (let seed = firstSeed; seed < endSeed && performance.now() < endsAt; seed += 1) {
+    const { scenario, heavy, slowestMs, violation } = await simulate(seed, fixed);
+    say(
+      `seed ${seed}: ${scenario.load} by ${scenario.callers}, ${scenario.partitions} partitions, ${scenario.roundTripMs} ms apart; ` +
+        `${heavy.succeeded} calls and ${heavy.failed} retries in ${heavy.ms} ms; the neighbour waited up to ${slowestMs} ms`,
+    );
+    if (violation === undefined) continue;
+    if (flags.bug !== undefined) rejectCrash({ seed, violation });
+    process.exitCode = 1;
+    return printViolation(violation, commandFor(seed, flags));
+  }
+  say('no violations found');
 }
 
 /** Runs each seeded bug on this commit's seeds until it is caught. Exits with code 1 if one is missed. */
@@ -227,6 +261,8 @@ function commandFor(seed: number, flags: SimFlags): string {
   if (flags.splits !== undefined) options.push(flags.splits ? '--splits' : '--no-splits');
   if (flags.liveness !== undefined)
     options.push(flags.liveness === 'any' ? '--liveness' : `--liveness ${flags.liveness}`);
+  if (flags.neighbours !== undefined)
+    options.push(flags.neighbours === 'any' ? '--neighbours' : `--neighbours ${flags.neighbours}`);
   return [commandName(), 'sim', `--seed ${seed}`, ...options].join(' ');
 }
 

@@ -1,22 +1,32 @@
 /** Loads the simulator with a seeded bug applied. No file is changed. */
 import nodeModule from 'node:module';
+import type { simulateNeighbours } from '../neighbours/neighbours.ts';
 import type { simulate } from '../simulation.ts';
 import { initialize, load, resolve, type HookData } from './hooks.ts';
 import { mutants, type SeededBug } from './mutants.ts';
 import { BrokenMutantError, moduleUrl, patchModules } from './patch.ts';
 
+export async function loadSimulate(bug: SeededBug | undefined): Promise<typeof simulate> {
+  if (bug === undefined) return (await import('../simulation.ts')).simulate;
+  return ((await importPatched('testing/sim/simulation', bug)) as { simulate: typeof simulate }).simulate;
+}
+
+export async function loadSimulateNeighbours(bug: SeededBug | undefined): Promise<typeof simulateNeighbours> {
+  if (bug === undefined) return (await import('../neighbours/neighbours.ts')).simulateNeighbours;
+  const patched = await importPatched('testing/sim/neighbours/neighbours', bug);
+  return (patched as { simulateNeighbours: typeof simulateNeighbours }).simulateNeighbours;
+}
+
 /**
  * With a bug, the simulator and all its imports are loaded again under URLs that end in `?mutant=<bug>`, and only those
  * copies are patched. It does not matter which modules this thread has already loaded, and they stay as they are.
  */
-export async function loadSimulate(bug: SeededBug | undefined): Promise<typeof simulate> {
-  if (bug === undefined) return (await import('../simulation.ts')).simulate;
+async function importPatched(entry: string, bug: SeededBug): Promise<unknown> {
   const query = `?mutant=${bug}`;
   const sources = new Map([...patchModules(mutants[bug])].map(([file, text]) => [moduleUrl(file).href + query, text]));
   registerHooks({ query, sources });
   try {
-    const patched = (await import(moduleUrl('testing/sim/simulation').href + query)) as { simulate: typeof simulate };
-    return patched.simulate;
+    return await import(moduleUrl(entry).href + query);
   } catch (cause) {
     throw new BrokenMutantError(`the patched modules do not load: ${String(cause)}`, { cause });
   }

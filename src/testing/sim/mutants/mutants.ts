@@ -11,6 +11,7 @@ import { readMutants } from './reads.ts';
 import { renewalMutants } from './renewals.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
+import { schedulerMutants } from './scheduler.ts';
 import { splitMutants } from './splits.ts';
 import { storageMutants } from './storage.ts';
 import { transactionMutants } from './transactions.ts';
@@ -33,6 +34,7 @@ export const mutants = {
   ...readMutants,
   ...splitMutants,
   ...livenessMutants,
+  ...schedulerMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

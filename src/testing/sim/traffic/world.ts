@@ -15,13 +15,19 @@ import { defaults, type BootstrapConfig } from '../../../config/config.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import { silentLogger } from '../../../base/logger.ts';
-import { composeNode, type ComposedNode } from '../../../server/node/composition.ts';
+import {
+  composeNode,
+  type ComposedNode,
+  type NodeParts,
+  type NodeTransport,
+  type TransportBinding,
+} from '../../../server/node/composition.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { openMemoryStorage } from '../memory-storage.ts';
 import { SimQuarantineStore } from '../world/disk-quarantine.ts';
 import { newIdentity, SimIdentity } from '../world/disk-identity.ts';
 import { raftPrefix, TrafficMeter, type LoadByKind } from './meter.ts';
-import { Network } from '../world/network.ts';
+import { Network, type Endpoint } from '../world/network.ts';
 import { Random } from '../random.ts';
 import { Scheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
@@ -29,7 +35,6 @@ import { Trace } from '../trace.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 
-const seed = 1;
 const goodQuality = {
   delayMsMin: 0.1,
   delayMsMax: 0.5,
@@ -52,22 +57,41 @@ export interface TrafficWorldOptions {
   readonly partitions: number;
   /** The exact round trip between any two nodes. By default, it varies below a millisecond. */
   readonly roundTripMs?: number;
+  readonly seed?: number;
+  /** Builds each node's machine in turn. The default one does its work in no time, and counts its traffic. */
+  readonly machine?: (scheduler: Scheduler, onFailure: (error: unknown) => void) => Promise<Machine>;
+}
+
+/** What a node runs on. */
+export interface Machine {
+  readonly parts: Pick<NodeParts, 'clock' | 'schedule' | 'storage' | 'threads' | 'admission'>;
+  /** See `NetworkOptions`. */
+  readonly busyMs: () => number;
+  readonly attach: (
+    binding: TransportBinding,
+    attach: (binding: TransportBinding, deliver: Endpoint['deliver']) => NodeTransport,
+  ) => NodeTransport;
 }
 
 /** Its methods throw if the cluster does not settle, or if a node or a client fails. */
 export class TrafficWorld {
   /** The events that watches have received since the last measurement began. */
   watchEvents = 0;
-  readonly #phases = new Random(seed, 'phases');
+  readonly #options: TrafficWorldOptions;
+  readonly #phases: Random;
   readonly #scheduler = new Scheduler();
   readonly #meter = new TrafficMeter();
   readonly #network: Network;
   readonly #bootstrap: BootstrapConfig;
   readonly #map: PartitionMap;
   readonly #nodes = new Map<NodeId, ComposedNode>();
+  readonly #machines = new Map<NodeId, Machine>();
   #failure: unknown;
 
-  constructor({ nodes, partitions, roundTripMs }: TrafficWorldOptions) {
+  constructor(options: TrafficWorldOptions) {
+    const { nodes, partitions, roundTripMs, seed = 1 } = options;
+    this.#options = options;
+    this.#phases = new Random(seed, 'phases');
     this.#bootstrap = {
       partitions,
       replicationFactor: 3,
@@ -86,6 +110,7 @@ export class TrafficWorld {
         roundTripMs === undefined
           ? goodQuality
           : { ...goodQuality, delayMsMin: roundTripMs / 2, delayMsMax: roundTripMs / 2 },
+      busyMs: (nodeId) => this.#machines.get(nodeId)?.busyMs() ?? 0,
       encoded: false,
     });
   }
@@ -172,6 +197,10 @@ export class TrafficWorld {
     return new Promise((resolve) => this.#soon(ms, resolve));
   }
 
+  now(): number {
+    return this.#scheduler.now();
+  }
+
   nodes(): readonly ComposedNode[] {
     return [...this.#nodes.values()];
   }
@@ -212,8 +241,7 @@ export class TrafficWorld {
   }
 
   async #compose(nodeId: NodeId, number: number): Promise<ComposedNode> {
-    const random = new Random(seed, `node ${nodeId}`);
-    const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
+    const random = new Random(this.#options.seed ?? 1, `node ${nodeId}`);
     const onFailure = (error: unknown): void => this.fail(error);
     const founding = encodeBootstrapList(this.#bootstrap);
     const identity = new SimIdentity({
@@ -222,34 +250,46 @@ export class TrafficWorld {
       stored: { ...newIdentity, formation: { phase: 'formed', clusterId, founding } },
       save: () => undefined,
     });
-    const after = clock.after.bind(clock);
-    const storage = await openMemoryStorage({ automatic: true, after, onFailure });
+    const opening = this.#options.machine?.(this.#scheduler, onFailure);
+    const machine = await (opening === undefined ? this.#meteredMachine(nodeId) : this.complete(opening));
+    this.#machines.set(nodeId, machine);
+    const { clock } = machine.parts;
     const listener = { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' };
     return composeNode({
       supportedLevel,
       config: { ...defaults, nodeId, dataDir: '/none', http: listener, peer: listener, bootstrap: this.#bootstrap },
       logger: silentLogger,
-      clock,
+      ...machine.parts,
       random: random.next,
-      schedule: (turn) => this.#soon(turnMs, turn),
       identity,
-      storage,
-      threads: 8,
-      admission: new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() }),
       disk: { measure: (then) => then(undefined) },
       quarantineStore: new SimQuarantineStore(),
-      startTransport: (given) => {
-        const binding = this.#meter.countResponses(nodeId, given);
-        const deliver = (event: () => void): void => {
-          this.#scheduler.maySettlePromises();
-          event();
-        };
-        const transport = this.#network.attach({ nodeId, number, binding, clock, deliver });
-        return Promise.resolve(this.#meter.countSent(nodeId, transport));
-      },
+      startTransport: (given) =>
+        Promise.resolve(
+          machine.attach(given, (binding, deliver) =>
+            this.#network.attach({ nodeId, number, binding, clock, deliver }),
+          ),
+        ),
       drawClusterId: () => clusterId,
       onFailure,
     });
+  }
+
+  async #meteredMachine(nodeId: NodeId): Promise<Machine> {
+    const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
+    const after = clock.after.bind(clock);
+    const storage = await openMemoryStorage({ automatic: true, after, onFailure: (error) => this.fail(error) });
+    const admission = new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() });
+    const deliver = (event: () => void): void => {
+      this.#scheduler.maySettlePromises();
+      event();
+    };
+    return {
+      parts: { clock, schedule: (turn) => this.#soon(turnMs, turn), storage, threads: 8, admission },
+      busyMs: () => 0,
+      attach: (binding, attach) =>
+        this.#meter.countSent(nodeId, attach(this.#meter.countResponses(nodeId, binding), deliver)),
+    };
   }
 
   /** Storage creates promises in every turn. */

@@ -34,6 +34,8 @@ export interface NetworkOptions {
   readonly quality: LinkQuality;
   /** Added to the delay of every frame between two nodes. Default: none. */
   readonly distanceMs?: (from: NodeId, to: NodeId) => number;
+  /** How long the sender is still busy before a frame leaves. Default: no time. */
+  readonly busyMs?: (from: NodeId) => number;
   /** Encodes and decodes every message as on TCP. This is slower, but finds fields that the codec loses. */
   readonly encoded: boolean;
 }
@@ -222,6 +224,7 @@ export class Network {
       const delayMs =
         random.between(quality.delayMsMin, quality.delayMsMax) +
         this.#distanceMs(from, to) +
+        (this.options.busyMs?.(from) ?? 0) +
         (straggles ? random.between(0, quality.stragglerMs) : 0) +
         (this.#clogs.get(`${from}>${to}`) ?? 0);
       scheduler.after(delayMs, () => {

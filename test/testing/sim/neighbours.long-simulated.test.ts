@@ -1,0 +1,31 @@
+/** Every heavy load beside a neighbour. `test/seeded/scheduler.ts` adds two runs, and shows that the checks can fail. */
+import { expect, test } from 'vitest';
+import type { LoadName } from '../../../src/testing/sim/neighbours/loads.ts';
+import { simulateNeighbours } from '../../../src/testing/sim/neighbours/neighbours.ts';
+
+const seeds: Record<LoadName, readonly number[]> = {
+  revoke: [4],
+  large: [1, 13],
+  small: [11],
+  batch: [9],
+  scan: [5, 13],
+  count: [9, 16],
+  start: [19],
+  delete: [6],
+  hot: [13],
+  expiry: [3],
+  flood: [8],
+};
+
+for (const [load, ofLoad] of Object.entries(seeds) as [LoadName, readonly number[]][]) {
+  test.each(ofLoad)(`sim --neighbours ${load} --seed %i`, async (seed) => {
+    const { violation, heavy } = await simulateNeighbours(seed, { load });
+    expect(violation).toBeUndefined();
+    if (load === 'flood') expect(heavy.failed).toBeGreaterThan(0);
+  });
+}
+
+test('a seed produces the same run twice', async () => {
+  const run = () => simulateNeighbours(2, { load: 'delete', partitions: 1 });
+  expect(await run()).toEqual(await run());
+});
