@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { Account } from './account.ts';
+import { nodeAccount, type Account } from './account.ts';
 import type { LoopLag } from './loop-lag.ts';
 import type { Pace } from './pace.ts';
 import { Shares } from './shares.ts';
@@ -35,6 +35,8 @@ const lightCostMax = 48;
 const lightReserveFactor = 1.5;
 const renewalReserveFactor = 2;
 const heavyRequestsMin = 48;
+/** The node's own work is never refused. It runs out of turn after this long. */
+const ownWaitMsMax = 10_000;
 /**
  * While more reads than this wait for storage, only one request that needs some starts in each interval. So a flood of
  * scans waits before it holds any memory, and those that start also finish in time.
@@ -102,6 +104,15 @@ export class RequestQueue {
 
   wait(step: Step & RequestWork): void {
     (step.readsRanges ? this.#rangeQueue : this.#queue).wait(step);
+  }
+
+  /** For the node's own work that needs only time in the event loop. Undefined if it may run now. Never rejects. */
+  takeTurn(cost: number): Promise<void> | undefined {
+    if (this.#queue.maybeStart(cost, false)) return undefined;
+    const giveUpAt = this.#options.clock.monotonicMs() + ownWaitMsMax;
+    return new Promise((start) =>
+      this.#queue.wait({ account: nodeAccount, cost, giveUpAt, start, refuse: () => start() }),
+    );
   }
 
   /** Call it when fewer reads may be waiting for storage. */

@@ -11,6 +11,7 @@ import { relaying } from '../../../cluster/admin/relay.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
+import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
@@ -137,6 +138,7 @@ export function buildRouting(groups: Groups) {
     clock,
     limits: config.watch,
     quotas,
+    pacing: { takeTurn: (cost) => host.scheduler.requests.takeTurn(cost), isDistant: () => farthestMs(ports) > 0 },
     cluster: () => {
       const { formation } = identity.identity();
       // A node that has prepared a cluster id never bootstraps with another one.

@@ -16,6 +16,8 @@ const partitionBytesMax = 4 * 1024 * 1024;
 const cachedPageBytesMin = 128 * 1024;
 const cachedBytesMax = 16 * 1024 * 1024;
 const cachedMs = 1000;
+/** In the units of the scheduler. */
+const pageCost = 16;
 
 /** Safety: a page has only the changes in `ranges`, so it is shared only with watchers that those cover. */
 interface SharedPage {
@@ -25,7 +27,15 @@ interface SharedPage {
   ranges?: KeyRanges;
 }
 
+export interface ReadPacing {
+  /** See `RequestQueue.takeTurn`. */
+  readonly takeTurn: (cost: number) => Promise<void> | undefined;
+  /** Whether other nodes are far away. */
+  readonly isDistant: () => boolean;
+}
+
 export class CatchUpReads {
+  readonly #pacing: ReadPacing | undefined;
   readonly #source: Pick<ChangeSource, 'read'>;
   readonly #clock: Clock;
   readonly #slots = new Map<PartitionId, ReadBudget>();
@@ -34,7 +44,8 @@ export class CatchUpReads {
   readonly #cache = new Map<string, { readonly ranges: KeyRanges; readonly found: Polled }>();
   #cachedBytes = 0;
 
-  constructor(source: Pick<ChangeSource, 'read'>, clock: Clock) {
+  constructor(source: Pick<ChangeSource, 'read'>, clock: Clock, pacing?: ReadPacing) {
+    this.#pacing = pacing;
     this.#source = source;
     this.#clock = clock;
   }
@@ -58,10 +69,12 @@ export class CatchUpReads {
   }
 
   async #read(partition: PartitionId, after: ChangePoint, page: SharedPage, distrustLocal: boolean): Promise<Polled> {
-    const slots = this.#slots.get(partition) ?? new ReadBudget(this.#clock, partitionBytesMax);
+    const slots = this.#slots.get(partition) ?? new ReadBudget(this.#clock, partitionBytesMax, this.#pacing?.isDistant);
     this.#slots.set(partition, slots);
     const slot = await slots.take();
     try {
+      // A local read never yields, so thousands of watchers could otherwise block the event loop together.
+      await this.#pacing?.takeTurn(pageCost);
       const ranges = (page.ranges = new KeyRanges(page.wanted));
       const found = await this.#source.read(partition, after, { ranges, distrustLocal });
       const changes = found.type === 'changes' ? found.entries.flatMap((entry) => entry.changes) : [];
@@ -70,7 +83,7 @@ export class CatchUpReads {
       this.#maybeCache(positionName(partition, after), 'isUnfiltered' in found ? KeyRanges.all : ranges, found, bytes);
       return found;
     } finally {
-      // Local reads never yield. Holding the slot until a later turn bounds how long they block the event loop.
+      // The callers use the page until the end of this turn.
       this.#clock.after(0, () => slot.release());
     }
   }

@@ -13,7 +13,7 @@ import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import { BookmarkRound } from './bookmarks.ts';
 import { WatchBuffers } from './buffers.ts';
-import { CatchUpReads } from './catch-up-reads.ts';
+import { CatchUpReads, type ReadPacing } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
 import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
 import { Feed } from './feed.ts';
@@ -35,6 +35,7 @@ export interface WatchHubOptions {
   /** The `clusterTag` of this node's cluster. Undefined until the node is a member. */
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
+  readonly pacing?: ReadPacing;
   readonly history?: Pick<HistoryLeases, 'request' | 'addWatched' | 'setWatched'>;
 }
 
@@ -95,10 +96,10 @@ export class WatchHub {
 
   constructor(options: WatchHubOptions) {
     this.#options = options;
-    const { point: ask, source, clock, limits } = options;
+    const { point: ask, source, clock, limits, pacing } = options;
     this.#buffers = new WatchBuffers(clock, limits);
-    this.#catchUp = new CatchUpReads(source, clock);
-    this.#listingSlots = new ReadBudget(clock, listingBytesMax);
+    this.#catchUp = new CatchUpReads(source, clock, pacing);
+    this.#listingSlots = new ReadBudget(clock, listingBytesMax, pacing?.isDistant);
     this.#points = new SharedPoints({ ask, clock, waitMs: limits.sharedQuestionMs });
   }
 

@@ -13,7 +13,9 @@ export interface ReadSlot {
   release(): void;
 }
 
-const readsMax = 64;
+/** More reads at once would only make each take longer, unless they spend their time on the network. */
+const nearReadsMax = 16;
+const distantReadsMax = 64;
 /** The estimate rises to a larger result at once, and decays by this factor with each smaller one. */
 const estimateDecay = 0.8;
 /** A read that takes this long is waiting for a lock or a lost node. It gives up its charge, so that others can run. */
@@ -22,13 +24,15 @@ const stuckMs = 1000;
 export class ReadBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
+  readonly #isDistant: () => boolean;
   readonly #waiting: ((slot: ReadSlot) => void)[] = [];
   #isTurnOfNewest = false;
   #estimateBytes: number;
   #chargedBytes = 0;
   #heldBytes = 0;
 
-  constructor(clock: Clock, bytesMax: number) {
+  constructor(clock: Clock, bytesMax: number, isDistant = (): boolean => false) {
+    this.#isDistant = isDistant;
     this.#clock = clock;
     this.#bytesMax = bytesMax;
     this.#estimateBytes = bytesMax / 4;
@@ -59,6 +63,7 @@ export class ReadBudget {
   }
 
   #newSlot(): ReadSlot {
+    const readsMax = this.#isDistant() ? distantReadsMax : nearReadsMax;
     let charged = Math.ceil(Math.max(this.#estimateBytes, this.#bytesMax / readsMax));
     let held = 0;
     this.#chargedBytes += charged;
