@@ -172,7 +172,7 @@ export class LeaderCalls {
     }
     if (response.type === 'answer') return response.answer;
     // A detour is also tried while the partition has no leader, which must not make the outcome unknown.
-    if (passTo !== undefined) search.mayHaveRun = before;
+    if (passTo !== undefined && response.hasRun !== true) search.mayHaveRun = before;
     return refute(hints, search, { wrong: hint, newer: response.hint ?? undefined });
   }
 }
@@ -187,7 +187,8 @@ interface LeaderRequest<Payload> {
 
 type LeaderResponse<Result> =
   | { readonly type: 'answer'; readonly answer: Result }
-  | { readonly type: 'not_leader'; readonly hint: LeaderHint | null };
+  /** With `hasRun`, a leader has answered, but the answer could not be decoded. */
+  | { readonly type: 'not_leader'; readonly hint: LeaderHint | null; readonly hasRun?: true };
 
 function rpcOf<Payload extends Fields, Result extends Fields>(
   call: LeaderCall<Payload, Result>,
@@ -202,10 +203,11 @@ function rpcOf<Payload extends Fields, Result extends Fields>(
     },
     // A malformed response counts as `not_leader`, so that the search moves on.
     decodeResponse(response) {
-      const { type, answer, hint } = fieldsOf(response);
+      const { type, answer, hint, hasRun } = fieldsOf(response);
       const decoded = type === 'answer' && isFields(answer) ? call.decodeResponse(answer) : undefined;
       if (decoded !== undefined) return { type: 'answer', answer: decoded };
-      return { type: 'not_leader', hint: decodeLeaderHint(hint) ?? null };
+      const marks = (type === 'answer' || hasRun === true) && ({ hasRun: true } as const);
+      return { type: 'not_leader', hint: decodeLeaderHint(hint) ?? null, ...marks };
     },
   };
 }

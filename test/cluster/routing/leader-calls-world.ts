@@ -62,6 +62,8 @@ export class QuestionsWorld {
   readonly down = new Set<string>();
   readonly asked: string[] = [];
   moveTarget: NodeId[] | undefined;
+  /** The node `from` has no link to `to`, and reaches it through `via`. */
+  cut: { readonly from: string; readonly to: string; readonly via: string } | undefined;
   fault: Fault = (deliver) => deliver();
   readonly #nodes = new Map<string, WorldNode>();
 
@@ -113,13 +115,25 @@ export class QuestionsWorld {
     const replica = new FakeReplica(nodeId);
     replica.hosted = nodeId !== 'n4';
     const groups = new FakeGroups();
+    const detourTo = (to: NodeId) =>
+      this.cut?.from === nodeId && this.cut.to === to ? (this.cut.via as NodeId) : undefined;
     const transport = {
-      connected: (to: NodeId) => !this.down.has(to),
+      connected: (to: NodeId) => !this.down.has(to) && detourTo(to) === undefined,
       roundTripMs: () => 0,
       request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
     };
     const moveTarget = () => this.moveTarget;
-    const questions = new LeaderCalls({ moveTarget, nodeId, map, hints, replicas: replica, transport, clock, limits });
+    const questions = new LeaderCalls({
+      moveTarget,
+      detourTo,
+      nodeId,
+      map,
+      hints,
+      replicas: replica,
+      transport,
+      clock,
+      limits,
+    });
     const members = new GroupMembers({ questions, replicas: replica, groups });
     const answered: WorldNode['answered'] = [];
     const double: WorldNode['double'] = {

@@ -248,3 +248,16 @@ describe('peer messages are validated', () => {
     expect(world.asked).toEqual([]);
   });
 });
+
+test.each(['n2', 'n3'])(
+  'a call that went around a cut may have run if the answer of %s is invalid',
+  async (garbled) => {
+    const world = new QuestionsWorld();
+    world.elect('n2', 3);
+    world.cut = { from: 'n1', to: 'n2', via: 'n3' };
+    world.fault = (deliver, to) => deliver().then((answer) => (to === garbled ? { type: 'answer' } : answer));
+    const { outcome } = await world.ask('n1', { timeoutMs: 120 });
+    expect(world.node('n2').answered.length).toBeGreaterThan(0);
+    expect(outcome).toEqual({ type: 'unanswered', asked: true });
+  },
+);
