@@ -4,6 +4,7 @@ import { startHttp, type HttpServer } from '../../../src/server/http/server/serv
 import { silentLogger, type Logger } from '../../../src/base/logger.ts';
 import { Metrics } from '../../../src/server/metrics/metrics.ts';
 import type { Certificates } from '../../../src/network/sockets/certificates.ts';
+import type { Services } from '../../../src/server/service/services.ts';
 import { FakeNode } from './fake-node.ts';
 
 export interface Front {
@@ -11,6 +12,7 @@ export interface Front {
   readonly node: FakeNode;
   readonly server: HttpServer;
   readonly metrics: Metrics;
+  readonly scheduler: Services['scheduler'];
   close(): Promise<void>;
 }
 
@@ -26,9 +28,10 @@ export async function startFront(
   const config = frontConfig(options);
   const metrics = new Metrics(config.metrics, options.certificates);
   const { logger = silentLogger, certificates } = options;
-  const server = await startHttp({ ...node.services(config, logger), config, certificates, logger, metrics });
+  const services = node.services(config, logger);
+  const server = await startHttp({ ...services, config, certificates, logger, metrics });
   const close = (): Promise<void> => server.close(0).finally(() => metrics.close());
-  return { baseUrl: server.url, node, server, metrics, close };
+  return { baseUrl: server.url, node, server, metrics, scheduler: services.scheduler, close };
 }
 
 export function frontConfig(options: {

@@ -5,6 +5,7 @@ import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { put } from '../../core/kv/partition.ts';
 import { context, p2, revokeWhileCleanupsFail, start } from './lease-world.ts';
 import { p1 } from './world.ts';
+import { sleep } from '../../../src/base/clock.ts';
 
 /** Lease `n` gets `keyCounts[n]` keys in its home, and every third one also a key in the other partition. */
 async function withLeases(keyCounts: readonly number[]) {
@@ -43,7 +44,7 @@ async function withLeases(keyCounts: readonly number[]) {
     await nodes.run(500);
     return [await client.contents(p1), await client.contents(p2)];
   };
-  return { client, leases, revoke, contents };
+  return { nodes, client, leases, revoke, contents };
 }
 
 test('concurrent revocations share their steps, and each returns after its keys are gone', async () => {
@@ -56,6 +57,19 @@ test('concurrent revocations share their steps, and each returns after its keys 
     [0, 0, 0],
     [0, 0, 0],
   ]);
+});
+
+test('revocations share their steps although their deadlines differ and the node is slow', async () => {
+  const { nodes, client, leases } = await withLeases(Array(12).fill(1));
+  const steps: string[] = [];
+  client.before = (step) => {
+    steps.push(step);
+    return sleep(nodes.node('n1').servicePorts()!.clock, 300);
+  };
+  const own = leases.filter((_, at) => at % 3 !== 2);
+  const revokes = own.map(({ id }, at) => client.kv.leases.revoke(id, { ...context, timeoutMs: 5000 + 100 * at }));
+  expect(await client.done(Promise.all(revokes))).toEqual(Array(8).fill({ type: 'revoked' }));
+  expect(steps.filter((step) => step === 'end' || step === 'detach').length).toBeLessThanOrEqual(3);
 });
 
 test('a shared cleanup passes the keys of the leases in between, few or many', async () => {

@@ -1,8 +1,13 @@
-import { describe, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import { ConnectionAccount } from '../../../../src/server/http/server/connection-account.ts';
 import { workOf } from '../../../../src/server/http/server/request-work.ts';
+import type { Step } from '../../../../src/cluster/scheduler/step-queue.ts';
 import { anonymous } from '../../../../src/server/service/access.ts';
+import { send } from '../http-client.ts';
+import { startFront } from '../start-front.ts';
 
 test.each([
   ['GET', '/v1/kv/a', {}, 1, false],
@@ -42,5 +47,57 @@ describe("a connection's account", () => {
 
   test.each([undefined, '', 'a, b', 'x'.repeat(65), 'é'])('has no client for the header %j', (header) => {
     expect(accounts.of({ ...anonymous, address }, header).client).toBe('');
+  });
+});
+
+describe.each([true, false])('a request that must wait, with the fast path %s', (fastPath) => {
+  /** A node on which every request waits, and whose clock moves only when the test says so. */
+  async function busyNode() {
+    const front = await startFront({ limits: { fastPath } });
+    onTestFinished(() => front.close());
+    const time = { nowMs: 0 };
+    front.node.nowMs = () => time.nowMs;
+    const steps: Step[] = [];
+    vi.spyOn(front.scheduler.requests, 'maybeStart').mockReturnValue(false);
+    vi.spyOn(front.scheduler.requests, 'wait').mockImplementation((step) => void steps.push(step));
+    const waiting = () => vi.waitUntil(() => steps.shift(), 10_000);
+    return { front, time, waiting };
+  }
+
+  test('keeps its caller and its deadline', async () => {
+    const { front, time, waiting } = await busyNode();
+    const headers = { 'Flotilla-Timeout-Ms': '4000', 'Flotilla-Client': 'app' };
+    const answer = send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', headers, body: 'x' });
+    const step = await waiting();
+    expect(step.giveUpAt).toBe(2000);
+    time.nowMs = 1500;
+    step.start();
+    expect((await answer).status).toBe(201);
+    expect(front.node.seen[0]?.options).toMatchObject({
+      deadlineAt: 4000,
+      account: { owner: '127.0.0.1', client: 'app' },
+    });
+  });
+
+  test('is refused as not applied', async () => {
+    const { front, waiting } = await busyNode();
+    const answer = send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', body: 'x' });
+    (await waiting()).refuse('it is full');
+    expect(JSON.parse(String((await answer).body))).toMatchObject({ code: 'overloaded', outcome: 'not_applied' });
+    expect([front.node.seen, front.scheduler.requests.inFlight]).toEqual([[], 0]);
+  });
+
+  test('is dropped if its client has left', async () => {
+    const { front, time, waiting } = await busyNode();
+    const socket = connect(Number(new URL(front.baseUrl).port), '127.0.0.1').resume();
+    socket.write('PUT /v1/kv/a HTTP/1.1\r\nHost: n\r\nContent-Length: 1\r\n\r\nx');
+    const step = await waiting();
+    await once(socket.end(), 'finish');
+    // The node has read the end of that connection once it has served a later one.
+    await send(front.baseUrl, { method: 'GET', path: '/livez' });
+    time.nowMs = 1000;
+    step.start();
+    await once(socket, 'close');
+    expect([front.node.seen, front.scheduler.requests.inFlight]).toEqual([[], 0]);
   });
 });

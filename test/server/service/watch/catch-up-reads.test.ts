@@ -4,7 +4,7 @@ import type { ChangePoint } from '../../../../src/cluster/replica/change-log.ts'
 import type { Change } from '../../../../src/core/kv/changes.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { prefixBounds } from '../../../../src/server/service/scan/merge.ts';
-import { CatchUpReads } from '../../../../src/server/service/watch/catch-up-reads.ts';
+import { CatchUpReads, type ReadPacing } from '../../../../src/server/service/watch/catch-up-reads.ts';
 import { within } from '../../../../src/server/service/watch/local-changes.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 
@@ -20,7 +20,7 @@ const readMs = 10;
 const largeBytes = 200 * 1024;
 
 /** The next entry always writes `a1`, `a2` and `b1`. Another node reads it, and filters it. */
-function world(valueBytes = 1) {
+function world(valueBytes = 1, pacing?: ReadPacing) {
   const clock = new VirtualClock();
   const source = { reads: 0 };
   const changes = ['a1', 'a2', 'b1'].map((key): Change => {
@@ -38,6 +38,7 @@ function world(valueBytes = 1) {
       },
     },
     clock,
+    pacing,
   );
   /** Resolves with the keys that a watcher of the prefix would get. */
   const read = async (prefix: string, { partition = 1, after = start, distrustLocal = false }: Read = {}) => {
@@ -91,4 +92,17 @@ test('a watcher that distrusts the local replica does not share a read of it', a
   void Promise.all([read('a'), read('a', { distrustLocal: true })]);
   await clock.advance(2 * readMs);
   expect(source.reads).toBe(2);
+});
+
+test('a read waits for its turn in the scheduler, and later watchers share it meanwhile', async () => {
+  let giveTurn = (): void => undefined;
+  const takeTurn = () => new Promise<void>((resolve) => (giveTurn = resolve));
+  const { clock, source, read } = world(1, { takeTurn, isDistant: () => false });
+  const first = read('a1');
+  await clock.advance(2 * readMs);
+  const second = read('b');
+  expect(source.reads).toBe(0);
+  giveTurn();
+  await clock.advance(2 * readMs);
+  expect([await first, await second, source.reads]).toEqual([['a1'], ['b1'], 1]);
 });
