@@ -21,6 +21,7 @@ import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
 import { PrefetchGate } from './prefetch-gate.ts';
 import { readApplied, type AppliedRead } from './read/applied-read.ts';
 import { Freshness } from './read/freshness.ts';
+import { LargeValues } from './read/large-values.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
 import { ReadResponder } from './read/read-responder.ts';
 import { readStale } from './read/stale-read.ts';
@@ -54,6 +55,7 @@ export interface Components {
   readonly gate: PrefetchGate;
   readonly guards: RangeGuards;
   readonly freshness: Freshness;
+  readonly largeValues: LargeValues;
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
   readonly changes: ChangeLog;
@@ -219,7 +221,9 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const subscriptions = new Subscriptions({ appliedIndex: () => applier.state.appliedIndex, limits });
   const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });
+  const largeValues = new LargeValues(reader, options.takeTurn);
   const responder = new ReadResponder({
+    largeValues,
     partition,
     state: reader,
     storage,
@@ -301,6 +305,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     gate,
     guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
     freshness,
+    largeValues,
     readStale: (key) => readStale(staleSources, key),
     readApplied: (key, lease) =>
       readApplied(reader, { ...point(), logTime: logClock.now(), range: range() }, key, lease),

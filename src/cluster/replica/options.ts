@@ -18,6 +18,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { RangeSlots } from '../scheduler/range-queue.ts';
+import type { TakeTurn } from '../scheduler/request-queue.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, ProposalBatchLimits {
   /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
@@ -98,6 +99,7 @@ export interface ReplicaOptions {
   /** Nodes that are known to be low on disk space, each with a message for the client. */
   readonly lowDisks: ReadonlyMap<NodeId, string>;
   readonly rangeSlots: RangeSlots;
+  readonly takeTurn: TakeTurn;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
   readonly observer: StateObserver | undefined;

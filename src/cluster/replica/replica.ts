@@ -169,12 +169,18 @@ export class Replica implements Driven {
     if (this.#stopped || this.machineState().appliedIndex === 0) return undefined;
     // A quiesced follower gets no heartbeats. Waking it gives later reads a tighter bound on staleness.
     this.#unquiesce();
-    return this.#parts.readStale(key);
+    const found = this.#parts.readStale(key);
+    this.#parts.largeValues.noteRead(found.record);
+    return found;
   }
 
-  /** See `PrefetchGate.beforeStaleRead`. */
-  beforeStaleRead(key: Uint8Array, deadlineAt: number): Promise<void> | undefined {
-    return this.#parts.gate.beforeStaleRead(key, deadlineAt);
+  /** See `PrefetchGate.beforeStaleRead` and `LargeValues`. Throws a StorageCorruption. */
+  beforeStaleRead(key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {
+    const { gate, largeValues } = this.#parts;
+    const prefetching = gate.beforeStaleRead(key, deadlineAt);
+    return (
+      prefetching ?? (largeValues.areRead && !this.#stopped ? largeValues.takeTurn([key], { deadlineAt }) : undefined)
+    );
   }
 
   /** Reads the applied state without confirming leadership. Undefined unless this replica believes it leads. */

@@ -13,8 +13,8 @@ export interface LocalReplicas {
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number, account?: Account): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined;
-  /** Defined if `staleRead` would block on the disk. Resolves well before `deadlineAt`. */
-  beforeStaleRead?(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<void> | undefined;
+  /** Defined if `staleRead` would block on the disk, or must wait for its turn. Resolves before `deadlineAt`. */
+  beforeStaleRead?(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined;
 }
 
 export interface RoutedReplicas extends LocalReplicas {

@@ -300,8 +300,7 @@ export class Router {
     let outcome: KvOutcome | undefined;
     try {
       const hops = options.hops + 1;
-      // The read of a key waits in no queue of the leader.
-      const account = request.type === 'read' ? undefined : options.account;
+      const { account } = options;
       const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(state.partition) };
       outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
     } catch (failure) {

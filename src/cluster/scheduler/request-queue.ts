@@ -1,6 +1,6 @@
 /**
  * Decides whether a node takes a client's request, and when it starts. A protocol asks on arrival, before it reads the
- * body. A request that has started holds nothing for which another waits, and the requests of peers never wait here.
+ * body. A request that has started holds nothing for which another waits.
  */
 import type { Clock } from '../../base/clock.ts';
 import type { LimitsConfig } from '../../config/config.ts';
@@ -27,6 +27,19 @@ export interface RequestWork {
   readonly readsRanges: boolean;
 }
 
+export interface TurnRequest {
+  /** Default: the node's own. */
+  readonly account?: Account | undefined;
+  /** Monotonic ms. */
+  readonly deadlineAt?: number;
+}
+
+/**
+ * Waits for time in the event loop, for a later step of work that has started. Returns undefined if the step may run now.
+ * Otherwise resolves with undefined in its turn, or with a reason if that does not come in time. The step holds nothing.
+ */
+export type TakeTurn = (cost: number, request?: TurnRequest) => Promise<string | undefined> | undefined;
+
 const turnCostMax = 128;
 const quantum = 16;
 /** See `Shares.isLight`. */
@@ -35,7 +48,7 @@ const lightCostMax = 48;
 const lightReserveFactor = 1.5;
 const renewalReserveFactor = 2;
 const heavyRequestsMin = 48;
-/** The node's own work is never refused. It runs out of turn after this long. */
+/** The longest wait of work without a deadline, which then runs out of turn. */
 const ownWaitMsMax = 10_000;
 /**
  * While more reads than this wait for storage, only one request that needs some starts in each interval. So a flood of
@@ -106,14 +119,16 @@ export class RequestQueue {
     (step.readsRanges ? this.#rangeQueue : this.#queue).wait(step);
   }
 
-  /** For the node's own work that needs only time in the event loop. Undefined if it may run now. Never rejects. */
-  takeTurn(cost: number): Promise<void> | undefined {
+  readonly takeTurn: TakeTurn = (cost, { account = nodeAccount, deadlineAt } = {}) => {
+    const { clock, pace } = this.#options;
+    pace.note(account, false);
     if (this.#queue.maybeStart(cost, false)) return undefined;
-    const giveUpAt = this.#options.clock.monotonicMs() + ownWaitMsMax;
-    return new Promise((start) =>
-      this.#queue.wait({ account: nodeAccount, cost, giveUpAt, start, refuse: () => start() }),
-    );
-  }
+    const nowMs = clock.monotonicMs();
+    const giveUpAt = deadlineAt === undefined ? nowMs + ownWaitMsMax : deadlineAt - (deadlineAt - nowMs) / 4;
+    return new Promise((resolve) => {
+      this.#queue.wait({ account, cost, giveUpAt, start: () => resolve(undefined), refuse: resolve });
+    });
+  };
 
   /** Call it when fewer reads may be waiting for storage. */
   readEnded(): void {

@@ -13,6 +13,7 @@ import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-con
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { Pace } from '../../../src/cluster/scheduler/pace.ts';
 import { RangeQueue } from '../../../src/cluster/scheduler/range-queue.ts';
+import type { TakeTurn } from '../../../src/cluster/scheduler/request-queue.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
 import {
@@ -59,6 +60,7 @@ export class World {
   readonly snapshots = new Map<NodeId, Snapshots>();
   /** How often a leader has asked for leases to be expired or cleaned up. */
   leasesDue = 0;
+  takeTurn: TakeTurn = () => undefined;
   readonly #limits: Partial<Limits>;
   readonly #snapshotLimits: SnapshotLimits;
   readonly #timers = new Set<{ readonly at: number; readonly callback: () => void }>();
@@ -124,6 +126,7 @@ export class World {
     });
     const replica = new Replica({
       rangeSlots,
+      takeTurn: (cost, request) => this.takeTurn(cost, request),
       partition,
       epoch: 1,
       self,

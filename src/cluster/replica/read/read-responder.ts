@@ -16,12 +16,17 @@ import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
 import { collect, type CollectionsOptions } from './collections.ts';
 import { removeExpired } from './expired-keys.ts';
+import type { LargeValues } from './large-values.ts';
 import { RangeChecks, type RangeChecksOptions } from './range-checks.ts';
 import { RangeReads, type RangeReadsOptions } from './range-reads.ts';
+import { anyCommand } from '../../../core/kv/commands/table.ts';
 
-export type ReadResponderOptions = RangeReadsOptions & RangeChecksOptions & CollectionsOptions;
+export type ReadResponderOptions = RangeReadsOptions &
+  RangeChecksOptions &
+  CollectionsOptions & { readonly largeValues: LargeValues };
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
+const notLeader: ReplicaOutcome = { type: 'not_leader' };
 const moved: ReplicaOutcome = { type: 'moved' };
 
 export class ReadResponder {
@@ -37,11 +42,33 @@ export class ReadResponder {
 
   answer(read: WaitingRead<ReplicaOutcome>): void {
     const { query } = read;
-    if (query.type === 'key') return this.#answerKey(query.key, read);
+    if (query.type === 'key') {
+      if (!this.#options.largeValues.areRead) return this.#answerKey(query.key, read);
+      return this.#inTurn([query.key], read, () => this.#answerKey(query.key, read));
+    }
     if (query.type === 'point') return this.#answerPoint(query, read);
     if (query.type === 'unchanged') return this.checks.answer(query, read);
-    if (query.type === 'collect') return collect(this.#options, query, read);
+    if (query.type === 'collect') {
+      return this.#inTurn(anyCommand.keys(query.share), read, () => collect(this.#options, query, read));
+    }
     this.#ranges.answer(query, read);
+  }
+
+  /** Safety: the read was confirmed, so any later state of a leader that still serves is recent enough. */
+  #inTurn(keys: readonly Uint8Array[], read: WaitingRead<ReplicaOutcome>, serve: () => void): void {
+    const { largeValues, leads, onFailure } = this.#options;
+    const turn = largeValues.takeTurn(keys, read);
+    if (turn === undefined) return serve();
+    turn
+      .then((detail) => {
+        if (!leads()) read.answer(notLeader);
+        else if (detail === undefined) serve();
+        else read.answer({ type: 'overloaded', detail });
+      })
+      .catch((error: unknown) => {
+        onFailure(error);
+        read.answer(notLeader);
+      });
   }
 
   #answerPoint({ ignoresIntents, reportsLocks, keys }: PointQuery, read: WaitingRead<ReplicaOutcome>): void {
@@ -60,12 +87,13 @@ export class ReadResponder {
    * committed after the read began, so the state is recent enough.
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
-    const { state, now, term, range, locks } = this.#options;
+    const { state, now, term, range, locks, largeValues } = this.#options;
     if (!ownsKey(range(), key)) return read.answer(moved);
     if (isRestoring(state.restoreRecord())) return read.answer(restoring);
     if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
     const logTime = now();
     const record = state.get(key);
+    largeValues.noteRead(record);
     if (record === undefined || !isExpired(record, logTime)) {
       return read.answer({ type: 'value', term: term(), record, logTime });
     }

@@ -236,6 +236,7 @@ export class GroupHost {
           onOutrun: (partition, follower, lagBytes) => this.#catchUps.outrun(partition, follower, lagBytes),
         },
         rangeSlots: this.scheduler.ranges,
+        takeTurn: this.scheduler.requests.takeTurn,
         quotas: options.quotas,
         onLeasesDue,
         onTransactionOverdue,

@@ -108,8 +108,13 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     }
   }
 
-  beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<void> | undefined {
-    return this.#readable(partition)?.beforeStaleRead(key, deadlineAt);
+  beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {
+    try {
+      return this.#readable(partition)?.beforeStaleRead(key, deadlineAt);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
   }
 
   appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {

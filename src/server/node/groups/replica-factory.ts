@@ -20,6 +20,7 @@ type SharedOptions = Pick<
   | 'lowDisks'
   | 'catchUps'
   | 'rangeSlots'
+  | 'takeTurn'
   | 'quotas'
   | 'onLeasesDue'
   | 'onTransactionOverdue'
@@ -77,6 +78,7 @@ export class ReplicaFactory {
       // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
       lowDisks: isMetadata ? noLowDisks : lowDisks,
       rangeSlots: shared.rangeSlots,
+      takeTurn: shared.takeTurn,
       quotas: shared.quotas,
       observer: isMetadata ? metadata : undefined,
       pinnedIndex: (id) => {

@@ -138,7 +138,7 @@ export function buildRouting(groups: Groups) {
     clock,
     limits: config.watch,
     quotas,
-    pacing: { takeTurn: (cost) => host.scheduler.requests.takeTurn(cost), isDistant: () => farthestMs(ports) > 0 },
+    pacing: { takeTurn: host.scheduler.requests.takeTurn, isDistant: () => farthestMs(ports) > 0 },
     cluster: () => {
       const { formation } = identity.identity();
       // A node that has prepared a cluster id never bootstraps with another one.

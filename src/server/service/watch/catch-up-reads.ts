@@ -7,6 +7,7 @@ import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
+import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
 import { bytesOfChange } from './buffers.ts';
 import type { ChangeSource, Polled } from './change-source.ts';
 import { ReadBudget } from './read-budget.ts';
@@ -28,8 +29,7 @@ interface SharedPage {
 }
 
 export interface ReadPacing {
-  /** See `RequestQueue.takeTurn`. */
-  readonly takeTurn: (cost: number) => Promise<void> | undefined;
+  readonly takeTurn: TakeTurn;
   /** Whether other nodes are far away. */
   readonly isDistant: () => boolean;
 }

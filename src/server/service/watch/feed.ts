@@ -1,6 +1,7 @@
 /** Polls a partition once for the keys of all watchers of this node, and delivers each change to its watchers. */
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
+import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
@@ -16,6 +17,7 @@ export interface FeedOptions {
   readonly catchUp: CatchUpReads;
   readonly buffers: WatchBuffers;
   readonly clock: Clock;
+  readonly takeTurn: TakeTurn | undefined;
   readonly pollMs: number;
   /** The delay after a read that no replica could serve. */
   readonly retryMs: number;
@@ -24,10 +26,15 @@ export interface FeedOptions {
   readonly onFinished: () => void;
 }
 
+type Changes = Extract<ChangesOutcome, { type: 'changes' }>;
+
 /** Polls of the leader are short, because the local replica is not read while a frozen leader holds one open. */
 const leaderPollMs = 500;
 /** Narrowing the filter visits every watcher, so it waits this long for more of them to leave. */
 const narrowAfterMs = 1000;
+/** In the units of the scheduler: the cost of the events of one watcher, and the least that takes turns. */
+const eventsPerCost = 8;
+const pacedCostMin = 128;
 
 export class Feed {
   readonly #options: FeedOptions;
@@ -139,6 +146,7 @@ export class Feed {
         waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
         distrustLocal: fromLeader || this.#distrustLocal,
       });
+      if (found.type === 'changes' && this.#isLarge(found)) await this.#deliverInTurns(found, filter);
       if (found.type === 'changes') this.#deliver(found, filter);
       if (found.type === 'too_old' && after === this.#position) this.#onHistoryLost(found.detail);
       if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
@@ -155,11 +163,44 @@ export class Feed {
     this.#filter.narrow(this.#watchers, this.#position.index);
   }
 
+  #isLarge(found: Changes): boolean {
+    return found.entries.length > 0 && this.#watchers.size * deliveryCost(found) >= pacedCostMin;
+  }
+
+  /**
+   * Delivers a page to the watchers that it serves, over several turns of the event loop. `#deliver` must follow, and
+   * finds those watchers done.
+   *
+   * Safety: this only moves watchers ahead of the feed, by changes that are complete for their keys. The feed's position
+   * stays, so a watcher that joins meanwhile skips nothing. A page with a split is left to `#deliver`.
+   */
+  async #deliverInTurns(found: Changes, filter: Filter): Promise<void> {
+    const { partition, buffers, takeTurn } = this.#options;
+    const unserved = this.#filter.accept(filter);
+    if (unserved === undefined || this.#hasSplit(found)) return;
+    const served = new Set(this.#index.candidatesFor(found.entries));
+    for (const watcher of unserved) served.delete(watcher);
+    const cost = deliveryCost(found);
+    for (const watcher of served) {
+      // Another poll may have delivered the same page meanwhile.
+      if (watcher.at(partition).index >= found.through.index) continue;
+      const turn = takeTurn?.(cost);
+      if (turn !== undefined) await turn;
+      if (this.#isOver(watcher) || watcher.isBehind(partition)) continue;
+      if (!watcher.deliver(partition, found.entries, found.through, buffers)) void this.#catchUp(watcher);
+    }
+  }
+
+  #hasSplit({ lineage }: Changes): boolean {
+    return lineage?.children.some(({ index }) => index > this.#position.index) === true;
+  }
+
   /**
    * Safety: the position advances last. A watcher that the poll did not serve, or whose buffer is full, leaves the feed
    * first, and so skips nothing.
    */
-  #deliver({ entries, through, lineage }: Extract<ChangesOutcome, { type: 'changes' }>, filter: Filter): void {
+  #deliver(found: Changes, filter: Filter): void {
+    const { entries, through, lineage } = found;
     const { partition, buffers } = this.#options;
     const unserved = this.#filter.accept(filter);
     if (unserved === undefined || through.index <= this.#position.index) return;
@@ -168,7 +209,7 @@ export class Feed {
       if (watcher.ended || watcher.isBehind(partition)) continue;
       if (!watcher.deliver(partition, entries, through, buffers)) void this.#catchUp(watcher);
     }
-    const hasSplit = lineage?.children.some(({ index }) => index > this.#position.index) === true;
+    const hasSplit = this.#hasSplit(found);
     this.#position = through;
     for (const watcher of hasSplit ? [...this.#watchers] : []) watcher.followChildren(partition, lineage);
   }
@@ -219,8 +260,10 @@ export class Feed {
 
   /** A function of its own, so that the page is not retained while the watcher waits. */
   async #catchUpOnePage(watcher: Watcher, distrustLocal: boolean): Promise<'read' | 'empty' | 'failed'> {
-    const { partition, catchUp, buffers, clock } = this.#options;
+    const { partition, catchUp, buffers, clock, takeTurn } = this.#options;
     const found = await catchUp.read(partition, watcher.at(partition), watcher.keys, distrustLocal);
+    // Thousands of watchers may share the page.
+    if (found.type === 'changes' && found.entries.length > 0) await takeTurn?.(deliveryCost(found));
     if (this.#isOver(watcher)) return 'read';
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes') return 'failed';
@@ -249,4 +292,9 @@ export class Feed {
     this.#goal = undefined;
     for (const resolve of this.#reached.splice(0)) resolve();
   }
+}
+
+/** For one watcher, if all the changes concern it. */
+function deliveryCost({ entries }: Changes): number {
+  return 1 + Math.floor(entries.reduce((sum, { changes }) => sum + changes.length, 0) / eventsPerCost);
 }

@@ -277,6 +277,7 @@ export class WatchHub {
         retryMs: limits.retryMs,
         catchUp: this.#catchUp,
         buffers: this.#buffers,
+        takeTurn: this.#options.pacing?.takeTurn,
         nextFilterVersion: () => (this.#filterVersion += 1),
         onFinished: () => this.#feeds.delete(partition),
       },

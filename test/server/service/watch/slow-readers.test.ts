@@ -7,6 +7,7 @@ import { WatchHub, type WatchOutcome } from '../../../../src/server/service/watc
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import type { PartitionMap } from '../../../../src/cluster/map/partition-map.ts';
 import type { ChangePoint } from '../../../../src/cluster/replica/change-log.ts';
+import type { TakeTurn } from '../../../../src/cluster/scheduler/request-queue.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
@@ -32,7 +33,7 @@ class World {
   #asking = 0;
   #drained: (() => void)[] = [];
 
-  constructor(partitions: number) {
+  constructor(partitions: number, takeTurn: TakeTurn = () => undefined) {
     this.partitions = Array.from({ length: partitions }, (_, at) => (at + 1) as PartitionId);
     const map = { partitions: this.partitions.map((id) => ({ id })) } as unknown as PartitionMap;
     const source = { read: this.#poll.bind(this), poll: this.#poll.bind(this) } as unknown as ChangeSource;
@@ -42,6 +43,7 @@ class World {
       clock: this.clock,
       limits,
       cluster: () => 7,
+      pacing: { takeTurn, isDistant: () => false },
       point: (partition) => {
         const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
         return Promise.resolve({ type: 'point', origin, point: { incarnation, index: this.head } });
@@ -156,4 +158,27 @@ test('a cursor within an entry that does not exist yet is refused, because it wo
   expect((await world.watch(at(11))).type).toBe('bad_cursor');
   expect((await world.watch(at(9, 1))).type).toBe('watching');
   expect((await world.watch(at(10))).type).toBe('watching');
+});
+
+test('a change reaches hundreds of watchers in turns, and also one that joins meanwhile', async () => {
+  let [steps, giveTurn] = [0, (): void => undefined];
+  const world = new World(1, () =>
+    ++steps === 101 ? new Promise((resolve) => (giveTurn = () => resolve(undefined))) : undefined,
+  );
+  // The readers take every event at once.
+  Object.defineProperty(world, 'queued', { get: () => 0, set: () => undefined });
+  for (let count = 0; count < 300; count += 1) await world.watch(undefined);
+  const events = () => world.told.filter((told) => told === '1@11').length;
+  const run = async (): Promise<void> => {
+    for (let waits = 0; waits < 3; waits += 1) await world.clock.advance(limits.pollMs / 2);
+    await settle();
+  };
+  steps = 0;
+  world.head = 11;
+  for (let ms = 0; ms <= 2 * limits.pollMs && steps < 101; ms += 50) await world.clock.advance(50);
+  expect(events()).toBe(100);
+  await world.watch(at(10));
+  giveTurn();
+  await run();
+  expect(events()).toBe(301);
 });
