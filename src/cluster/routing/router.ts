@@ -46,6 +46,8 @@ import {
 } from './requests.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import { nodeAccount } from '../scheduler/account.ts';
+import { queuedForwardBytesMin, type ForwardQueue } from '../scheduler/forward-queue.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
 export type RouterLimits = Pick<
@@ -63,6 +65,8 @@ export interface RouterPorts extends LeaderSources {
   readonly replicas: RoutedReplicas & Pick<StampedReplicas, 'read'>;
   readonly clock: Clock;
   readonly limits: RouterLimits;
+  /** Without it, large writes are forwarded at once. */
+  readonly forwards?: Pick<ForwardQueue, 'take'>;
   /** This node's current term stamp. */
   readonly termStamp: () => number;
   /** See `LiveMap.learnSplits`. */
@@ -288,7 +292,22 @@ export class Router {
     return 'wait';
   }
 
-  async #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
+  #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
+    const { request, options, partition } = state;
+    const { forwards } = this.#ports;
+    if (request.type !== 'write' || request.body.length < queuedForwardBytesMin || forwards === undefined) {
+      return this.#send(state, hint, isDetour);
+    }
+    return forwards.take(options.account ?? nodeAccount, request.body.length, options.deadlineAt).then(async (end) => {
+      // Safety: a write is forwarded only while no attempt of it may be applied.
+      if (typeof end === 'string') return { type: 'overloaded', partition: partition.id, detail: end, retryAfterMs: 0 };
+      const next = await this.#send(state, hint, isDetour);
+      end(typeof next !== 'string' && next.type === 'done');
+      return next;
+    });
+  }
+
+  async #send(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
     const { request, options } = state;
     const { clock, transport, replicas } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());

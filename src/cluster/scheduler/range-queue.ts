@@ -79,10 +79,6 @@ export class RangeQueue {
     });
   }
 
-  get waiting(): number {
-    return this.#queue.size;
-  }
-
   /** Returns a slot if the read may start now. If not, call `wait`. */
   maybeTake({ account, keys }: RangeRead): RangeSlot | undefined {
     const cost = this.#costOf(keys);

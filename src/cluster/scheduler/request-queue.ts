@@ -7,6 +7,7 @@ import type { LimitsConfig } from '../../config/config.ts';
 import { nodeAccount, type Account } from './account.ts';
 import type { LoopLag } from './loop-lag.ts';
 import type { Pace } from './pace.ts';
+import type { RangeQueue } from './range-queue.ts';
 import { Shares } from './shares.ts';
 import { StepQueue, type QueueReadings, type Step } from './step-queue.ts';
 
@@ -16,8 +17,7 @@ export interface RequestQueueOptions {
   readonly limits: Pick<LimitsConfig, 'requestsMax' | 'loopLagMsMax'>;
   /** Set if the operator has changed `limits.loopLagMsMax`. */
   readonly lag: Pick<LoopLag, 'lastingMs'> | undefined;
-  /** The reads that wait for storage. */
-  readonly waitingReads: () => number;
+  readonly reads: Pick<RangeQueue, 'readings'>;
   readonly wake: () => void;
 }
 
@@ -51,11 +51,11 @@ const heavyRequestsMin = 48;
 /** The longest wait of work without a deadline, which then runs out of turn. */
 const ownWaitMsMax = 10_000;
 /**
- * While more reads than this wait for storage, only one request that needs some starts in each interval. So a flood of
- * scans waits before it holds any memory, and those that start also finish in time.
+ * While more reads than this wait for storage, requests that need some start no more often than the oldest read has
+ * waited. So a flood of scans waits before it holds any memory, and those that start also finish in time.
  */
 const waitingReadsMax = 8;
-const rangeIntervalMs = 100;
+const rangeIntervalMsMin = 100;
 
 export class RequestQueue {
   readonly #options: RequestQueueOptions;
@@ -145,9 +145,10 @@ export class RequestQueue {
   }
 
   #mayReadRanges(): boolean {
-    const { waitingReads, clock, pace } = this.#options;
-    if (waitingReads() <= waitingReadsMax * pace.factor) return true;
-    return clock.monotonicMs() >= this.#rangeStartedAt + rangeIntervalMs;
+    const { reads, clock, pace } = this.#options;
+    const { waiting, longestWaitMs } = reads.readings();
+    if (waiting <= waitingReadsMax * pace.factor) return true;
+    return clock.monotonicMs() >= this.#rangeStartedAt + Math.max(rangeIntervalMsMin, longestWaitMs);
   }
 
   /** In a crowd of callers with a few requests each, all have an equal share, and none is the cause. */

@@ -1,9 +1,10 @@
 /**
  * Decides when work starts on a node, so that one heavy caller can neither delay the others much nor cause an election.
- * Work waits at three points, each for one resource:
+ * Work waits at four points, each for one resource:
  *
  * - `requests`: a client's request, for time in the event loop
  * - `ranges`: a read from storage, for a pool thread
+ * - `forwards`: a large write, for the link to its leader
  * - `writes`: a write at its leader, for the disks and the links
  *
  * Raft messages, renewals of leases, health checks and the steps that unlock keys pass none of them. Safety: the
@@ -12,6 +13,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import { defaults, type Config } from '../../config/config.ts';
+import { ForwardQueue } from './forward-queue.ts';
 import { LoopLag } from './loop-lag.ts';
 import { Pace } from './pace.ts';
 import { RangeQueue } from './range-queue.ts';
@@ -32,12 +34,12 @@ export interface SchedulerOptions {
   readonly pendingBytes: () => number;
   /** See `cluster/map/distance.ts`. */
   readonly farthestMs: () => number;
-  /** Asks for a call of `writes.turn` just before the replicas next run, so that they propose its writes at once. */
+  /** Asks for a call of `turnWrites` just before the replicas next run, so that they propose its writes at once. */
   readonly wakeWrites: () => void;
 }
 
 export type SchedulerReadings = Readonly<
-  Record<'requests' | 'range_requests' | 'range_reads' | 'writes', QueueReadings>
+  Record<'requests' | 'range_requests' | 'range_reads' | 'forwards' | 'writes', QueueReadings>
 >;
 
 /** Above this share of `storage.pendingBytesMax`, only light writes start. */
@@ -48,6 +50,7 @@ const acceptingMsMax = 100;
 export class Scheduler {
   readonly requests: RequestQueue;
   readonly ranges: RangeQueue;
+  readonly forwards: ForwardQueue;
   readonly writes: WriteQueue;
   readonly #schedule: SchedulerOptions['schedule'];
   readonly #lag: LoopLag | undefined;
@@ -72,9 +75,10 @@ export class Scheduler {
       pace,
       limits,
       lag: this.#lag,
-      waitingReads: () => this.ranges.waiting,
+      reads: this.ranges,
       wake,
     });
+    this.forwards = new ForwardQueue({ clock, pace, farthestMs });
     this.writes = new WriteQueue({ clock, pace, limits, admission, isStateLagging, farthestMs, wake: wakeWrites });
   }
 
@@ -87,8 +91,19 @@ export class Scheduler {
     this.#wake();
   }
 
+  /** Call it before the replicas run, and at least once per tick. */
+  turnWrites(): void {
+    this.forwards.turn();
+    this.writes.turn();
+  }
+
   readings(): SchedulerReadings {
-    return { ...this.requests.readings(), range_reads: this.ranges.readings(), writes: this.writes.readings() };
+    return {
+      ...this.requests.readings(),
+      range_reads: this.ranges.readings(),
+      forwards: this.forwards.readings(),
+      writes: this.writes.readings(),
+    };
   }
 
   /** Refuses the waiting writes. Requests and reads still start, and then learn that the node has stopped. */

@@ -13,7 +13,7 @@ import type { Pace } from './pace.ts';
 import { Shares } from './shares.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
 import type { WriteAdmission } from './write-admission.ts';
-import { WriteWindow, type WindowPlace } from './write-window.ts';
+import { lastStartOf, WriteWindow, type WindowPlace } from './write-window.ts';
 
 export interface WriteQueueOptions {
   readonly clock: Clock;
@@ -52,8 +52,6 @@ const quantum = 64;
 const lightCostMax = 16;
 /** The memory of a request apart from its body: connection state, closures and headers. */
 const bytesPerWrite = 1024;
-/** A write that has waited keeps half of its time for its commit, or this much. */
-const commitMsMax = 1000;
 
 export class WriteQueue {
   readonly #options: WriteQueueOptions;
@@ -95,10 +93,10 @@ export class WriteQueue {
       return write.start(this.#admit(account, cost));
     }
     const { clock, limits } = this.#options;
-    const leftMs = write.deadlineAt - clock.monotonicMs();
-    const cannotWait = this.#isStalled && leftMs <= limits.stallWaitMs;
+    const nowMs = clock.monotonicMs();
+    const cannotWait = this.#isStalled && write.deadlineAt - nowMs <= limits.stallWaitMs;
     const reason = cannotWait ? this.#explain(account) : this.refusal(account);
-    if (reason === undefined) return this.#wait(write, cost, write.deadlineAt - Math.min(commitMsMax, leftMs / 2));
+    if (reason === undefined) return this.#wait(write, cost, lastStartOf(nowMs, write.deadlineAt));
     this.#queue.countRefusal();
     write.refuse(reason);
   }

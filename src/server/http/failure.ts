@@ -45,3 +45,13 @@ export function refusalFailure({ code, detail, retryAfterS = 1 }: Refusal): Fail
   const isTemporary = temporaryCodes.includes(code);
   return failure(code, detail, isTemporary ? { headers: ['Retry-After', String(retryAfterS)] } : undefined);
 }
+
+/** `reason` comes from the scheduler. */
+export function busy(reason: string): Failure {
+  const detail = `This node is busy: ${reason}. Retry later, or send fewer requests at once.`;
+  return failure('overloaded', detail, { headers: ['Retry-After', '1'] });
+}
+
+export function closedWhileWaiting(): Failure {
+  return busy('the connection was closed while the request waited');
+}

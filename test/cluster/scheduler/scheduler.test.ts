@@ -203,5 +203,26 @@ describe('range reads', () => {
     slots.pop()?.release(100);
     turn();
     expect(started).toEqual(['heavy', 'light', 'heavy']);
+    // The reads have now waited for longer than the time since that start.
+    await clock.advance(300);
+    slots.pop()?.release(100);
+    turn();
+    expect(started.length).toBe(3);
   });
+});
+
+test('large writes are forwarded a few at a time, also if their leader never responds', async () => {
+  const { scheduler, clock } = node();
+  const places: unknown[] = [];
+  for (let count = 0; count < 40; count += 1) {
+    void scheduler.forwards.take(heavy, 1_000_000, clock.monotonicMs() + 3000).then((place) => places.push(place));
+  }
+  await settle();
+  expect(places.length).toBe(9);
+  await clock.advance(1000);
+  scheduler.turnWrites();
+  await settle();
+  expect(places.length).toBe(18);
+  await clock.advance(1000);
+  expect(places.at(-1)).toMatch(/^too many large writes wait to be forwarded, and this caller has used its share/);
 });

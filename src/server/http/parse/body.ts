@@ -1,6 +1,7 @@
 /** Reads a request body into memory, up to a limit. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Exchange } from '../server/exchange.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
+import { closedWhileWaiting, failure, refusalFailure, type Failure } from '../failure.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 
 /** `aborted`: the client disconnected before the body was complete. */
@@ -31,7 +32,16 @@ export function readBody(
   const refusal = checkDeclaredBody(exchange, bytesMax);
   if (refusal !== undefined) return refusal;
   exchange.sendContinue();
-  return collect(exchange, bytesMax, memory, weight);
+  const collecting = collect(exchange, bytesMax, memory, weight);
+  return !exchange.hasWaitedLong ? collecting : collecting.then((body) => unlessAbandoned(exchange, body));
+}
+
+/** The end of a connection follows its body, so it could not be seen while the request waited in the scheduler. */
+async function unlessAbandoned(exchange: Exchange, body: BodyResult): Promise<BodyResult> {
+  // The second turn has polled the socket again.
+  await nextTurn();
+  await nextTurn();
+  return body.type === 'body' && exchange.isAbandoned ? closedWhileWaiting() : body;
 }
 
 /** Refuses a body on its headers alone. */

@@ -3,6 +3,7 @@ import { binaryPageType, encodeBinaryPage, type BinaryItem } from '../../../api/
 import { formatETag } from '../../../api/etag.ts';
 import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
+import { costOfKeys } from '../../../cluster/scheduler/range-queue.ts';
 import type { ScanEvent } from '../../service/scan/delivery.ts';
 import { formatMark } from '../../service/scan/mark.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
@@ -52,6 +53,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
+  if (page.items.length >= pacedItemsMin) await encodingTurn(request, exchange, page.items.length);
   const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
@@ -63,6 +65,14 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const listed = items.map((item) => binaryItem(request, call, item));
   sent.push('Content-Type', binaryPageType, 'Cache-Control', 'no-store');
   return exchange.respond(200, sent, encodeBinaryPage(fields, listed));
+}
+
+/** About the items in one write of a stream. */
+const pacedItemsMin = 256;
+
+/** Concurrent scans get their pages at about the same time, and must not all encode them in one turn. */
+function encodingTurn({ scheduler }: HttpContext, { account }: Exchange, items: number): Promise<unknown> | undefined {
+  return scheduler.requests.takeTurn(costOfKeys(items), { account });
 }
 
 /** Lines are buffered up to this length before they are sent. */
@@ -99,6 +109,7 @@ async function streamLines(
         if (text.length < writeCharacters) continue;
         await stream.write(text);
         text = '';
+        await encodingTurn(context, exchange, pacedItemsMin);
       }
     }
   } catch (error) {

@@ -35,6 +35,8 @@ export interface ExchangeHost {
   detached(exchange: Exchange): void;
 }
 
+const halfClosedWaitMsMax = 1000;
+
 export class Exchange {
   readonly request: RequestHead;
   readonly connection: Connection;
@@ -158,6 +160,15 @@ export class Exchange {
     assert(!this.detached && !this.#finished, 'an exchange is detached once, while it is open');
     this.detached = true;
     this.#host.detached(this);
+  }
+
+  get hasWaitedLong(): boolean {
+    return this.waitedMs >= halfClosedWaitMsMax;
+  }
+
+  /** A client that has closed its side may still read, but one that has also waited long has presumably left. */
+  get isAbandoned(): boolean {
+    return this.hasWaitedLong && this.connection.socket.readableEnded;
   }
 
   get isFinished(): boolean {

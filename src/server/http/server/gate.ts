@@ -4,7 +4,7 @@ import type { HttpContext } from '../http-context.ts';
 import type { RequestHead } from './carrier.ts';
 import { isCrossSite } from './cross-site.ts';
 import type { Exchange } from './exchange.ts';
-import { failure, type Failure } from '../failure.ts';
+import { busy, failure, type Failure } from '../failure.ts';
 import { cursorInUrl } from '../watch-resume.ts';
 
 const monitoringUrl = /^\/(?:livez|readyz|metrics)\/?(?:\?|$)/;
@@ -22,11 +22,6 @@ export function isRenewal({ method, url = '' }: RequestHead): boolean {
 /** Sheds load on arrival. */
 export function checkAdmission(context: HttpContext, exchange: Exchange, isDraining: boolean): Failure | undefined {
   return isMonitoring(exchange.request) ? undefined : checkLoad(context, exchange, isDraining);
-}
-
-/** `reason` comes from the scheduler. */
-export function busy(reason: string): Failure {
-  return overloaded(`This node is busy: ${reason}. Retry later, or send fewer requests at once.`);
 }
 
 function checkLoad(

@@ -158,7 +158,7 @@ export class GroupHost {
     this.#leaderships = new OwnLeaderships({ ...options, replicas: this.replicas, peers, fitness });
 
     // Turns and ticks.
-    const onTurn = (): void => this.scheduler.writes.turn();
+    const onTurn = (): void => this.scheduler.turnWrites();
     this.#loop = new DriveLoop({ transport, storage, schedule, onTurn, contain, onFailure });
     const termStamps: TermStamps = new TermStamps({
       incarnation,

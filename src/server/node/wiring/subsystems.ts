@@ -125,7 +125,8 @@ export function buildRouting(groups: Groups) {
     replication.isAway(peer) && !reachable.linked(peer) ? replication.detoursTo(peer)[0] : undefined;
   const ports = { nodeId, map, hints, replicas, transport: reachable, detourTo, clock, limits: config.limits };
   const termStamp = (): number => host.termStamp;
-  const router = new Router({ ...ports, termStamp, learnSplits: (children) => map.learnSplits(children) });
+  const { forwards } = host.scheduler;
+  const router = new Router({ ...ports, termStamp, forwards, learnSplits: (children) => map.learnSplits(children) });
   const { frameBytesMax } = config.transport;
   const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp });
   const changePorts = { ...ports, limits: config.watch, local: sharingPages(host.replicas) };

@@ -87,12 +87,13 @@ describe.each([true, false])('a request that must wait, with the fast path %s', 
     expect([front.node.seen, front.scheduler.requests.inFlight]).toEqual([[], 0]);
   });
 
-  test('is dropped if its client has left', async () => {
+  test.each([1, 300_000])('is dropped if its client has left after sending %i bytes', async (bytes) => {
     const { front, time, waiting } = await busyNode();
     const socket = connect(Number(new URL(front.baseUrl).port), '127.0.0.1').resume();
-    socket.write('PUT /v1/kv/a HTTP/1.1\r\nHost: n\r\nContent-Length: 1\r\n\r\nx');
+    socket.write(`PUT /v1/kv/a HTTP/1.1\r\nHost: n\r\nContent-Length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`);
     const step = await waiting();
-    await once(socket.end(), 'finish');
+    socket.end();
+    if (bytes === 1) await once(socket, 'finish');
     // The node has read the end of that connection once it has served a later one.
     await send(front.baseUrl, { method: 'GET', path: '/livez' });
     time.nowMs = 1000;
