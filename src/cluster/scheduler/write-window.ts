@@ -24,12 +24,13 @@ const fastestRise = 1.25;
 /** A write stops counting after one or two periods, because a partition without a quorum must not block the others. */
 const periodMs = 500;
 
-/** A write that has waited keeps half of its time for its commit, or this much. */
-const commitMsMax = 1000;
+/** A write that has waited keeps this share of its time for its commit, up to this long. */
+const commitShare = 1 / 8;
+const commitMsMax = 500;
 
 /** The latest time at which a write that arrives now is still started. */
 export function lastStartOf(nowMs: number, deadlineAt: number): number {
-  return deadlineAt - Math.min(commitMsMax, (deadlineAt - nowMs) / 2);
+  return deadlineAt - Math.min(commitMsMax, (deadlineAt - nowMs) * commitShare);
 }
 
 export class WriteWindow {

@@ -223,6 +223,6 @@ test('large writes are forwarded a few at a time, also if their leader never res
   scheduler.turnWrites();
   await settle();
   expect(places.length).toBe(18);
-  await clock.advance(1000);
+  await clock.advance(2000);
   expect(places.at(-1)).toMatch(/^too many large writes wait to be forwarded, and this caller has used its share/);
 });

@@ -95,7 +95,7 @@ describe('the window', () => {
 
   test('refuses a write whose time is nearly over, instead of starting it', () => {
     come(4, megabyte);
-    at = deadlineMs - 999;
+    at = deadlineMs - 499;
     answer(3);
     turn();
     expect(fates.at(-1)).toMatch(/^too many writes are waiting to be replicated, and this caller has used its share/);

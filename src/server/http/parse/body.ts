@@ -3,10 +3,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Exchange } from '../server/exchange.ts';
 import { closedWhileWaiting, failure, refusalFailure, type Failure } from '../failure.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
+import { costOfBody } from '../server/request-work.ts';
 
 /** `aborted`: the client disconnected before the body was complete. */
 export type BodyResult = { readonly type: 'body'; readonly bytes: Buffer } | { readonly type: 'aborted' } | Failure;
 
+const pacedCostMin = 64;
 const empty: BodyResult = { type: 'body', bytes: Buffer.alloc(0) };
 
 /**
@@ -32,16 +34,20 @@ export function readBody(
   const refusal = checkDeclaredBody(exchange, bytesMax);
   if (refusal !== undefined) return refusal;
   exchange.sendContinue();
-  const collecting = collect(exchange, bytesMax, memory, weight);
-  return !exchange.hasWaitedLong ? collecting : collecting.then((body) => unlessAbandoned(exchange, body));
+  return collect(exchange, bytesMax, memory, weight).then((read) =>
+    read.type === 'body' ? inTurn(exchange, read, costOfBody(read.bytes.length, weight > 1)) : read,
+  );
 }
 
-/** The end of a connection follows its body, so it could not be seen while the request waited in the scheduler. */
-async function unlessAbandoned(exchange: Exchange, body: BodyResult): Promise<BodyResult> {
-  // The second turn has polled the socket again.
+/** The bodies of requests that started in different turns can all be complete in one. */
+async function inTurn(exchange: Exchange, body: BodyResult, cost: number): Promise<BodyResult> {
+  if (cost >= pacedCostMin) await exchange.takeTurn(cost);
+  if (!exchange.hasWaitedLong) return body;
+  // The end of a connection follows its body, so it could not be seen while the request waited. The second turn has
+  // polled the socket again.
   await nextTurn();
   await nextTurn();
-  return body.type === 'body' && exchange.isAbandoned ? closedWhileWaiting() : body;
+  return exchange.isAbandoned ? closedWhileWaiting() : body;
 }
 
 /** Refuses a body on its headers alone. */

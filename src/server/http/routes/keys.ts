@@ -53,7 +53,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
-  if (page.items.length >= pacedItemsMin) await encodingTurn(request, exchange, page.items.length);
+  if (page.items.length >= pacedItemsMin) await exchange.takeTurn(costOfKeys(page.items.length));
   const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
@@ -67,13 +67,11 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   return exchange.respond(200, sent, encodeBinaryPage(fields, listed));
 }
 
-/** About the items in one write of a stream. */
+/**
+ * Concurrent scans get their pages at about the same time, and must not all encode them in one turn. This is about the
+ * number of items in one write of a stream.
+ */
 const pacedItemsMin = 256;
-
-/** Concurrent scans get their pages at about the same time, and must not all encode them in one turn. */
-function encodingTurn({ scheduler }: HttpContext, { account }: Exchange, items: number): Promise<unknown> | undefined {
-  return scheduler.requests.takeTurn(costOfKeys(items), { account });
-}
 
 /** Lines are buffered up to this length before they are sent. */
 const writeCharacters = 64 * 1024;
@@ -109,7 +107,7 @@ async function streamLines(
         if (text.length < writeCharacters) continue;
         await stream.write(text);
         text = '';
-        await encodingTurn(context, exchange, pacedItemsMin);
+        await exchange.takeTurn(costOfKeys(pacedItemsMin));
       }
     }
   } catch (error) {

@@ -5,6 +5,7 @@
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
+import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
@@ -24,6 +25,7 @@ export interface ExchangeHost {
   /** A stream's connection is closed if the client reads nothing for this long. */
   readonly streamStallTimeoutMs: number;
   readonly corsOrigins: readonly string[];
+  readonly takeTurn: TakeTurn;
   clusterId(): string | undefined;
   draining(): boolean;
   newRequestId(): string;
@@ -160,6 +162,11 @@ export class Exchange {
     assert(!this.detached && !this.#finished, 'an exchange is detached once, while it is open');
     this.detached = true;
     this.#host.detached(this);
+  }
+
+  /** Waits in the scheduler before a costly step. The step runs even if its turn does not come. */
+  takeTurn(cost: number): Promise<unknown> | undefined {
+    return this.#host.takeTurn(cost, { account: this.account });
   }
 
   get hasWaitedLong(): boolean {

@@ -27,16 +27,21 @@ export function workOf(request: RequestHead, limits: Pick<LimitsConfig, 'scanKey
   const url = originForm(request.url ?? '');
   const bytes = headers['transfer-encoding'] === undefined ? Number(headers['content-length'] ?? 0) : undeclaredBytes;
   if (url.startsWith('/v1/kv/') || url.startsWith('/v1/kv64/')) {
-    return bytes < valueBytesPerCost ? singleKey : withBody(bytes, valueBytesPerCost);
+    return bytes < valueBytesPerCost ? singleKey : withBody(bytes, false);
   }
   if (method === 'DELETE' && url.startsWith('/v1/leases/')) return revoke;
   if (fanOutPath.test(url)) return listingWatch.test(url) ? wholeRange : fanOut;
-  if (method === 'POST' || !rangePath.test(url)) return withBody(bytes, jsonBytesPerCost);
+  if (method === 'POST' || !rangePath.test(url)) return withBody(bytes, true);
   if (method === 'DELETE' || !url.startsWith('/v1/kv') || headers.accept?.includes('ndjson') === true)
     return wholeRange;
   return { cost: costOfKeys(Number(limitParameter.exec(url)?.[1] ?? limits.scanKeysDefault)), readsRanges: true };
 }
 
-function withBody(bytes: number, bytesPerCost: number): RequestWork {
-  return { cost: 2 + Math.floor(bytes / bytesPerCost), readsRanges: false };
+/** `isJson`: the body is parsed, and not just stored. */
+export function costOfBody(bytes: number, isJson: boolean): number {
+  return Math.floor(bytes / (isJson ? jsonBytesPerCost : valueBytesPerCost));
+}
+
+function withBody(bytes: number, isJson: boolean): RequestWork {
+  return { cost: 2 + costOfBody(bytes, isJson), readsRanges: false };
 }

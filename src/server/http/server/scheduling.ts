@@ -31,8 +31,8 @@ export function maybeStartNow(context: HttpContext, exchange: Exchange, start: (
   return false;
 }
 
-/** A request keeps half of the timeout that its client has set, and half of the time for sending its body. */
+/** A request keeps a quarter of the timeout that its client has set, and half of the time for sending its body. */
 function waitMsMax(exchange: Exchange, limits: LimitsConfig): number {
   const timeoutMs = parseClientTimeout(exchange, limits);
-  return Math.min(typeof timeoutMs === 'number' ? timeoutMs : Infinity, limits.receiveTimeoutMs) / 2;
+  return Math.min(typeof timeoutMs === 'number' ? 0.75 * timeoutMs : Infinity, limits.receiveTimeoutMs / 2);
 }

@@ -173,6 +173,10 @@ class Listener implements ExchangeHost {
     return this.#connections.get(socket)?.direct ?? { maybeServe: () => false };
   }
 
+  get takeTurn(): ExchangeHost['takeTurn'] {
+    return this.#context.scheduler.requests.takeTurn;
+  }
+
   clusterId(): string | undefined {
     return this.#context.admin.clusterId();
   }

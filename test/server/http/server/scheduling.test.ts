@@ -69,7 +69,7 @@ describe.each([true, false])('a request that must wait, with the fast path %s', 
     const headers = { 'Flotilla-Timeout-Ms': '4000', 'Flotilla-Client': 'app' };
     const answer = send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', headers, body: 'x' });
     const step = await waiting();
-    expect(step.giveUpAt).toBe(2000);
+    expect(step.giveUpAt).toBe(3000);
     time.nowMs = 1500;
     step.start();
     expect((await answer).status).toBe(201);
@@ -101,4 +101,17 @@ describe.each([true, false])('a request that must wait, with the fast path %s', 
     await once(socket, 'close');
     expect([front.node.seen, front.scheduler.requests.inFlight]).toEqual([[], 0]);
   });
+});
+
+test('a large body takes a turn after it has arrived, before it is parsed', async () => {
+  const front = await startFront();
+  onTestFinished(() => front.close());
+  const turns: (() => void)[] = [];
+  const takeTurn = () => new Promise<undefined>((resolve) => turns.push(() => resolve(undefined)));
+  Object.assign(front.scheduler.requests, { takeTurn });
+  const answer = send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', body: 'x'.repeat(300_000) });
+  const giveTurn = await vi.waitUntil(() => turns.shift(), 10_000);
+  expect(front.node.seen).toEqual([]);
+  giveTurn();
+  expect((await answer).status).toBe(201);
 });
