@@ -26,7 +26,7 @@ export function neighboursHeadline({ neighbours: { runs } }) {
   const pairs = pairsOf(runs).filter(({ own }) => own.load !== 'quiet');
   const worst = (side) => figure(Math.max(...pairs.map((pair) => pair[side].neighbour.p99Ms)));
   return (
-    `Beside the worst of ${pairs.length} [heavy loads](docs/reference/benchmarks.md), a light client's ` +
+    `Beside the worst of ${pairs.length} [heavy loads](docs/reference/benchmarks.md#beside-a-heavy-client), a light client's ` +
     `p99 is ${worst('own')} ms. On etcd it is ${worst('etcd')} ms.`
   );
 }
