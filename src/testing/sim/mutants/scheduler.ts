@@ -25,7 +25,7 @@ export const schedulerMutants = {
         replace: `$&
           const send = subsystems.transport.request.bind(subsystems.transport);
           subsystems.transport.request = async (to, kind, payload, ...rest) => {
-            if (payload?.account === undefined || payload.type === 'write') return send(to, kind, payload, ...rest);
+            if (!payload?.account || ['read', 'write'].includes(payload.type)) return send(to, kind, payload, ...rest);
             const read = { account: nodeAccount, keys: 1000, giveUpAt: clock.monotonicMs() + 60_000 };
             const slot = scheduler.ranges.maybeTake(read) ?? (await scheduler.ranges.wait(read));
             return send(to, kind, payload, ...rest).finally(() => slot.release?.(read.keys));
