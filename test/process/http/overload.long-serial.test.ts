@@ -62,13 +62,13 @@ test('writes that would wait too long for the disk are refused, and nothing else
   for (const { answer } of refused) {
     const problem = answer.json() as Problem;
     expect(problem).toMatchObject({ code: 'overloaded', outcome: 'not_applied' });
-    const told = /^(\d+) writes are waiting for this node's disk, which takes ([\d.]+) ms per write$/.exec(
-      problem.detail,
-    );
+    const [cause = '', share] = problem.detail.split(', and ');
+    expect(share).toMatch(/^this caller has used its share: it has \d+ of this node's \d+ writes$/);
+    const told = /^(\d+) writes are waiting for this node's disk, which takes ([\d.]+) ms per write$/.exec(cause);
     const [, writes, ms] = told ?? [];
     // The first writes may have been refused because the disk appeared stalled.
     const seconds = told === null ? 1 : Math.max(1, Math.ceil((Number(writes) * Number(ms)) / 1000));
-    if (told === null) expect(problem.detail).toMatch(/^\d+ writes are waiting for this node's disk, which stalled$/);
+    if (told === null) expect(cause).toMatch(/^\d+ writes are waiting for this node's disk, which stalled$/);
     expect(answer.headers['retry-after']).toBe(String(seconds));
   }
   expect(new Set(reads)).toEqual(new Set([200]));
