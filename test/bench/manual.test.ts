@@ -24,7 +24,9 @@ test('no figure or version is missing', () => {
 
 test('every saved result is shown, and no table of figures is written by hand', () => {
   const shown = pages.flatMap((page) => [...page.matchAll(generatedPart)].map(([, name]) => name));
-  expect(shown.toSorted()).toEqual(['headline', 'distanceHeadline', 'neighboursHeadline', ...Object.keys(results)].toSorted());
+  expect(shown.toSorted()).toEqual(
+    ['headline', 'distanceHeadline', 'neighboursHeadline', ...Object.keys(results)].toSorted(),
+  );
   const tracked = readFileSync(new URL('../../bench/results/.gitignore', import.meta.url), 'utf8');
   const saved = readdirSync(new URL('../../bench/results', import.meta.url)).filter(
     (file) => file.endsWith('.json') && tracked.includes(`!${file}`),
