@@ -30,9 +30,9 @@ interface Sample {
 }
 
 /**
- * Measures how many client writes a node's disk can have in flight. The log's disk serves writes in order, so a new one waits for all
- * earlier ones. If that would take longer than `limits.writeWaitMs`, it is refused before it has any effect. (Little's
- * law; like CoDel, RFC 8289, this bounds a queue by its waiting time.)
+ * Measures how many client writes a node's disk can have in flight. The log's disk serves writes in order, so a new one
+ * waits for all earlier ones. The limit keeps that wait within `limits.writeWaitMs`, and `WriteQueue` enforces it.
+ * (Little's law; like CoDel, RFC 8289, this bounds a queue by its waiting time.)
  *
  * All groups of a node share one disk, and so one limit. The cost of a write is flush time divided by completed writes.
  * It is measured only while writes queue, because the disk is then never idle. Nothing is refused until there is a

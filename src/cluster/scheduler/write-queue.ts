@@ -20,7 +20,7 @@ export interface WriteQueueOptions {
   readonly pace: Pace;
   readonly limits: Pick<LimitsConfig, 'stallWaitMs' | 'stalledBytesMax'>;
   readonly admission: WriteAdmission;
-  /** Whether LevelDB lags so far that further writes would soon be refused, whoever sends them. */
+  /** Whether LevelDB lags so far that the writes of all callers would soon be refused. */
   readonly isStateLagging: () => boolean;
   readonly farthestMs: () => number;
   readonly wake: () => void;
