@@ -1,12 +1,14 @@
 /** The Windows build of Node.js under Wine. Each program in `programs/` makes its own assertions. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { hasWine, startWine, type Wine } from './wine.ts';
 
 describe.skipIf(!hasWine)('on Windows', () => {
   let wine: Wine;
-  beforeAll(async () => void (wine = await startWine()));
-  afterAll(() => wine.stop());
+  beforeAll(async () => {
+    wine = await startWine();
+    return () => wine.stop();
+  });
 
   test.each([
     ['a store opens, compacts, reopens and can be deleted', 'embedded'],

@@ -1,6 +1,6 @@
 /** Runs programs with Node's Windows build under Wine, in a project that has this package installed. */
 import { execFile, spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -27,6 +27,7 @@ export interface Wine {
 }
 
 export async function startWine(): Promise<Wine> {
+  requirePreloader();
   const prefix = mkdtempSync(join(tmpdir(), 'flotilla-wine-'));
   const env = {
     ...{ PATH: process.env['PATH'], HOME: prefix, LC_ALL: 'C.UTF-8' },
@@ -51,6 +52,17 @@ export async function startWine(): Promise<Wine> {
       rmSync(prefix, { recursive: true, force: true });
     },
   };
+}
+
+/**
+ * Windows keeps a page at 0x7ffe0000, which Wine's preloader reserves. Debian packages the preloader separately.
+ * Without it, Linux puts the heap of one process in several thousand there, and that spawn fails with `UNKNOWN`.
+ */
+function requirePreloader(): void {
+  const debianLoader = '/usr/lib/wine/wine64';
+  if (existsSync(debianLoader) && !existsSync(`${debianLoader}-preloader`)) {
+    throw new Error('Wine has no preloader, so processes would fail to start at random. Install wine64-preloader.');
+  }
 }
 
 function install(project: string): void {
