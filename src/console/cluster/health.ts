@@ -1,7 +1,7 @@
 /** Sums up the cluster's state in one line. */
 import { brokenLinks, describeLink } from '../../base/broken-links.ts';
 import { layoutOf, outOfSync } from '../../base/status-layout.ts';
-import { describePartitions } from '../../base/survival.ts';
+import { describePartitions, nameZones, survivalOf } from '../../base/survival.ts';
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
 import { formatBytes, formatDuration, formatNames, plural } from '../format.ts';
 import { describeTolerance } from './tolerance.ts';
@@ -104,6 +104,18 @@ function failureAdvice(input: HealthInput): string {
   return `Start or replace ${formatNames(down)}, and stop no other node until then.`;
 }
 
+/** Names the zones in which every node is down, and then the other nodes that are down. */
+function nodeProblems(input: HealthInput): string[] {
+  const zones = survivalOf(layoutOf(input)).zones.filter(({ down }) => down);
+  const inZones = downNodes(input.nodes.filter(({ labels }) => zones.some(({ zone }) => zone === labels['zone'])));
+  const others = downNodes(input.nodes).filter((nodeId) => !inZones.includes(nodeId));
+  const areDown = ({ length }: readonly unknown[]): string => (length === 1 ? 'is down' : 'are down');
+  return [
+    ...(zones.length === 0 ? [] : [`${nameZones(zones, 'and')} ${areDown(zones)} (${formatNames(inZones)})`]),
+    ...(others.length === 0 ? [] : [`${formatNames(others)} ${areDown(others)}`]),
+  ];
+}
+
 function replicationProblems(input: HealthInput): string[] {
   const { nodes, metadata } = input;
   const down = downNodes(nodes);
@@ -114,7 +126,7 @@ function replicationProblems(input: HealthInput): string[] {
     return found.length === 0 ? [] : [`${plural(found.length, 'replica')} ${what} on ${places}`];
   };
   return [
-    ...(down.length === 0 ? [] : [`${formatNames(down)} ${down.length === 1 ? 'is' : 'are'} down`]),
+    ...nodeProblems(input),
     ...(metadata?.leader === null ? ['the metadata group has no leader'] : []),
     ...describe('quarantined', ({ state }) => state === 'in_doubt'),
     ...describe('not running', ({ state }) => state === 'stopped' || state === 'unreachable'),

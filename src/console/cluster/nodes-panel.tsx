@@ -6,7 +6,8 @@ import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
 import { diskFreeBytesLow } from './health.ts';
 import { NodeLink } from './node-link.tsx';
-import { RoundTripCell, SurvivalLine } from './zone-parts.tsx';
+import { RoundTripCell, SurvivalLine, ZoneRow } from './zone-parts.tsx';
+import { groupByZone } from './zones.ts';
 
 const tones: Record<Member['state'], Tone> = {
   up: 'good',
@@ -34,50 +35,65 @@ export function NodesPanel({ rowAction }: NodesPanelProps) {
     ['Leads', 'number'],
     ['Replicas', 'number wide'],
   ] as const;
+  const columns = [
+    'Node',
+    'State',
+    ...counts,
+    hasRoundTrips && (['Round trips', 'number wide'] as const),
+    ...(isMonitor ? resources : []),
+    !!rowAction && 'Actions',
+  ];
+  const groups = groupByZone(cluster?.nodes ?? []);
+  const hasZones = groups.some(({ zone }) => zone !== undefined);
   return (
     <Panel title="Nodes" class="nodes">
       <SurvivalLine />
-      <Table
-        label="Nodes"
-        columns={[
-          'Node',
-          'State',
-          ...counts,
-          hasRoundTrips && ['Round trips', 'number wide'],
-          ...(isMonitor ? resources : []),
-          !!rowAction && 'Actions',
-        ]}
-      >
-        {cluster?.nodes.map((node) => {
-          const own = stats.find(({ id }) => id === node.nodeId);
-          const address = node.embedded === true ? 'embedded' : node.http.split('//').at(-1);
-          const labels = Object.entries(node.labels).map(([name, value]) => `${name}=${value}`);
-          return (
-            <tr key={node.nodeId}>
-              <th scope="row">
-                <strong>
-                  <NodeLink id={node.nodeId} />
-                </strong>{' '}
-                <small>{[address, ...labels].join(' · ')}</small>
-                <small class="narrow">{own && resourceSummary(own)}</small>
-              </th>
-              <td>
-                <NodeState state={node.state} />
-              </td>
-              <td class="number">{formatCount(node.leads)}</td>
-              <td class="number wide">
-                {formatCount(node.replicas)}
-                {node.holdsMetadata === true && <small class="nowrap"> + metadata</small>}
-              </td>
-              {hasRoundTrips && <RoundTripCell stats={own} />}
-              {isMonitor && <ResourceCells stats={own} />}
-              {rowAction && <td class="actions">{rowAction(node)}</td>}
-            </tr>
-          );
-        })}
+      <Table label="Nodes" columns={columns}>
+        {groups.map((group) => [
+          hasZones && <ZoneRow {...group} columns={columns.filter(Boolean).length} />,
+          group.nodes.map((node) => (
+            <NodeRow key={node.nodeId} node={node} hasRoundTrips={hasRoundTrips} rowAction={rowAction} />
+          )),
+        ])}
       </Table>
       <TransactionSummary stats={stats} />
     </Panel>
+  );
+}
+
+interface NodeRowProps extends NodesPanelProps {
+  readonly node: Member;
+  readonly hasRoundTrips: boolean;
+}
+
+function NodeRow({ node, hasRoundTrips, rowAction }: NodeRowProps) {
+  const { isMonitor } = useAccess();
+  const own = useCluster().stats.find(({ id }) => id === node.nodeId);
+  const address = node.embedded === true ? 'embedded' : node.http.split('//').at(-1);
+  const labels = Object.entries(node.labels)
+    .filter(([name]) => name !== 'zone')
+    .map(([name, value]) => `${name}=${value}`);
+  return (
+    <tr>
+      <th scope="row">
+        <strong>
+          <NodeLink id={node.nodeId} />
+        </strong>{' '}
+        <small>{[address, ...labels].join(' · ')}</small>
+        <small class="narrow">{own && resourceSummary(own)}</small>
+      </th>
+      <td>
+        <NodeState state={node.state} />
+      </td>
+      <td class="number">{formatCount(node.leads)}</td>
+      <td class="number wide">
+        {formatCount(node.replicas)}
+        {node.holdsMetadata === true && <small class="nowrap"> + metadata</small>}
+      </td>
+      {hasRoundTrips && <RoundTripCell stats={own} />}
+      {isMonitor && <ResourceCells stats={own} />}
+      {rowAction && <td class="actions">{rowAction(node)}</td>}
+    </tr>
   );
 }
 

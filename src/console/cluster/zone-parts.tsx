@@ -1,11 +1,13 @@
-/** Shows which failures the cluster survives, and how far apart its nodes are. */
+/** Shows the cluster's zones, which failures it survives, and how far apart its nodes are. */
 import { formatRoundTrip, summarizeRoundTrips } from '../../base/round-trip-text.ts';
 import { layoutOf } from '../../base/status-layout.ts';
 import { reportSurvival } from '../../base/survival.ts';
 import { criticalZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
 import type { NodeStats } from '../api/types.ts';
-import { sentence } from '../format.ts';
+import { plural, sentence } from '../format.ts';
 import { useCluster } from './cluster-state.ts';
+import { downNodes } from './health.ts';
+import type { ZoneGroup } from './zones.ts';
 
 export function SurvivalLine() {
   const { cluster, partitions } = useCluster();
@@ -18,6 +20,32 @@ export function SurvivalLine() {
       {sentence(survival.summary)}
       {isExposed && <strong class="advice">{zoneAdvice(layout, cluster.replication.target)}</strong>}
     </p>
+  );
+}
+
+/** The heading above a zone's nodes. */
+export function ZoneRow({ zone, nodes, columns }: ZoneGroup & { readonly columns: number }) {
+  const isLeaderZone = useCluster().cluster?.leaderZones?.some((name) => name === zone);
+  const members = nodes.filter(({ state }) => state !== 'removed').length;
+  const down = downNodes(nodes).length;
+  return (
+    <tr class="zone">
+      <td colSpan={columns}>
+        <div class="row">
+          <strong>{zone === undefined ? 'No zone' : `Zone ${zone}`}</strong>
+          {isLeaderZone && (
+            <span class="tag" title="Leaders run here while they can">
+              Leader zone
+            </span>
+          )}
+          {down > 0 && (
+            <small class={down === members ? 'bad' : 'warn'}>
+              {down} of {plural(members, 'node')} down
+            </small>
+          )}
+        </div>
+      </td>
+    </tr>
   );
 }
 

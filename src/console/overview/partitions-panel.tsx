@@ -5,6 +5,7 @@ import { isFailed, isUnavailable, needsAttention } from '../cluster/health.ts';
 import { HotPartitions, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
 import { ReplicaCells, replicaColumns } from '../cluster/replica-cells.tsx';
+import { groupByZone } from '../cluster/zones.ts';
 import { formatBytes, formatCount, formatNumber } from '../format.ts';
 import { TransferDialog } from '../operations/transfer-dialog.tsx';
 import { useAccess } from '../session/access.ts';
@@ -20,7 +21,8 @@ export function PartitionsPanel() {
   const [selectedId, select] = useState<number>();
   const [onlyProblems, setOnlyProblems] = useState(false);
   const [wantedPage, setPage] = useState(0);
-  const nodes = cluster?.nodes.filter(({ state }) => state !== 'removed').map(({ nodeId }) => nodeId) ?? [];
+  const members = cluster?.nodes.filter(({ state }) => state !== 'removed') ?? [];
+  const nodes = groupByZone(members).flatMap((group) => group.nodes.map(({ nodeId }) => nodeId));
   const listed = onlyProblems ? partitions.filter(needsAttention) : partitions;
   const pages = Math.max(1, Math.ceil(listed.length / pagePartitions));
   const page = Math.min(wantedPage, pages - 1);

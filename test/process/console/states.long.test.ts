@@ -181,6 +181,25 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.expectAccessible();
   });
 
+  it('groups the nodes by zone, marks the leader zones, and names a zone that is down', async () => {
+    const status = await front.node.clusterStatus();
+    const members = [
+      { labels: { zone: 'west' }, state: 'up' },
+      { labels: {}, state: 'up' },
+      { labels: { zone: 'east' }, state: 'down' },
+      { labels: { zone: 'west' }, state: 'down' },
+      { labels: { zone: 'east' }, state: 'down' },
+    ] as const;
+    const nodes = members.map((member, n) => ({ ...status.nodes[0]!, ...member, nodeId: `n${n + 1}` as NodeId }));
+    front.node.clusterStatus = () => Promise.resolve({ ...status, nodes, leaderZones: ['west'] });
+    await open('');
+    await sees('2 of 5 nodes up');
+    expect(await tab.page.locator('.health-line').innerText()).toContain('zone east is down (n3 and n5); n4 is down');
+    const names = await tab.panel('Nodes').locator('tbody :is(strong, .tag)').allInnerTexts();
+    expect(names).toEqual(['Zone east', 'n3', 'n5', 'Zone west', 'Leader zone', 'n1', 'n4', 'No zone', 'n2']);
+    expect(await tab.page.locator('.names a').allInnerTexts()).toEqual(['n3', 'n5', 'n1', 'n4', 'n2']);
+  });
+
   it('does not blame a proxy when the node’s error is cut off', async () => {
     await tab.page.addInitScript(`{
       const real = fetch;
