@@ -18,7 +18,8 @@ const rate = { type: 'integer', minimum: 1, maximum: 1_000_000_000 } as const;
 const role = object({ name, builtIn: flag, ...grants }, { ...binaryGrants, rate });
 /** `overlapEndsAt` is when the last replaced secret stops working. It is present with `rotatedAt`. */
 const tokenTimes = { expiresAt: time, rotatedAt: time, overlapEndsAt: time };
-const token = object(tokenFields, tokenTimes);
+/** `rate` is the lowest rate of the token's roles, which include its own limit. */
+const token = object(tokenFields, { ...tokenTimes, rate });
 
 export const authSchemas = {
   role,
@@ -27,6 +28,8 @@ export const authSchemas = {
   token,
   tokens: object({ tokens: list(token) }),
   createdToken: object({ ...tokenFields, token: name }, tokenTimes),
+  /** `enforced` is false if the node requires no tokens, and so ignores rates. */
+  limitedToken: object({ ...tokenFields, enforced: flag }, { ...tokenTimes, rate }),
   deletedToken: object({ id: name, deleted: { const: true } }),
   /** `id` is null for a request without a token, on a node that requires none. */
   self: object(
@@ -53,5 +56,6 @@ export const authRequestSchemas = {
     { ttl: duration },
   ),
   rotateToken: object({}, { ttl: duration, overlap: duration }),
+  limitToken: object({ rate }),
   enableAuth: object({}, { insecure: flag }),
 };

@@ -124,7 +124,7 @@ it.each<[string, object, string[]]>([
   [
     'token ls',
     { tokens: [{ id: 't', name: 'a b', roles: ['r', 's'], createdAt: time }] },
-    ['ID NAME ROLES CREATED EXPIRES', `t ${spaced} r,s ${time} never`],
+    ['ID NAME ROLES CREATED EXPIRES RATE', `t ${spaced} r,s ${time} never -`],
   ],
 ])('the columns of %s', async (line, body, expected) => {
   const stub = await startStub(() => ok(body));

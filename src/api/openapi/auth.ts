@@ -153,4 +153,27 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
       },
     },
   },
+  {
+    path: '/v1/auth/limits/{id}',
+    operations: {
+      put: {
+        ...forToken,
+        operationId: 'limitToken',
+        summary: 'Limit the rate of one token',
+        description:
+          'Limits the token to `rate` operations per second on each node, by giving it the role `limit-{id}`, which ' +
+          'has no grants. `enforced` is false if the node requires no tokens, and so ignores rates. Safe to repeat.',
+        body: jsonBody('limitToken', { rate: 20 }),
+        responses: [json(200, 'limitedToken', 'The token, with the lowest rate of all its roles.')],
+        problems: [...withBody, 'not_found'],
+      },
+      delete: {
+        ...forToken,
+        operationId: 'liftTokenLimit',
+        summary: 'Lift the limit of one token',
+        responses: [json(200, 'limitedToken', 'The token. It still has a rate if one of its other roles does.')],
+        problems: [...changing, 'not_found'],
+      },
+    },
+  },
 ];

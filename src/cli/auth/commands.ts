@@ -1,14 +1,15 @@
 /** The commands for roles, tokens and authentication. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { EnableFlags, RevokeFlags, RoleFlags, RotateFlags, TokenFlags } from './run.ts';
+import type { EnableFlags, LimitFlags, RevokeFlags, RoleFlags, RotateFlags, TokenFlags } from './run.ts';
 import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 
 const load = (): Promise<typeof import('./run.ts')> => import('./run.ts');
+const ratePattern = /^[1-9]\d{0,8}$/;
 
 export function addAuthCommands(program: Command): void {
   addRoleCommands(program.command('role').description('manage roles, which grant access to key prefixes'));
-  addTokenCommands(program.command('token').description('create, list, rotate and revoke tokens'));
+  addTokenCommands(program.command('token').description('create, list, limit, rotate and revoke tokens'));
   addStateCommands(program.command('auth').description('inspect and enable authentication'));
 }
 
@@ -44,13 +45,19 @@ function addTokenCommands(token: Command): void {
     .option('--ttl <time>', 'time to live: 1h30m, 30d, or seconds (default: no expiry)')
     .action(async (name: string, flags: TokenFlags) => (await load()).runTokenCreate(name, flags));
   clientCommand(token, 'get')
-    .description('show the name, roles and expiry of a token')
+    .description('show the name, roles, expiry and rate of a token')
     .argument('<id>')
     .action(async (id: string, flags: ClientFlags) => (await load()).runTokenGet(id, flags));
   clientCommand(token, 'ls')
     .alias('list')
     .description('list the tokens, without their secrets')
     .action(async (flags: ClientFlags) => (await load()).runTokenList(flags));
+  clientCommand(token, 'limit')
+    .description('limit the rate of one token, without changing its grants')
+    .argument('<id>', 'as shown by "flotilla token ls"')
+    .requiredOption('--rate <number>', 'operations per second on each node, or "none" to lift the limit', parseLimit)
+    .addHelpText('after', '\nExamples:\n  flotilla token limit 5d41402abc4b2a76 --rate 20')
+    .action(async (id: string, flags: LimitFlags) => (await load()).runTokenLimit(id, flags));
   clientCommand(token, 'rotate')
     .description('print a new secret for a token, which keeps its id and leases')
     .argument('<id>', 'as shown by "flotilla token ls"')
@@ -83,7 +90,15 @@ function repeatable(flags: string, description: string): Option {
   return new Option(flags, `${description}; repeatable`).argParser(append);
 }
 
+function parseLimit(text: string): LimitFlags['rate'] {
+  if (text === 'none') return text;
+  if (ratePattern.test(text)) return Number(text);
+  throw new InvalidArgumentError(
+    'Expected a whole number of operations per second from 1, or "none" to lift the limit.',
+  );
+}
+
 function parseRate(text: string): number {
-  if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
+  if (ratePattern.test(text)) return Number(text);
   throw new InvalidArgumentError('Expected a whole number of operations per second. Omit --rate for no limit.');
 }

@@ -22,6 +22,10 @@ export interface RotateFlags extends ClientFlags {
   readonly overlap?: string;
 }
 
+export interface LimitFlags extends ClientFlags {
+  readonly rate: number | 'none';
+}
+
 export interface RevokeFlags extends ClientFlags {
   readonly force?: boolean;
 }
@@ -34,9 +38,23 @@ const enableAdvice = 'Enabling needs an admin token. Create one with: flotilla t
 
 export function runRolePut(name: string, flags: RoleFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
+    const mayErase = flags.rate !== undefined && (flags.read === undefined || flags.write === undefined);
+    // This read only serves the warning, so its failure must not stop the change.
+    const before = mayErase ? await auth.getRole(name).catch(() => undefined) : undefined;
     const role = await auth.putRole(name, { read: flags.read ?? [], write: flags.write ?? [], rate: flags.rate });
+    if (before !== undefined) warnOfErasedGrants(before, flags);
     return printLines(flags, withJsonGrants(role), roleLines([role]));
   });
+}
+
+function warnOfErasedGrants(before: Role, flags: RoleFlags): void {
+  const omitted = (['read', 'write'] as const).filter((access) => flags[access] === undefined);
+  const erased = omitted.flatMap((access) => prefixes(before[access], '""').map((prefix) => `--${access} ${prefix}`));
+  if (erased.length === 0) return;
+  printNotice(`warning: this replaced the role ${before.name} and erased these grants: ${erased.join(' ')}`);
+  printNotice(
+    'to restore them, put the role again with them; to limit one token, run "flotilla token limit ID --rate N"',
+  );
 }
 
 export function runRoleGet(name: string, flags: ClientFlags): Promise<void> {
@@ -85,6 +103,18 @@ export function runTokenRotate(id: string, flags: RotateFlags): Promise<void> {
       `rotated token ${rotated.id}${expiry}. The old secret ${overlap}. Store the new one now: it cannot be shown again.`,
     );
     return print(`${rotated.token}\n`);
+  });
+}
+
+export function runTokenLimit(id: string, flags: LimitFlags): Promise<void> {
+  return withStore(flags, async ({ auth }) => {
+    const token = await auth.limitToken(id, flags.rate === 'none' ? null : flags.rate);
+    if (token.rate !== undefined && !token.enforced) {
+      printNotice('warning: the rate has no effect until the cluster requires tokens; see "flotilla auth status"');
+    } else if (token.rate !== undefined && token.rate !== flags.rate) {
+      printNotice(`one of its roles limits the token to ${token.rate} operations/s; see "flotilla role ls"`);
+    }
+    return printLines(flags, token, tokenLines([token]));
   });
 }
 
@@ -163,14 +193,15 @@ function roleLines(roles: readonly Role[]): string[] {
 }
 
 function tokenLines(tokens: readonly TokenInfo[]): string[] {
-  const rows = tokens.map(({ id, name, roles, createdAt, expiresAt }) => [
+  const rows = tokens.map(({ id, name, roles, createdAt, expiresAt, rate }) => [
     id,
     name,
     roles.join(','),
     createdAt.toISOString(),
     expiresAt?.toISOString() ?? 'never',
+    String(rate ?? '-'),
   ]);
-  return table([['ID', 'NAME', 'ROLES', 'CREATED', 'EXPIRES'], ...rows]);
+  return table([['ID', 'NAME', 'ROLES', 'CREATED', 'EXPIRES', 'RATE'], ...rows]);
 }
 
 function statusLines({ state, nodes, blockers, warnings }: AuthStatus): string[] {

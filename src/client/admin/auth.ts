@@ -9,6 +9,7 @@ import type {
   CreatedToken,
   EnableAuthOptions,
   Grants,
+  LimitedToken,
   NewToken,
   Principal,
   RevokeOptions,
@@ -25,6 +26,7 @@ type BinaryGrants = 'readBase64' | 'writeBase64';
 type RoleBody = Documented<'role', Role, BinaryGrants>;
 type TokenBody = Documented<'token', TokenInfo>;
 type CreatedTokenBody = Documented<'createdToken', CreatedToken>;
+type LimitedTokenBody = Documented<'limitedToken', LimitedToken>;
 type SelfBody = Documented<'self', Omit<Principal, 'rate'>, BinaryGrants>;
 type StatusBody = Documented<'authStatus', AuthStatus>;
 
@@ -95,6 +97,21 @@ export class AuthCalls {
     const request = { method: 'POST', path: `${tokenPath(idOf(token))}/rotate`, json, once: true, advice } as const;
     const body = await this.#send<CreatedTokenBody>(request, options);
     return { ...tokenOf(body), token: body.token };
+  }
+
+  /**
+   * Limits one token to `rate` operations per second on each node, or lifts its limit with null. Its grants and secret
+   * stay, and the rates of its roles still apply. Takes the token's id, or one of its secrets. Safe to retry.
+   */
+  async limitToken(token: string, rate: number | null, options: CallOptions = {}): Promise<LimitedToken> {
+    optionCheckers.limitToken.check(options);
+    if (rate !== null && !(Number.isInteger(rate) && rate > 0)) {
+      throw invalidArgument('The rate must be a positive whole number, or null to lift the limit.');
+    }
+    const path = `/v1/auth/limits/${encodeURIComponent(idOf(token))}`;
+    const request: Request = rate === null ? { method: 'DELETE', path } : { method: 'PUT', path, json: { rate } };
+    const body = await this.#send<LimitedTokenBody>({ ...request, repeatable: true }, options);
+    return { ...tokenOf(body), enforced: body.enforced };
   }
 
   /**
@@ -199,8 +216,15 @@ function roleOf(body: RoleBody): Role {
   return { name: body.name, builtIn: body.builtIn, ...grantsOf(body), ...(body.rate && { rate: body.rate }) };
 }
 
-function tokenOf({ id, name, roles, createdAt, expiresAt, rotatedAt, overlapEndsAt }: TokenBody): TokenInfo {
-  const token = { id, name, roles, createdAt: new Date(createdAt), expiresAt: dateOf(expiresAt) };
+function tokenOf({ id, name, roles, createdAt, expiresAt, rotatedAt, overlapEndsAt, rate }: TokenBody): TokenInfo {
+  const token = {
+    id,
+    name,
+    roles,
+    createdAt: new Date(createdAt),
+    expiresAt: dateOf(expiresAt),
+    ...(rate && { rate }),
+  };
   if (rotatedAt === undefined || overlapEndsAt === undefined) return token;
   return { ...token, rotatedAt: new Date(rotatedAt), overlapEndsAt: new Date(overlapEndsAt) };
 }

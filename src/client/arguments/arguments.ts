@@ -378,6 +378,7 @@ export const optionCheckers = {
   }),
   getToken: optionsOf<Options.CallOptions>('getToken', call),
   listTokens: optionsOf<Options.CallOptions>('listTokens', call),
+  limitToken: optionsOf<Options.CallOptions>('limitToken', change),
   revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag(), ...change }),
   rotateToken: optionsOf<RotateOptions>('rotateToken', {
     ttl,

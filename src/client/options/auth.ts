@@ -34,9 +34,16 @@ export interface TokenInfo {
   readonly rotatedAt?: Date;
   /** When the last of the secrets that were replaced stops working. Present with `rotatedAt`. */
   readonly overlapEndsAt?: Date;
+  /** Operations per second on each node: the lowest of its own limit and the rates of its roles. Absent if unlimited. */
+  readonly rate?: number;
 }
 
-export interface CreatedToken extends TokenInfo {
+export interface LimitedToken extends TokenInfo {
+  /** False if the responding node requires no tokens, and so ignores rates. */
+  readonly enforced: boolean;
+}
+
+export interface CreatedToken extends Omit<TokenInfo, 'rate'> {
   /** The secret. The cluster cannot show it again. */
   readonly token: string;
 }

@@ -3,7 +3,7 @@ import { authLimits } from '../../api/limits.ts';
 import { unreachable } from '../../base/assert.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
-import { fieldsOf } from '../../base/shapes.ts';
+import { fieldsOf, isCount } from '../../base/shapes.ts';
 import { mergeObstacle, mergeSaved } from './policy-restore.ts';
 import {
   aliasesOf,
@@ -23,6 +23,7 @@ import {
   type RoleRecord,
   type TokenRecord,
 } from './policy.ts';
+import { limitObstacle, limitRoleOf, withoutUnusedLimits } from './token-limits.ts';
 
 export type PolicyChange =
   /** With `exists`, it only replaces or only creates the role. */
@@ -32,6 +33,8 @@ export type PolicyChange =
   | { readonly type: 'revoke_token'; readonly id: string; readonly force: boolean }
   /** `token` has the new secrets. `replaces` is the hash of the secret that was the newest when they were chosen. */
   | { readonly type: 'rotate_token'; readonly token: TokenRecord; readonly replaces: string }
+  /** A null `rate` lifts the limit. */
+  | { readonly type: 'limit_token'; readonly id: string; readonly rate: number | null }
   /** `saved` is the policy in a backup. Its state is ignored. */
   | { readonly type: 'restore'; readonly saved: Policy }
   | { readonly type: 'enable' };
@@ -70,10 +73,14 @@ export function changePolicy(policy: Policy, change: PolicyChange, context: Chan
     return refused('forbidden', 'This change needs a valid token with the admin role.');
   }
   const changed = apply(policy, change, context);
-  const grows = change.type !== 'delete_role' && change.type !== 'revoke_token' && change.type !== 'enable';
-  if (changed.type === 'refused' || !grows) return changed;
+  if (changed.type === 'refused' || !mayGrow(change)) return changed;
   if (Buffer.byteLength(JSON.stringify(changed.policy)) <= context.bytesMax) return changed;
   return refused('change_refused', `Roles and tokens may take ${context.bytesMax} bytes in total. Delete some first.`);
+}
+
+function mayGrow(change: PolicyChange): boolean {
+  if (change.type === 'limit_token') return change.rate !== null;
+  return change.type !== 'delete_role' && change.type !== 'revoke_token' && change.type !== 'enable';
 }
 
 function isAdminSecret({ tokens }: Policy, { by, wallMs }: ChangeContext): boolean {
@@ -94,6 +101,8 @@ function apply(policy: Policy, change: PolicyChange, context: ChangeContext): Ch
       return revokeToken(policy, change, context);
     case 'rotate_token':
       return rotateToken(policy, change);
+    case 'limit_token':
+      return limitToken(policy, change);
     case 'restore':
       return restoreSaved(policy, change.saved, wallMs);
     case 'enable':
@@ -140,7 +149,7 @@ function createToken(policy: Policy, token: TokenRecord, wallMs: number): Change
   if (live.length >= authLimits.tokensMax) {
     return refused('change_refused', `A cluster may have ${authLimits.tokensMax} tokens. Revoke one first.`);
   }
-  return changedTo({ ...policy, tokens: [...live, token] }, true);
+  return changedTo(withoutUnusedLimits({ ...policy, tokens: [...live, token] }), true);
 }
 
 function revokeToken(
@@ -154,7 +163,7 @@ function revokeToken(
   if (!force && isLiveAdmin(token, wallMs) && !tokens.some((other) => isLiveAdmin(other, wallMs))) {
     return refused('change_refused', 'This is the last admin token. Create another one first, or use force.');
   }
-  const after = { ...policy, tokens };
+  const after = withoutUnusedLimits({ ...policy, tokens });
   return changedTo(level < featureLevels.revocationList ? after : rememberRevoked(after, aliasesOf(token)));
 }
 
@@ -171,10 +180,23 @@ function rotateToken(policy: Policy, { token, replaces }: PolicyChange & { type:
   return changedTo({ ...policy, tokens: policy.tokens.map((one) => (one === current ? rotated : one)) });
 }
 
+function limitToken(policy: Policy, { id, rate }: PolicyChange & { type: 'limit_token' }): Changed {
+  const token = findToken(policy, id);
+  if (token === undefined) return noSuchToken;
+  const obstacle = limitObstacle(policy, token, rate);
+  if (obstacle !== undefined) return refused('change_refused', obstacle);
+  const name = limitRoleOf(token);
+  const others = token.roles.filter((role) => role !== name);
+  const roles = rate === null ? others : [...others, name];
+  const tokens = policy.tokens.map((one) => (one === token ? { ...token, roles } : one));
+  const after = withoutUnusedLimits({ ...policy, tokens });
+  return rate === null ? changedTo(after) : putRole(after, { name, read: [], write: [], rate });
+}
+
 export function restoreSaved(policy: Policy, saved: Policy, wallMs: number): Changed {
   const merged = mergeSaved(policy, saved, wallMs);
   const obstacle = mergeObstacle(policy, saved, merged);
-  return obstacle === undefined ? changedTo(merged) : refused('change_refused', obstacle);
+  return obstacle === undefined ? changedTo(withoutUnusedLimits(merged)) : refused('change_refused', obstacle);
 }
 
 /** The tokens and the promise that a node's settings and identity add to the policy. */
@@ -207,13 +229,15 @@ function beginEnabling(policy: Policy): Policy {
 
 export function decodeChange(value: unknown): PolicyChange | undefined {
   const fields = fieldsOf(value);
-  const { type, name, id, force, replaces, exists } = fields;
+  const { type, name, id, force, replaces, exists, rate } = fields;
   const [role, token] = [decodeRole(fields['role']), decodeToken(fields['token'])];
   if (type === 'put_role' && role !== undefined) return { type, role, ...(typeof exists === 'boolean' && { exists }) };
   if (type === 'delete_role' && typeof name === 'string') return { type, name };
   if (type === 'create_token' && token !== undefined) return { type, token };
   if (type === 'revoke_token' && typeof id === 'string') return { type, id, force: force === true };
   if (type === 'rotate_token' && token !== undefined && typeof replaces === 'string') return { type, token, replaces };
+  const isLimit = rate === null || (isCount(rate) && rate > 0);
+  if (type === 'limit_token' && typeof id === 'string' && isLimit) return { type, id, rate };
   const saved = decodePolicy(fields['saved']);
   if (type === 'restore' && saved !== undefined) return { type, saved };
   return type === 'enable' ? { type } : undefined;

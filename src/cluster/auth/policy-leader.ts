@@ -61,6 +61,8 @@ export interface Confirmation extends Fields {
   readonly revision: number;
   /** Null if the caller's copy is current. */
   readonly policy: Policy | null;
+  /** The leader knows the change `limit_token`. Earlier releases do not. */
+  readonly limitsTokens?: boolean;
 }
 
 export interface ChangeRequest extends Fields {
@@ -80,9 +82,10 @@ export class PolicyLeader {
   readonly confirmCall: LeaderCall<ConfirmRequest, Confirmation> = {
     kind: 'auth.confirm',
     decodePayload: decodeConfirmRequest,
-    decodeResponse: ({ revision, policy }) => {
+    decodeResponse: ({ revision, policy, limitsTokens }) => {
       const decoded = policy === null ? null : decodePolicy(policy);
-      return isCount(revision) && decoded !== undefined ? { revision, policy: decoded } : undefined;
+      if (!isCount(revision) || decoded === undefined) return undefined;
+      return { revision, policy: decoded, limitsTokens: limitsTokens === true };
     },
     handle: (_partition, request, deadlineAt) => this.#confirm(request, deadlineAt),
   };
@@ -129,7 +132,7 @@ export class PolicyLeader {
     const { record, revision } = current;
     // Members keep asking, so any later leader continues an interrupted enabling.
     if (record.state === 'enabling') this.#completeEnabling().catch(onFailure);
-    return { revision, policy: revision === request.revision ? null : record };
+    return { revision, policy: revision === request.revision ? null : record, limitsTokens: true };
   }
 
   async #bootstrap({ nodeId, bootstrap }: ConfirmRequest, deadlineAt: number): Promise<boolean> {

@@ -36,11 +36,19 @@ export interface AuthHostOptions {
   readonly onFailure: (error: unknown) => void;
 }
 
+const leaderTooOld = {
+  type: 'refused',
+  code: 'change_refused',
+  detail: 'The leader of the metadata group runs an older version that cannot limit a token. Upgrade that node first.',
+} as const;
+
 export class AuthHost implements AuthBackend {
   readonly cache: PolicyCache;
   readonly #options: AuthHostOptions;
   readonly #members: AuthMembers;
   readonly #leader: PolicyLeader;
+  /** As of the last read of the policy. An older leader would ignore the change until its deadline. */
+  #leaderLimitsTokens = true;
 
   constructor(options: AuthHostOptions) {
     const { config, knowledge, questions, audit } = options;
@@ -51,7 +59,9 @@ export class AuthHost implements AuthBackend {
       confirm: async (payload, deadlineAt) => {
         const args = { partition: metadataPartition, payload, deadlineAt };
         const response = await questions.ask(this.#leader.confirmCall, args);
-        return isUnanswered(response) ? undefined : response;
+        if (isUnanswered(response)) return undefined;
+        this.#leaderLimitsTokens = response.limitsTokens === true;
+        return response;
       },
     });
     const ports = { ...options, ...knowledge, limits: config.limits };
@@ -104,6 +114,7 @@ export class AuthHost implements AuthBackend {
   }
 
   async changePolicy(payload: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
+    if (payload.change.type === 'limit_token' && !this.#leaderLimitsTokens) return leaderTooOld;
     let lostResponses = 0;
     const onResponseLost = (): void => void (lostResponses += 1);
     const args = { partition: metadataPartition, payload, deadlineAt, onResponseLost };

@@ -107,6 +107,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   createToken: (options) => store.auth.createToken({ name: 't', roles: [] }, options),
   getToken: (options) => store.auth.getToken('t', options),
   listTokens: (options) => store.auth.listTokens(options),
+  limitToken: (options) => store.auth.limitToken('t', 1, options),
   revokeToken: (options) => store.auth.revokeToken('t', options),
   rotateToken: (options) => store.auth.rotateToken('t', options),
   whoami: (options) => store.auth.whoami(options),

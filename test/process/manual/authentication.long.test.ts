@@ -29,6 +29,8 @@ afterAll(() => Promise.all([cluster.close(), shell.close()]));
 test('enable tokens on a running cluster', async () => {
   await shell.run(page.block('Enable tokens on a running cluster'));
   expect(await read(null)).toBe(404);
+  const limit = `flotilla token limit ${idOfSecret(secretIn('join.token'))} --rate 1 2>&1`;
+  expect(await shell.run(limit)).toContain('no effect until the cluster requires tokens');
   await shell.run(page.block('Enable tokens on a running cluster', 1));
   expect([await read(null), await read(secretIn('shop.token'))]).toEqual([401, 404]);
   settings['FLOTILLA_AUTH_REQUIRED'] = 'true';
@@ -58,6 +60,22 @@ test('limit the rate of a role, and end the leases of its revoked token', async 
   expect(await leaseStatus()).toBe(200);
   await shell.run(quotas.block('Revoke the leases of a token').replaceAll('5d41402abc4b2a76', idOfSecret(token)));
   expect([await read(token), await leaseStatus()]).toEqual([401, 404]);
+});
+
+test('limit one token, and lift the limit', async () => {
+  const id = idOfSecret(secretIn('shop.token'));
+  const output = await shell.run(quotas.block('Limit one token').replaceAll('5d41402abc4b2a76', id));
+  const rows = output.split('\n').filter((row) => row.startsWith(id));
+  expect(rows.map((row) => row.split(/ +/)[5])).toEqual(['20', '20', '-']);
+  const audited = `"action":"token.limit","target":"${id}","name":"shop-api","rate":20,"outcome":"done"`;
+  await expect.poll(() => cluster.nodes.map((node) => node.stderr()).join(''), patience).toContain(audited);
+});
+
+test('a role put with only a rate warns of the grants that it erases', async () => {
+  const stderrOf = (flags: string) => shell.run(`flotilla role put jobs ${flags} 2>&1 >/dev/null`);
+  expect(await stderrOf('--read "" --write jobs/')).toBe('');
+  expect(await stderrOf('--rate 20')).toMatch(/grants: --read "" --write "jobs\/"\n.*flotilla token limit/);
+  expect(await stderrOf('--rate 30')).toBe('');
 });
 
 test('rotate a token while a client and a command hold locks and watch', async () => {

@@ -105,3 +105,19 @@ it('applies the lowest rate of a token, survives rotation and other changes, and
   expect(await admitted(token)).toBe(10);
   for (const rate of [0, -1, 1.5, '4']) expectProblem(await putRole('slow', rate), 'invalid_request');
 });
+
+it('limits one token below the rate of its role, across a rotation and until the limit is lifted', async () => {
+  const token = await start();
+  const { id } = expectJson(await as(token, 'GET /v1/auth/self'), 'self') as { id: string };
+  const limit = (rate: unknown) => as(admin, `PUT /v1/auth/limits/${id}`, { rate });
+  expect(expectJson(await limit(9), 'limitedToken')).toMatchObject({ rate: 4, enforced: true });
+  await limit(2);
+  await as(admin, `POST /v1/auth/tokens/${id}/rotate`);
+  expect(expectJson(await as(admin, `GET /v1/auth/tokens/${id}`), 'token')).toMatchObject({ rate: 2 });
+  expect([await admitted(token), await admitted(await tokenOf('slow'))]).toEqual([2, 4]);
+  for (const rate of [0, 1.5, '4', null]) expectProblem(await limit(rate), 'invalid_request');
+  expectProblem(await as(token, `DELETE /v1/auth/limits/${id}`), 'forbidden');
+  expectJson(await as(admin, `DELETE /v1/auth/limits/${id}`), 'limitedToken');
+  nowMs += 1000;
+  expect(await admitted(token)).toBe(4);
+});

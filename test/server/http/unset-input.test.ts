@@ -47,6 +47,7 @@ const bodies: Record<keyof RequestBodies, fc.Arbitrary<object>> = {
   putRole: withNulls({}, 'read write readBase64 writeBase64 rate'),
   createToken: withNulls({ name: 't', roles: ['r'] }, 'ttl'),
   rotateToken: withNulls({}, 'ttl overlap'),
+  limitToken: fc.constant({ rate: 1 }),
   enableAuth: withNulls({}, 'insecure'),
   addNode: withNulls({ nodeId: 'n', http: 'http://h:1', peer: 'h:2' }, 'labels weight'),
   moveLeader: fc.constant({ nodeId: 'n' }),

@@ -59,12 +59,12 @@ const deleteRole = endpoint(onExisting, async (request) => {
 
 const listTokens = endpoint(timed, async (request) => {
   const tokens = await request.auth.tokens(request);
-  return isRefusal(tokens) ? tokens : json('tokens', { tokens: tokens.map(tokenInJson) });
+  return isRefusal(tokens) ? tokens : json('tokens', { tokens: tokens.map(tokenWithRate) });
 });
 
 const getToken = endpoint(timed, async (request) => {
   const token = await request.auth.token(nameOf(request), request);
-  return isRefusal(token) ? token : json('token', tokenInJson(token));
+  return isRefusal(token) ? token : json('token', tokenWithRate(token));
 });
 
 const createToken = endpoint({ ...timed, body: 'createToken' }, async (request) => {
@@ -90,6 +90,14 @@ const revokeToken = endpoint({ ...onExisting, query: { force: flag } }, async (r
   return isRefusal(revoked) ? revoked : json('deletedToken', { id, deleted: true });
 });
 
+const limitToken = endpoint({ ...onExisting, body: 'limitToken' }, async (request) =>
+  limited(await request.auth.limitToken(nameOf(request), request.body.rate, request)),
+);
+
+const liftLimit = endpoint(onExisting, async (request) =>
+  limited(await request.auth.limitToken(nameOf(request), null, request)),
+);
+
 export const authRoutes = [
   route('/v1/auth', 'monitor', 'auth', { GET: getStatus }),
   route('/v1/auth/self', 'token', 'auth', { GET: getSelf }),
@@ -99,6 +107,8 @@ export const authRoutes = [
   route('/v1/auth/tokens', 'admin', 'auth', { GET: listTokens, POST: createToken }),
   route('/v1/auth/tokens/{id}/rotate', 'admin', 'auth', { POST: rotateToken }),
   route('/v1/auth/tokens/', 'admin', 'auth', { GET: getToken, DELETE: revokeToken }),
+  // Not below the token's path, where an older node would report an unknown token instead of an unknown route.
+  route('/v1/auth/limits/', 'admin', 'auth', { PUT: limitToken, DELETE: liftLimit }),
 ];
 
 /** The role name or token id in the path. */
@@ -149,11 +159,19 @@ function withSecret(token: (Token & { readonly secret: string }) | Refusal, stat
   return isRefusal(token) ? token : json('createdToken', { ...tokenInJson(token), token: token.secret }, { status });
 }
 
+function limited(token: (Token & { readonly enforced: boolean }) | Refusal): Reply {
+  return isRefusal(token) ? token : json('limitedToken', { ...tokenWithRate(token), enforced: token.enforced });
+}
+
 function roleInJson(role: Role): RoleBody {
   return { name: role.name, builtIn: role.builtIn, ...grantsInJson(role), ...(role.rate && { rate: role.rate }) };
 }
 
-function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: Token): TokenBody {
+function tokenWithRate(token: Token): TokenBody {
+  return { ...tokenInJson(token), ...(token.rate && { rate: token.rate }) };
+}
+
+function tokenInJson({ id, name, roles, createdAt, expiresAt, rotation }: Token): Omit<TokenBody, 'rate'> {
   const iso = (wallMs: number): string => new Date(wallMs).toISOString();
   return {
     ...{ id, name, roles, createdAt: iso(createdAt) },

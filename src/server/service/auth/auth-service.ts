@@ -17,6 +17,7 @@ import {
   type Policy,
   type TokenRecord,
 } from '../../../cluster/auth/policy.ts';
+import { rateOf } from '../../../cluster/auth/token-limits.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Principal } from '../access.ts';
@@ -71,6 +72,8 @@ export interface Token extends Omit<TokenRecord, 'hash' | 'rotation'> {
   readonly id: string;
   /** `overlapEndsAt` is when the last of the earlier secrets stops working. */
   readonly rotation?: { readonly at: number; readonly overlapEndsAt: number };
+  /** The lowest rate of its roles. Reported only by the calls that list, get and limit tokens. */
+  readonly rate?: number | undefined;
 }
 
 export interface Self extends Grants {
@@ -209,14 +212,14 @@ export class AuthService {
 
   async tokens(call: AuthCall): Promise<readonly Token[] | Refusal> {
     const policy = this.#check(call, 'token.read') ?? (await this.#readPolicy(call.deadlineAt));
-    return isRefusal(policy) ? policy : policy.tokens.map(tokenOf);
+    return isRefusal(policy) ? policy : policy.tokens.map((record) => tokenWithRate(policy, record));
   }
 
   async token(id: string, call: AuthCall): Promise<Token | Refusal> {
     const policy = this.#check(call, 'token.read') ?? (await this.#readPolicy(call.deadlineAt));
     if (isRefusal(policy)) return policy;
     const record = findToken(policy, id);
-    return record === undefined ? noSuchToken : tokenOf(record);
+    return record === undefined ? noSuchToken : tokenWithRate(policy, record);
   }
 
   /** Only the hash of `secret` leaves this node. `ttlMs` is 0 for a token that never expires. */
@@ -260,6 +263,22 @@ export class AuthService {
     const change = { type: 'rotate_token', token, replaces: current.hash } as const;
     const changed = await this.#change(change, call, { action, target, name: token.name, ...request });
     return isRefusal(changed) ? changed : { ...tokenOf(token), secret };
+  }
+
+  /** Gives one token a rate, or lifts it with null. The rates of its other roles still apply. */
+  async limitToken(
+    id: string,
+    rate: number | null,
+    call: AuthCall,
+  ): Promise<(Token & { enforced: boolean }) | Refusal> {
+    const action = 'token.limit';
+    const before = this.#check(call, action) ?? this.#checkFeature('roleRate') ?? (await this.token(id, call));
+    if (isRefusal(before)) return before;
+    const audited = { action, target: before.id, name: before.name, rate };
+    const changed = await this.#change({ type: 'limit_token', id: before.id, rate }, call, audited);
+    if (isRefusal(changed)) return changed;
+    const after = await this.token(before.id, call);
+    return isRefusal(after) ? notConfirmed : { ...after, enforced: this.#ports.access.required };
   }
 
   /** Without `force`, refuses to revoke the last admin token. */
@@ -406,6 +425,10 @@ function shownPrefix(prefix: Uint8Array): string {
 
 function grantsOf(policy: Policy, roles: readonly string[]): Grants {
   return { read: prefixesOf(policy, roles, 'read'), write: prefixesOf(policy, roles, 'write') };
+}
+
+function tokenWithRate(policy: Policy, record: TokenRecord): Token {
+  return { ...tokenOf(record), rate: rateOf(policy, record) };
 }
 
 function tokenOf(record: TokenRecord): Token {
