@@ -5,8 +5,10 @@
  * Safety: only entries that are applied here are reported, so none can still be truncated. A reader whose position was
  * compacted or replaced by a snapshot gets `too_old`, never the later changes with a silent gap.
  */
+import { asBuffer } from '../../base/bytes.ts';
 import { crc32 } from '../../base/checksum.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
+import { decodeCommand, type DecodedCommand } from '../../core/kv/command.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import { touchedKeys } from '../../core/kv/touches.ts';
@@ -48,6 +50,14 @@ export type ChangesOutcome =
 export interface KeySlice {
   /** The keys that each entry changed. Undefined for one that finishes a transaction whose prepare is compacted. */
   readonly entries: readonly (readonly Uint8Array[] | undefined)[];
+  /** How much of the log was decoded. */
+  readonly bytes: number;
+}
+
+export interface LoggedEntry {
+  /** Undefined for an entry without a command. */
+  readonly decoded: DecodedCommand | undefined;
+  readonly changes: readonly Change[];
   /** How much of the log was decoded. */
   readonly bytes: number;
 }
@@ -106,11 +116,28 @@ export class ChangeLog {
     return entry && crc32(entry.body.subarray(0, fingerprintedBytes), entry.term % 2 ** 32);
   }
 
+  /** An entry of any generation. Undefined if it is compacted or not applied. Throws a StorageCorruption. */
+  entryAt(index: number): LoggedEntry | undefined {
+    const { partition, firstIndex, now, range, entries, storage } = this.#options;
+    const [entry] =
+      index >= firstIndex() && index <= now().index ? entries(index as LogIndex, index as LogIndex, 1) : [];
+    if (entry?.kind !== EntryKind.command) return entry && { decoded: undefined, changes: [], bytes: 0 };
+    const kept = storage.keptChanges(partition, entry.index);
+    const changes = changesOf(entry, kept, range().revisionBase);
+    return { decoded: decodeCommand(asBuffer(entry.body)), changes, bytes: entry.body.length + (kept?.length ?? 0) };
+  }
+
+  /** The index of the entry with this revision. It lies outside the log for a revision of another generation. */
+  indexOf(revision: number): number {
+    const { now, range } = this.#options;
+    return revision - revisionOf(now().incarnation, range().revisionBase);
+  }
+
   /** The applied command with this revision. Undefined if it is compacted or of another generation. */
   #bodyOf(revision: number): Uint8Array | undefined {
-    const { firstIndex, now, range, entries } = this.#options;
-    const { incarnation, index: applied } = now();
-    const index = (revision - revisionOf(incarnation, range().revisionBase)) as LogIndex;
+    const { firstIndex, now, entries } = this.#options;
+    const { index: applied } = now();
+    const index = this.indexOf(revision) as LogIndex;
     const [entry] = index >= firstIndex() && index <= applied ? entries(index, index, 1) : [];
     return entry?.kind === EntryKind.command ? entry.body : undefined;
   }

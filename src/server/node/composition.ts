@@ -157,6 +157,7 @@ export interface ComposedNode {
   readonly map: PartitionMap;
   readonly reaper: WiredServices['reaper'];
   readonly backups: Subsystems['backups'];
+  readonly keyChanges: Subsystems['keyChanges'];
   /** Every partition hosted here knows its leader, and tokens can be verified if they are required. */
   readonly ready: Promise<void>;
   replica(partition: PartitionId): Replica | undefined;
@@ -213,6 +214,7 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
     map: base.map,
     reaper: wired.reaper,
     backups: subsystems.backups,
+    keyChanges: subsystems.keyChanges,
     ready: cache.required ? cache.confirmed.then(() => firstReady) : firstReady,
     replica: (partition) => host.replicas.replica(partition),
     readings: () => nodeReadings(subsystems, wired),
@@ -244,6 +246,7 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
   backups.register(server);
   sharedReads.register(server);
   changeServer.register(server);
+  subsystems.keyChanges.register(server);
   for (const subsystem of [router, transfers, host, formation, metadata, disks, compactions, changes, history]) {
     subsystem?.register(server);
   }

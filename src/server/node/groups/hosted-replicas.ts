@@ -93,7 +93,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined {
-    const replica = this.#readable(partition);
+    const replica = this.readable(partition);
     try {
       const found = replica?.staleRead(key);
       if (replica === undefined || found === undefined) return undefined;
@@ -110,7 +110,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {
     try {
-      return this.#readable(partition)?.beforeStaleRead(key, deadlineAt);
+      return this.readable(partition)?.beforeStaleRead(key, deadlineAt);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -118,7 +118,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
-    const replica = this.#readable(partition);
+    const replica = this.readable(partition);
     try {
       const found = replica?.appliedRead(key, lease);
       return replica && found && { ...found, origin: this.#origin(replica, found.term) };
@@ -130,7 +130,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
     try {
-      return this.#readable(partition)?.observe(keys);
+      return this.readable(partition)?.observe(keys);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -139,7 +139,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   logEnd(partition: PartitionId): LogEnd | undefined {
     try {
-      return this.#readable(partition)?.logEnd();
+      return this.readable(partition)?.logEnd();
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -148,7 +148,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   committedTermAfter(partition: PartitionId, end: LogEnd): number | undefined {
     try {
-      return this.#readable(partition)?.committedTermAfter(end);
+      return this.readable(partition)?.committedTermAfter(end);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -161,7 +161,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     dedup: Dedup | undefined,
   ): IssuedId | undefined {
     try {
-      return this.#readable(partition)?.transactionIds.issue(share, dedup);
+      return this.readable(partition)?.transactionIds.issue(share, dedup);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -170,7 +170,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined {
     try {
-      return this.#readable(partition)?.changes.read(after, bytesMax);
+      return this.readable(partition)?.changes.read(after, bytesMax);
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -178,7 +178,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   subscribe(partition: PartitionId, ranges: KeyRanges, afterIndex: number): Subscription | undefined {
-    return this.#readable(partition)?.subscriptions.add(ranges, afterIndex);
+    return this.readable(partition)?.subscriptions.add(ranges, afterIndex);
   }
 
   execute(
@@ -217,7 +217,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     { deadlineAt, stamp, account }: StampedRead,
     respond: (outcome: LocalOutcome) => void,
   ): void {
-    const replica = this.#readable(partition);
+    const replica = this.readable(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => {
       if (outcome.type === 'point' && stamp !== undefined && 'reportsLocks' in request)
@@ -299,7 +299,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   /** The replica, if its state may be read without a quorum. */
-  #readable(partition: PartitionId): Replica | undefined {
+  readable(partition: PartitionId): Replica | undefined {
     const replica = this.#replicas.get(partition);
     return replica?.removed === false && !this.#options.isHalted() ? replica : undefined;
   }
@@ -412,7 +412,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   #isRestoring(replica: Replica): boolean {
     try {
-      return this.#readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
+      return this.readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
     } catch (error) {
       this.#options.onFailure(error);
       return false;
@@ -423,7 +423,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   #ownedCounts(replica: Replica): Pick<ReplicaStatus, 'keys' | 'bytes'> {
     const { keys, bytes } = replica.machineState();
     try {
-      const moved = this.#readable(replica.partition)?.range().moved;
+      const moved = this.readable(replica.partition)?.range().moved;
       return { keys: keys - (moved?.keys ?? 0), bytes: bytes - (moved?.bytes ?? 0) };
     } catch (error) {
       this.#options.onFailure(error);

@@ -25,6 +25,7 @@ import { requestingTables } from '../../../network/rpc/tables.ts';
 import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
 import { CutSource } from '../../service/backup/source.ts';
+import { KeyChanges } from '../../service/changes/key-changes.ts';
 import { ChangeServer } from '../../service/watch/change-server.ts';
 import { ChangeSource } from '../../service/watch/change-source.ts';
 import { clusterTag } from '../../service/watch/cursor.ts';
@@ -132,6 +133,12 @@ export function buildRouting(groups: Groups) {
   const changePorts = { ...ports, limits: config.watch, local: sharingPages(host.replicas) };
   const changes = new ChangeSource({ ...changePorts, nonce: identity.identity().nonce });
   const changeServer = new ChangeServer(changePorts);
+  const points = new LeaderPoints({
+    ...ports,
+    router,
+    sharedReads,
+    learnSplits: (children) => map.learnSplits(children),
+  });
   const watches = new WatchHub({
     map,
     source: changes,
@@ -145,11 +152,18 @@ export function buildRouting(groups: Groups) {
       // A node that has prepared a cluster id never bootstraps with another one.
       return formation.phase === 'unformed' ? undefined : clusterTag(formation.clusterId);
     },
-    point: new LeaderPoints({ ...ports, router, sharedReads, learnSplits: (children) => map.learnSplits(children) })
-      .ask,
+    point: points.ask,
+  });
+  const keyChanges = new KeyChanges({
+    ...ports,
+    point: points.ask,
+    replica: (partition) => replicas.readable(partition),
+    takeTurn: host.scheduler.requests.takeTurn,
+    frameBytesMax,
+    onCorruption: (error) => host.fail(error),
   });
   const transfers = new LeaderTransfers(ports);
-  return { ...groups, ports, router, sharedReads, changes, changeServer, watches, transfers };
+  return { ...groups, ports, router, sharedReads, changes, changeServer, watches, keyChanges, transfers };
 }
 
 /** Monitoring, cluster metadata and bootstrap. */

@@ -134,6 +134,10 @@ export class SimNode {
     return this.#state === 'up' ? this.#start.node?.services : undefined;
   }
 
+  keyChanges(): ComposedNode['keyChanges'] | undefined {
+    return this.#state === 'up' ? this.#start.node?.keyChanges : undefined;
+  }
+
   backups(): BackupBackend | undefined {
     return this.#state === 'up' ? this.#start.node?.backups : undefined;
   }

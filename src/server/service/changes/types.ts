@@ -1,0 +1,49 @@
+/** A search of the Raft logs for the changes to a key or a prefix, and its result. All times are wall times. */
+import type { Account } from '../../../cluster/scheduler/account.ts';
+
+export interface ChangesQuery {
+  readonly target: { readonly type: 'key' | 'prefix'; readonly bytes: Uint8Array };
+  /** From 1 to 1,000. */
+  readonly limit: number;
+  /** Skips the changes after this time. */
+  readonly untilMs: number | undefined;
+  /** Skips the changes with another revision. */
+  readonly revision: number | undefined;
+  /** On the monotonic clock. */
+  readonly deadlineAt: number;
+  readonly account: Account | undefined;
+}
+
+export interface LoggedChange {
+  /** Too late by the time that the partition's log clock has lost since, as it does when all replicas restart. */
+  readonly atMs: number;
+  readonly type: 'put' | 'delete' | 'expire';
+  readonly key: Uint8Array;
+  readonly revision: number;
+  /** The partition that had the key then. */
+  readonly partition: number;
+  /** The length of a put's value, even if the value is omitted. */
+  readonly size: number | undefined;
+  readonly value: Uint8Array | undefined;
+  /** Empty for `application/octet-stream`. */
+  readonly contentType: string | undefined;
+  readonly tokenId: string | undefined;
+}
+
+/** Where the known history of a partition's keys ends. */
+export interface Horizon {
+  readonly partition: number;
+  readonly reason: 'compacted' | 'split' | 'recovered' | 'unread' | 'unavailable';
+  readonly detail: string;
+  /** All changes after this time are known. Undefined if none is. */
+  readonly sinceMs: number | undefined;
+}
+
+export interface ChangesReport {
+  /** Newest first. The changes of one key are always in their true order. */
+  readonly changes: readonly LoggedChange[];
+  /** The limit has cut off older changes. */
+  readonly more: boolean;
+  /** Omits those that lie before the point at which the limit cuts the list. */
+  readonly horizons: readonly Horizon[];
+}
