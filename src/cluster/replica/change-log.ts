@@ -122,7 +122,7 @@ export class ChangeLog {
     const [entry] =
       index >= firstIndex() && index <= now().index ? entries(index as LogIndex, index as LogIndex, 1) : [];
     if (entry?.kind !== EntryKind.command) return entry && { decoded: undefined, changes: [], bytes: 0 };
-    const kept = storage.keptChanges(partition, entry.index);
+    const kept = storage.keptChanges(partition, index as LogIndex);
     const changes = changesOf(entry, kept, range().revisionBase);
     return { decoded: decodeCommand(asBuffer(entry.body)), changes, bytes: entry.body.length + (kept?.length ?? 0) };
   }
