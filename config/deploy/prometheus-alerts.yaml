@@ -148,6 +148,27 @@ groups:
             {{- else }}Read the logs of the nodes involved.{{ end }} "flotilla ops" has the details.
           runbook: docs/operations/cluster.md#when-a-change-waits
 
+      - alert: FlotillaDiskLow
+        expr: flotilla_disk_free_bytes < flotilla_disk_free_min_bytes + 0.1 * flotilla_disk_size_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} has only {{ $value | humanize1024 }}B of free disk space.'
+          description: Enlarge the disk or delete keys. "flotilla du" shows the largest folders.
+          runbook: docs/operations/recovery.md#free-disk-space
+
+      # The second condition keeps an import or a rebuild on a mostly empty disk from firing it.
+      - alert: FlotillaDiskFillingUp
+        expr: >-
+          predict_linear(flotilla_disk_free_bytes[30m], 4 * 3600) < flotilla_disk_free_min_bytes
+          and flotilla_disk_free_bytes < flotilla_disk_free_min_bytes + 0.5 * flotilla_disk_size_bytes
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'At this rate, {{ $labels.instance }} will reject writes for lack of disk space within 4 hours.'
+          description: Enlarge the disk or delete keys. "flotilla du" shows the largest folders.
+          runbook: docs/operations/recovery.md#free-disk-space
+
       - alert: FlotillaDiskFull
         expr: increase(flotilla_http_refusals_total{reason="disk_full"}[5m]) > 0
         labels: { severity: critical }

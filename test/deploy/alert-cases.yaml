@@ -251,6 +251,51 @@ tests:
               description: The whole cluster restarts before its scrubs end. Raise scrub.bytesPerSecondMax.
               runbook: docs/operations/recovery.md#a-scrub-is-overdue
 
+  - name: a disk is a quarter free, but close to the reserve of its node
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_disk_free_bytes{job="flotilla",instance="n1"}', values: 2560x9 5000x9 }
+      - { series: 'flotilla_disk_free_min_bytes{job="flotilla",instance="n1"}', values: 2000x120 }
+      - { series: 'flotilla_disk_size_bytes{job="flotilla",instance="n1"}', values: 10000x120 }
+      - { series: 'flotilla_disk_free_bytes{job="flotilla",instance="n2"}', values: 3100x19 }
+      - { series: 'flotilla_disk_free_min_bytes{job="flotilla",instance="n2"}', values: 2000x120 }
+      - { series: 'flotilla_disk_size_bytes{job="flotilla",instance="n2"}', values: 10000x120 }
+    alert_rule_test:
+      - { alertname: FlotillaDiskLow, eval_time: 4m, exp_alerts: [] }
+      - alertname: FlotillaDiskLow
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: n1 has only 2.5kiB of free disk space.
+              description: Enlarge the disk or delete keys. "flotilla du" shows the largest folders.
+              runbook: docs/operations/recovery.md#free-disk-space
+      - { alertname: FlotillaDiskLow, eval_time: 11m, exp_alerts: [] }
+
+  - name: one disk fills for 40 minutes, one is low but steady, and one fills but is mostly empty
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_disk_free_bytes{job="flotilla",instance="n1"}', values: 5000x29 5000-15x40 4400x40 }
+      - { series: 'flotilla_disk_free_min_bytes{job="flotilla",instance="n1"}', values: 2000x120 }
+      - { series: 'flotilla_disk_size_bytes{job="flotilla",instance="n1"}', values: 10000x120 }
+      - { series: 'flotilla_disk_free_bytes{job="flotilla",instance="n2"}', values: 2500x110 }
+      - { series: 'flotilla_disk_free_min_bytes{job="flotilla",instance="n2"}', values: 2000x120 }
+      - { series: 'flotilla_disk_size_bytes{job="flotilla",instance="n2"}', values: 10000x120 }
+      - { series: 'flotilla_disk_free_bytes{job="flotilla",instance="n3"}', values: 9900x29 9900-60x40 7500x40 }
+      - { series: 'flotilla_disk_free_min_bytes{job="flotilla",instance="n3"}', values: 2000x120 }
+      - { series: 'flotilla_disk_size_bytes{job="flotilla",instance="n3"}', values: 10000x120 }
+    alert_rule_test:
+      - { alertname: FlotillaDiskFillingUp, eval_time: 35m, exp_alerts: [] }
+      - alertname: FlotillaDiskFillingUp
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: n1 }
+            exp_annotations:
+              summary: At this rate, n1 will reject writes for lack of disk space within 4 hours.
+              description: Enlarge the disk or delete keys. "flotilla du" shows the largest folders.
+              runbook: docs/operations/recovery.md#free-disk-space
+      - { alertname: FlotillaDiskFillingUp, eval_time: 100m, exp_alerts: [] }
+
   - name: writes are refused once
     interval: 1m
     input_series:

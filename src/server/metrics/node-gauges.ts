@@ -16,9 +16,14 @@ export class NodeGauges {
 
   constructor(registry: Registry) {
     const registers = [registry];
-    const gauge = (name: string, help: string, of: (readings: NodeReadings) => number) => {
+    const gauge = (name: string, help: string, of: (readings: NodeReadings) => number | undefined) => {
       const metric = new Gauge({ name: `flotilla_${name}`, help: `Gauge, ${help}`, registers });
-      return (readings: NodeReadings): void => metric.set(of(readings));
+      return (readings: NodeReadings): void => {
+        const value = of(readings);
+        // An unknown value has no sample, because 0 could raise an alert.
+        if (value === undefined) metric.remove();
+        else metric.set(value);
+      };
     };
     const total = (name: string, help: string, of: (readings: NodeReadings) => number) => {
       const metric = new Counter({ name: `flotilla_${name}_total`, help: `Counter, ${help}`, registers });
@@ -85,6 +90,18 @@ export class NodeGauges {
         'storage_pending_bytes',
         'bytes: staged but not yet durable. Writes are rejected above storage.pendingBytesMax.',
         ({ pendingBytes }) => pendingBytes,
+      ),
+      gauge('disk_free_bytes', 'bytes: available on the disk of the data directory.', ({ disk }) => disk?.freeBytes),
+      gauge('disk_size_bytes', 'bytes: the size of the disk of the data directory.', ({ disk }) => disk?.totalBytes),
+      gauge(
+        'disk_free_min_bytes',
+        'bytes: free space below which writes are rejected.',
+        (node) => node.diskFreeBytesMin,
+      ),
+      gauge(
+        'stored_bytes',
+        'bytes: keys and values in the replicas on this node, before compression.',
+        ({ replicas }) => replicas.reduce((sum, { bytes }) => sum + bytes, 0),
       ),
       gauge('snapshots_sending', 'snapshots: being sent or waiting to be sent.', ({ snapshots }) => snapshots.sending),
       gauge('snapshots_receiving', 'snapshots: being received.', ({ snapshots }) => snapshots.receiving),

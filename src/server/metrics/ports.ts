@@ -103,6 +103,9 @@ export interface NodeReadings {
   readonly electionsStarted: number;
   readonly electionsWon: number;
   readonly pendingBytes: number;
+  /** The data directory's file system. Undefined while it cannot be measured. */
+  readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  readonly diskFreeBytesMin: number;
   /** Keys, by the outcome of their prefetch. */
   readonly prefetches: Readonly<Record<string, number>>;
   /** In-flight client writes at local leaders, and their limit, which is Infinity while the disk keeps up. */

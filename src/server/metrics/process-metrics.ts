@@ -2,6 +2,7 @@
 import { Counter, Gauge, Histogram, type Registry } from 'prom-client';
 import { droppedLogLines } from '../../base/output.ts';
 import { residentBytes } from '../../base/resident-memory.ts';
+import { version } from '../../base/version.ts';
 
 export class ProcessMetrics {
   readonly #timer: NodeJS.Timeout;
@@ -45,6 +46,12 @@ export class ProcessMetrics {
       help: 'Gauge, seconds: process start time since the Unix epoch.',
       registers,
     }).set(performance.timeOrigin / 1000);
+    new Gauge({
+      name: 'flotilla_build_info',
+      help: 'Gauge, always 1: the label is the version of Flotilla that this node runs.',
+      labelNames: ['version'],
+      registers,
+    }).set({ version: version() }, 1);
   }
 
   take(): void {

@@ -1,6 +1,7 @@
 /** `/metrics`: every line is well formed, counters advance, and no client input becomes a label. */
 import { Agent } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { version } from '../../../src/base/version.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeReadings } from '../../../src/server/metrics/ports.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -192,6 +193,19 @@ describe('a scrape', () => {
     expect(families.get('flotilla_partition_follower_lag_entries')?.samples).toEqual([]);
   });
 
+  it('reports the version, the stored bytes, and the disk while it can be measured', async () => {
+    const sizes = async (disk: NodeReadings['disk']) => {
+      front.metrics.followNode(() => ({ ...nodeWith([1, 2, 3]), disk }));
+      const families = await scrape();
+      return ['stored', 'disk_free_min', 'disk_free', 'disk_size'].map((name) =>
+        valueOf(families, `flotilla_${name}_bytes`),
+      );
+    };
+    expect(await sizes(undefined)).toEqual([30, 100, undefined, undefined]);
+    expect(await sizes({ freeBytes: 0, totalBytes: 900 })).toEqual([30, 100, 0, 900]);
+    expect(valueOf(await scrape(), 'flotilla_build_info', { version: version() })).toBe(1);
+  });
+
   it('reports the event loop lag', async () => {
     const name = 'flotilla_event_loop_lag_seconds';
     const late = async (): Promise<number> => {
@@ -224,13 +238,15 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
       commitIndex: 90,
       appliedIndex: 85,
       keys: 0,
-      bytes: 0,
+      bytes: 10,
       followers: id === 1 ? [{ nodeId: 'n2' as NodeId, matchIndex: 60 }] : [],
     })),
     queues: { messages: 1, writes: 2, reads: 3 },
     electionsStarted: 4,
     electionsWon: 3,
     pendingBytes: 5,
+    disk: undefined,
+    diskFreeBytesMin: 100,
     prefetches: { done: 7, failed: 1, dropped: 0 },
     writesUnderWay: 8,
     writesUnderWayMax: Infinity,

@@ -22,6 +22,8 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
     ...host.readings(),
     partitionCounts: host.replicas.counters.counts(),
     pendingBytes: parts.storage.pendingBytes(),
+    disk: subsystems.disks.space,
+    diskFreeBytesMin: parts.config.storage.diskFreeBytesMin,
     prefetches: parts.storage.prefetcher.counts,
     writesUnderWay: parts.admission.inFlight,
     writesUnderWayMax: parts.admission.inFlightMax,
