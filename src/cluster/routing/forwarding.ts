@@ -9,7 +9,7 @@ import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
 import type { CommandResult, KeyValue, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
-import { isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { decodeLeaderHint, isBytes, isNodeId, isPartitionId, isTerm } from '../../network/rpc/shapes.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { rootOf, type PartitionMap } from '../map/partition-map.ts';
@@ -228,7 +228,8 @@ function decodeRange({ partition, range }: Fields): KvRequest | undefined {
   const stops = stopsAtLock === true && ({ stopsAtLock } as const);
   const reports = reportsPoint === true && ({ reportsPoint } as const);
   const counts = countOnly === true && ({ countOnly } as const);
-  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops, ...counts, ...reports };
+  const sizes = range['sizesOnly'] === true && ({ sizesOnly: true } as const);
+  const plain = { ...bounds, reverse, limit, bytesMax, keysOnly, ...marks, ...stops, ...counts, ...sizes, ...reports };
   if (folding === undefined) return { type: 'range', partition, range: plain };
   if (!isFields(folding)) return undefined;
   const { delimiter, prefixBytes } = folding;
@@ -277,6 +278,7 @@ function encodePage({ counted, values, moreAfter, lockedAt, point }: RangePage):
     records,
     moreAfter: moreAfter ?? null,
     ...(lockedAt && { lockedAt }),
+    ...(values[0]?.valueBytes !== undefined && { sizes: values.map(({ valueBytes }) => valueBytes) }),
     ...(counted !== undefined && { counted }),
     ...(point && { point }),
   };
@@ -360,19 +362,21 @@ function decodeStale(payload: Fields): KvOutcome | undefined {
 function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined {
   const from = decodeOrigin(origin);
   if (from === undefined || !isCount(logTime) || !isFields(page)) return undefined;
-  const { keys, records, moreAfter, leased, lockedAt, counted } = page;
+  const { keys, records, moreAfter, leased, sizes, lockedAt, counted } = page;
   const decoded = decodeBytes(records);
   if (!Array.isArray(keys) || decoded?.type !== 'batch' || keys.length !== decoded.results.length) return undefined;
   if (moreAfter !== null && !isBytes(moreAfter)) return undefined;
   if (lockedAt !== undefined && !isBytes(lockedAt)) return undefined;
   if (counted !== undefined && !isCount(counted)) return undefined;
+  if (sizes !== undefined && (!isListOf(sizes, isCount) || sizes.length !== keys.length)) return undefined;
   const point = decodeChangePoint(page['point']);
   const values: KeyValue[] = [];
   for (const [i, key] of keys.entries()) {
     const result = decoded.results[i];
     if (!isBytes(key) || result?.type !== 'value') return undefined;
     const { record } = result;
-    values.push(Array.isArray(leased) && leased[i] === true ? { key, record, leased: true } : { key, record });
+    const value = sizes === undefined ? { key, record } : { key, record, valueBytes: sizes[i] };
+    values.push(Array.isArray(leased) && leased[i] === true ? { ...value, leased: true } : value);
   }
   return {
     type: 'values',

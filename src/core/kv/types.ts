@@ -87,6 +87,8 @@ export interface KeyRange {
   readonly bytesMax: number;
   /** Returns empty values, and without `markLeased` also empty content types. */
   readonly keysOnly: boolean;
+  /** Returns `valueBytes` and empty values. A node of an earlier version returns the values. */
+  readonly sizesOnly?: true;
   /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
   readonly folding?: Folding | undefined;
   /** Sets `leased` on the values. A node of an earlier version ignores it, and has no leases. */
@@ -112,6 +114,8 @@ export interface KeyValue {
   readonly record: ValueRecord;
   /** The key is attached to a lease. Set only for a range with `markLeased`. */
   readonly leased?: true | undefined;
+  /** The size of the omitted value, for a range with `sizesOnly`. */
+  readonly valueBytes?: number | undefined;
 }
 
 /** A part of a range, in the order of reading. */

@@ -184,14 +184,15 @@ export class Page {
   }
 
   #addValue(key: Buffer, record: ValueRecord): boolean {
-    const { limit, bytesMax, folding } = this.#range;
+    const { limit, bytesMax, folding, sizesOnly = false } = this.#range;
     const folder = folderOf(key, folding);
-    const keysOnly = this.#range.keysOnly || folder !== undefined;
+    const keysOnly = this.#range.keysOnly || sizesOnly || folder !== undefined;
     const bytes = key.length + (keysOnly ? 0 : record.value.length);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
     if (keysOnly) this.charge(record.value.length);
-    this.#values.push({ key, record: keysOnly ? withoutValue(record, this.#range) : record });
+    const listed = { key, record: keysOnly ? withoutValue(record, this.#range) : record };
+    this.#values.push(sizesOnly ? { ...listed, valueBytes: record.value.length } : listed);
     this.onValue?.(key, record);
     this.#bytes += bytes;
     this.folder = folder;

@@ -29,6 +29,8 @@ export interface ScanQuery {
   readonly to: Buffer | undefined;
   readonly reverse: boolean;
   readonly keysOnly: boolean;
+  /** See `KeyRange.sizesOnly`. */
+  readonly sizesOnly?: boolean;
   /** Items will be shown with their content type, remaining TTL and whether they are leased. */
   readonly metadata?: boolean;
   readonly folding?: Folding | undefined;
@@ -187,6 +189,7 @@ function firstRange(query: ScanQuery, { ports, limit, bytesMax }: StreamOptions)
     limit,
     bytesMax,
     ...(folding && { folding }),
+    ...(query.sizesOnly === true && { sizesOnly: true }),
     ...(metadata && { markLeased: true }),
     ...(ports.stopsAtLock === true && { stopsAtLock: true }),
     ...(ports.reportsPoint === true && { reportsPoint: true }),
@@ -344,10 +347,11 @@ class Stream implements PageRead {
     this.#options.ports.onPage?.(this.partition, outcome.page);
     const { values, moreAfter, lockedAt } = outcome.page;
     const { logTime } = outcome;
-    const items = values.map(({ key, record, leased }) => ({
+    const items = values.map(({ key, record, leased, valueBytes }) => ({
       key,
       record,
       leased,
+      valueBytes,
       logTime,
       folder: folderOf(key, this.#range.folding),
     }));
