@@ -51,6 +51,11 @@ export const historyLimits = {
   loadSpanMs: 15_000,
 } as const;
 
+export const topLimits = { lastMsDefault: 10_000, lastMsMax: 60_000, rowsDefault: 10, rowsMax: 100 } as const;
+export const topSorts = ['cost', 'calls', 'read', 'written', 'refusals'] as const;
+/** The entries of a report of sizes or changes. */
+export const reportRows = { default: 20, max: 1000 } as const;
+
 /** The range of a lease's TTL. */
 export const leaseTtlMsMin = 1000;
 export const leaseTtlMsMax = 24 * 3_600_000;

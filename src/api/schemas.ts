@@ -1,5 +1,6 @@
 /** The JSON schemas (draft 7) of all request and response bodies, and their types. Unknown fields are invalid. */
 import { authRequestSchemas, authSchemas } from './auth-schemas.ts';
+import { diagnosisSchemas } from './diagnosis-schemas.ts';
 import { monitorSchemas } from './monitor-schemas.ts';
 import { clusterRequestSchemas, clusterSchemas } from './cluster-schemas.ts';
 import { errorCodes, errorTable } from './errors.ts';
@@ -126,6 +127,7 @@ export const schemas = {
   problem,
   ...clusterSchemas,
   ...monitorSchemas,
+  ...diagnosisSchemas,
   ...authSchemas,
   ...leaseSchemas,
   ...lockSchemas,

@@ -77,6 +77,13 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
   'Inspect the cluster': {
     status: ['flotilla status --server db1:7001'],
     doctor: ['flotilla doctor', 'flotilla doctor --strict --json'],
+    top: ['flotilla top', 'flotilla top user/ --sort written --last 1m', 'flotilla top --caller checkout --json'],
+    du: ['flotilla du', 'flotilla du session: --delimiter :'],
+    changes: [
+      'flotilla changes config/limit',
+      'flotilla changes user/ --limit 100',
+      'flotilla changes logo --value 1207 > logo.png',
+    ],
     console: ['flotilla console --data ./app-data'],
     events: ['flotilla events'],
     history: ['flotilla history', 'flotilla history --last 30m --json'],
@@ -125,6 +132,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla token create checkout --role shop --ttl 90d',
       'flotilla token get 5d41402abc4b2a76',
       'flotilla token ls',
+      'flotilla token limit 5d41402abc4b2a76 --rate 20',
       'flotilla token rotate 5d41402abc4b2a76 --overlap 10m',
       'flotilla token revoke 5d41402abc4b2a76',
     ],

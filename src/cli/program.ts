@@ -7,6 +7,7 @@ import { addBackupCommand } from './backup/backup-command.ts';
 import { partitionsOrAuto } from './cluster/partition-count.ts';
 import { addClientCommands, commandFirst } from './keys/commands.ts';
 import { addClusterCommands } from './cluster/commands.ts';
+import { addDiagnosisCommands } from './diagnosis/commands.ts';
 import { addEmbeddedCommands } from './embedded/commands.ts';
 import { addHelp } from './help.ts';
 import { addInitCommands } from './init/commands.ts';
@@ -69,6 +70,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addQueueCommands(program);
   addRestoreCommand(program);
   addClusterCommands(program);
+  addDiagnosisCommands(program);
   addAuthCommands(program);
   addBackupCommand(program);
   addCheck(program);

@@ -25,6 +25,7 @@ export type { AuthCalls } from './admin/auth.ts';
 export type * from './options/auth.ts';
 export type { ClusterCalls } from './admin/cluster.ts';
 export type * from './options/cluster.ts';
+export type * from './options/diagnosis.ts';
 export type { CallStart, CallTrace } from './calls/tracing.ts';
 export type { Election } from './leases/election.ts';
 export type { LeaseCalls } from './leases/lease-calls.ts';

@@ -9,6 +9,7 @@ import { lockRouteDescriptions } from './locks.ts';
 import { changeRouteDescriptions } from './changes.ts';
 import { backupRouteDescription, confirmBackupRouteDescription, restoreRouteDescription } from './backup.ts';
 import { clusterRouteDescriptions, nodeRouteDescriptions } from './cluster.ts';
+import { diagnosisRouteDescriptions } from './diagnosis.ts';
 import { headersOf } from './error-headers.ts';
 import { keyRoutes } from './keys.ts';
 import { manyKeysRoutes } from './many-keys.ts';
@@ -33,6 +34,7 @@ export const routeDescriptions: readonly RouteDescription[] = [
   ...watchRoutes,
   ...simpleRouteDescriptions,
   ...clusterRouteDescriptions,
+  ...diagnosisRouteDescriptions,
   backupRouteDescription,
   confirmBackupRouteDescription,
   restoreRouteDescription,

@@ -56,7 +56,6 @@ function addTokenCommands(token: Command): void {
     .description('limit the rate of one token, without changing its grants')
     .argument('<id>', 'as shown by "flotilla token ls"')
     .requiredOption('--rate <number>', 'operations per second on each node, or "none" to lift the limit', parseLimit)
-    .addHelpText('after', '\nExamples:\n  flotilla token limit 5d41402abc4b2a76 --rate 20')
     .action(async (id: string, flags: LimitFlags) => (await load()).runTokenLimit(id, flags));
   clientCommand(token, 'rotate')
     .description('print a new secret for a token, which keeps its id and leases')

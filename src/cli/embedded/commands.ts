@@ -6,7 +6,7 @@ import type { ConsoleFlags } from './console-run.ts';
 const commandsWithData = [
   ...['put', 'get', 'del', 'increment', 'touch', 'txn', 'scan', 'count', 'watch', 'cursor'],
   ...['lock', 'locks', 'elect', 'lease', 'queue', 'backup', 'restore', 'export', 'import', 'status', 'doctor'],
-  ...['partition', 'ops', 'events'],
+  ...['partition', 'ops', 'events', 'top', 'du', 'changes'],
 ];
 
 /** Call it after the client commands are added. */

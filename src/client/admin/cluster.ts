@@ -25,6 +25,8 @@ import type {
   UpgradeStatus,
   WaitingChange,
 } from '../options/cluster.ts';
+import type * as Diagnosis from '../options/diagnosis.ts';
+import { readChanges, readSizes, readTop } from './diagnosis.ts';
 import type { CallOptions, PartitionStatus, StoreStatus } from '../options.ts';
 import { keyBytes } from '../calls/request-parts.ts';
 
@@ -220,6 +222,24 @@ export class ClusterCalls {
     const call = { method: 'GET', path, newRoute: true, ...this.#limitsOf(options) } as const;
     const { events } = jsonOf(await this.#caller.call(call), 'not_applied') as EventsBody;
     return events.map((event) => ({ ...event, at: new Date(event.at) }));
+  }
+
+  /** Lists the busiest callers, keys and ranges of the whole cluster. Needs the admin role. Fails like `stats`. */
+  async top(options: Diagnosis.TopOptions = {}): Promise<Diagnosis.TopReport> {
+    optionCheckers.top.check(options);
+    return readTop(this.#caller, options, this.#limitsOf(options));
+  }
+
+  /** Sums the keys and bytes of each folder. Needs the admin role. The timeout applies to each of its requests. */
+  async sizes(options: Diagnosis.SizesOptions = {}): Promise<Diagnosis.SizesReport> {
+    optionCheckers.sizes.check(options);
+    return readSizes(this.#caller, options, this.#limitsOf(options));
+  }
+
+  /** Lists the changes of a key or a prefix that the logs still hold, newest first. Needs the admin role. */
+  async changes(options: Diagnosis.KeyChangesOptions): Promise<Diagnosis.KeyChangesReport> {
+    optionCheckers.changes.check(options);
+    return readChanges(this.#caller, options, this.#limitsOf(options));
   }
 
   /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */

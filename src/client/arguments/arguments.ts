@@ -2,7 +2,8 @@
  * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
  * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
  */
-import { isUint8Array } from 'node:util/types';
+import { isDate, isUint8Array } from 'node:util/types';
+import { topSorts } from '../../api/limits.ts';
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../options/auth.ts';
 import type {
   CancelSplitsOptions,
@@ -12,6 +13,7 @@ import type {
   NewNode,
   RevokeCertificateOptions,
 } from '../options/cluster.ts';
+import type { KeyChangesOptions, SizesOptions, TopOptions } from '../options/diagnosis.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type * as Leases from '../options/leases.ts';
 import { clientLimits } from '../limits.ts';
@@ -359,6 +361,29 @@ export const optionCheckers = {
     ...call,
   }),
   events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
+  top: optionsOf<TopOptions>('top', {
+    last: rule('a number of seconds or a duration such as "30s"', ttl.accepts, 'span', 'duration'),
+    limit: number('count', 'take'),
+    sort: oneOf(topSorts, 'sortBy', 'orderBy'),
+    prefix: bytes(),
+    caller: text(),
+    ...call,
+  }),
+  sizes: optionsOf<SizesOptions>('sizes', {
+    prefix: bytes(),
+    delimiter: bytes('separator'),
+    limit: number('count', 'take'),
+    onProgress: rule('a function', (value) => typeof value === 'function'),
+    ...call,
+  }),
+  changes: optionsOf<KeyChangesOptions>('changes', {
+    key: bytes(),
+    prefix: bytes(),
+    limit: number('count', 'take'),
+    until: rule('a valid Date', (value) => isDate(value) && value.getTime() >= 0),
+    revision: number(),
+    ...call,
+  }),
   restore: optionsOf<Options.RestoreOptions>('restore', {
     generation: number('incarnation'),
     credentials: flag('includeCredentials', 'auth'),

@@ -10,7 +10,6 @@
  *
  * The token is added only here, after check 2 and only for addresses that `TokenGuard` trusts. Probes never carry it.
  */
-import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
 import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
@@ -23,6 +22,7 @@ import type { HttpExchanger } from '../http/exchanger.ts';
 import type { LoopStalls } from '../http/loop-stalls.ts';
 import { clientLimits } from '../limits.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
+import { clientName } from './client-name.ts';
 import { ClusterVote } from './cluster-vote.ts';
 import { FirstContact } from './first-contact.ts';
 import type { Nodes } from './nodes.ts';
@@ -55,7 +55,7 @@ interface Check {
 export class ClusterPin {
   readonly stalls: LoopStalls;
   /** Nodes share their time fairly among clients, which they could not tell apart by their connections. */
-  readonly #clientId = randomUUID().slice(0, 8);
+  readonly #clientId = clientName();
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #guard: TokenGuard;

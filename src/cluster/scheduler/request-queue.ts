@@ -27,6 +27,9 @@ export interface RequestWork {
   readonly readsRanges: boolean;
 }
 
+/** This much of a value costs as much as a small put. */
+export const valueBytesPerCost = 2048;
+
 export interface TurnRequest {
   /** Default: the node's own. */
   readonly account?: Account | undefined;

@@ -16,6 +16,7 @@ import { batchesRoute } from './routes/batches.ts';
 import { restoreRoute } from './routes/restore.ts';
 import { clusterChangeRoutes } from './routes/cluster-changes.ts';
 import { clusterStatusRoutes } from './routes/cluster-status.ts';
+import { diagnosisRoutes } from './routes/diagnosis.ts';
 import { manyKeysRoutes } from './routes/many-keys.ts';
 import { keysRoute } from './routes/keys.ts';
 import { leaseRoutes } from './routes/leases.ts';
@@ -32,6 +33,7 @@ export const routes: readonly Route[] = [
   ...pageRoutes,
   ...clusterStatusRoutes,
   ...clusterChangeRoutes,
+  ...diagnosisRoutes,
   restoreRoute,
   ...authRoutes,
   backupRoute,

@@ -3,6 +3,7 @@
  * A line and a cursor for each entry cost both ends several times the CPU time of a scan.
  */
 import { encodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
+import type { RequestUsage } from '../service/diagnosis/request-usage.ts';
 import { bytesOfChange } from '../service/watch/buffers.ts';
 import type { WatchSink } from '../service/watch/watcher.ts';
 import type { ResponseStream } from './server/response-stream.ts';
@@ -12,7 +13,7 @@ import { asLines, sharedValueBytesMin } from './watch-sink.ts';
 const pageBytesMax = 128 * 1024;
 
 /** Safety: the collected entries are sent before any other line, whose cursor already includes them. */
-export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>): WatchSink {
+export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>, usage?: RequestUsage): WatchSink {
   const items: BinaryItem<Uint8Array>[] = [];
   let bytes = 0;
   let lastCursor: (() => string) | undefined;
@@ -37,6 +38,7 @@ export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>)
       const { key, value, contentType, revision, incarnation: generation } = put;
       items.push({ key, value, contentType, generation, revision, expiresAtMs: 0, ttlMs: 0, leased: false });
       bytes += bytesOfChange(put);
+      usage?.delivered(put);
       lastCursor = cursor;
       if (bytes >= pageBytesMax) flush();
     },

@@ -41,6 +41,7 @@ export function refuse({ metrics }: HttpContext, exchange: Exchange, refusal: Fa
   const reason = problem({ ...refusal, requestId: exchange.requestId() });
   if (!reason.retryable) return exchange.problem(refusal);
   metrics.requests.refused(refusal.code);
+  exchange.usage.failed(refusal.code);
   const body = retryEvent(cursor, reason);
   exchange.respond(200, ['Content-Type', eventStream, 'Cache-Control', 'no-store', 'Vary', 'Accept'], body);
 }

@@ -8,6 +8,7 @@ import { AuthService, type AuthBackend } from './auth/auth-service.ts';
 import { RequestRates } from './auth/request-rates.ts';
 import type { ServicePorts } from './backend.ts';
 import { BackupService, type BackupBackend } from './backup/backup-service.ts';
+import { Diagnosis, type DiagnosisBackend } from './diagnosis/diagnosis.ts';
 import { guardAdmin, type GuardedAdmin } from './guarded-admin.ts';
 import { KvService } from './kv-service.ts';
 import type { RestoreBackend } from './restore/backend.ts';
@@ -20,6 +21,7 @@ export interface Services {
   readonly auth: AuthService;
   readonly backups: BackupService;
   readonly restores: RestoreService;
+  readonly diagnosis: Diagnosis;
   /** Lets a protocol refuse a request before it reads the body, and protect routes that use no service. */
   readonly access: AccessControl;
   /** A protocol counts its watch streams here. It holds no data, so it needs no authorization. */
@@ -34,6 +36,7 @@ export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'au
   readonly auth: AuthBackend;
   readonly backup: { readonly backend: BackupBackend; readonly limits: Config['backup'] };
   readonly restore: RestoreBackend;
+  readonly diagnosis: DiagnosisBackend;
   readonly watchBalance: WatchBalance;
   readonly scheduler: Services['scheduler'];
 }
@@ -51,6 +54,7 @@ export function createServices(backends: ServiceBackends): Services {
     auth: authService,
     backups: new BackupService({ ...backup, auth, clusterId: () => admin.clusterId(), access, audit, clock }),
     restores: new RestoreService({ backend: restore, kv, auth: authService, access, audit }),
+    diagnosis: new Diagnosis({ ...backends.diagnosis, kv, access, policy: () => policy.current() }),
     access,
     watchBalance,
     scheduler,

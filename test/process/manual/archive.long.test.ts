@@ -98,6 +98,15 @@ test('a mistake is found and undone, and a point is restored with the newest tok
   expect((await restored.auth.listTokens()).map(({ name }) => name)).toEqual(['bootstrap-admin', 'bootstrap-join']);
 });
 
+test('one value is put back from the log', async () => {
+  const value = Buffer.from([0xff, 0, 0x0a]);
+  const { revision } = await store.set('user/1', value);
+  await store.set('user/1', 'wrong');
+  expect(await shell.run(guide.block('See what changed'))).toMatch(/VALUE\n.* bootstrap-admin@.* user\/1 +wrong\n/);
+  await shell.run(guide.block('See what changed', 1).replace('1207', String(revision)));
+  expect([...(await store.get('user/1'))!.value]).toEqual([...value]);
+});
+
 test('the systemd unit keeps an archive', async () => {
   const text = readFileSync(join(config, 'deploy/flotilla-archive.service'), 'utf8');
   expect(text).not.toContain('%');

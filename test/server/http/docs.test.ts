@@ -48,6 +48,8 @@ const refusals: Readonly<Record<string, number[]>> = {
   abortRestore: [503],
   // The user must type the prefix, and confirm it.
   deletePrefix: [400],
+  // The user must choose a key or a prefix.
+  listKeyChanges: [400],
   // Needs a watch, which this node ends at once.
   acquireLock: [503],
 };

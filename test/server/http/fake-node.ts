@@ -134,7 +134,13 @@ export class FakeNode implements KvBackend, Admin {
     });
     const { auth } = this;
     const backends = { kv, admin: this, auth, backup, restore: noRestores, policy: auth, audit };
-    return createServices({ ...backends, watchBalance, scheduler });
+    const diagnosis = {
+      peers: () => [],
+      transport: { request: () => Promise.reject(new Error('this node has no peers')) },
+      random: Math.random,
+      keyChanges: { read: () => Promise.resolve({ changes: [], more: false, horizons: [] }) },
+    };
+    return createServices({ ...backends, diagnosis, watchBalance, scheduler });
   }
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {

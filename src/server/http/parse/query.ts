@@ -1,4 +1,5 @@
 /** Parses a query by a table from names to parsers. The table is the only list of the names that an endpoint accepts. */
+import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import type { Config } from '../../../config/config.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { parseQuery, parseSwitch } from './key-options.ts';
@@ -33,6 +34,32 @@ export const bytes: Parameter<Buffer | undefined | Failure> = {
   parse: (values, name, { keyBytesMax }) =>
     parseBytes(name, { text: values.get(name), base64: values.get(`${name}Base64`) }, keyBytesMax),
 };
+
+/** From 1 to `max`. */
+export function wholeNumber(max: number): Parameter<number | undefined | Failure> {
+  return {
+    parse(values, name) {
+      const sent = values.get(name);
+      if (sent === undefined) return undefined;
+      if (/^[1-9]\d*$/.test(sent) && Number(sent) <= max) return Number(sent);
+      return failure('invalid_request', `${name} must be a whole number from 1 to ${max}.`);
+    },
+  };
+}
+
+/** A duration, in ms. */
+export function period({ msDefault, msMax }: Record<'msDefault' | 'msMax', number>): Parameter<number | Failure> {
+  return {
+    parse(values, name) {
+      const sent = values.get(name);
+      if (sent === undefined) return msDefault;
+      const ms = parseTtl(sent);
+      if (ms !== undefined && ms <= msMax) return ms;
+      const help = `Use a duration such as 30s or 1m, of at most ${msMax / 60_000}m.`;
+      return failure('invalid_request', explainDuration(name, sent, help));
+    },
+  };
+}
 
 export function namesOf(table: QueryTable): string[] {
   return Object.entries(table).flatMap(([name, { hasBase64 }]) => (hasBase64 ? [name, `${name}Base64`] : name));

@@ -58,6 +58,7 @@ export async function runJsonBatch(
   const operations = parseOperations(ops, limits);
   if (!Array.isArray(operations)) return operations;
   const outcome = await kv.batch(operations, request, memory);
+  exchange.usage.batch(operations, outcome);
   if (outcome.type === 'refused') return refusalFailure(outcome);
   const limitAdvice = kv.limitAdvice();
   const inJson = (result: BatchResult, i: number): JsonResult => {

@@ -1,18 +1,17 @@
 /** The routes that report the state of the cluster. */
 import { eventsDefault, eventsMax, historyLimits } from '../../../api/limits.ts';
-import { explainDuration, parseTtl } from '../../../api/ttl.ts';
 import type { OperationStatus, PartitioningStatus } from '../../../cluster/admin/change-types.ts';
 import type { ClusterEvent } from '../../../cluster/admin/events.ts';
 import type { NodeStats } from '../../../cluster/admin/node-stats.ts';
 import type { ClusterStatus } from '../../../cluster/admin/status-types.ts';
 import { metadataPartition } from '../../service/guarded-admin.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
-import { failure, isFailure, type Failure } from '../failure.ts';
+import { failure, isFailure } from '../failure.ts';
 import { memberUrl } from '../member-urls.ts';
 import { unavailable } from '../outcome-failure.ts';
 import { chooseType } from '../parse/accept.ts';
 import { keyInJson, parsePathKey } from '../parse/key.ts';
-import { parameter } from '../parse/query.ts';
+import { period, wholeNumber } from '../parse/query.ts';
 import { setPartitions } from './cluster-changes.ts';
 import { endpoint, json, route, type Request } from './endpoint.ts';
 
@@ -76,12 +75,14 @@ const getStats = endpoint({}, async ({ admin, principal }) => {
   return isRefusal(stats) ? stats : json('clusterStats', { nodes: stats.map(statsInJson) });
 });
 
-const getHistory = endpoint({ query: { last: parameter(parseLast) } }, async ({ admin, principal, query }) =>
+const last = period({ msDefault: historyLimits.spanMs, msMax: historyLimits.spanMs });
+
+const getHistory = endpoint({ query: { last } }, async ({ admin, principal, query }) =>
   json('clusterHistory', await admin.history(principal, query.last)),
 );
 
-const listEvents = endpoint({ query: { limit: parameter(parseLimit) } }, async ({ admin, principal, query }) => {
-  const events = await admin.events(principal, query.limit);
+const listEvents = endpoint({ query: { limit: wholeNumber(eventsMax) } }, async ({ admin, principal, query }) => {
+  const events = await admin.events(principal, query.limit ?? eventsDefault);
   return isRefusal(events) ? events : json('clusterEvents', { events: events.map(eventInJson) });
 });
 
@@ -127,19 +128,6 @@ async function clusterStatus(request: Request): Promise<ClusterStatus | Refusal>
   if (isRefusal(status)) return status;
   const nodes = status.nodes.map((node) => ({ ...node, http: memberUrl(request, request.exchange, node.http) }));
   return { ...status, nodes: request.isEmbedded ? nodes.map((node) => ({ ...node, embedded: true })) : nodes };
-}
-
-function parseLast(text: string | undefined): number | Failure {
-  if (text === undefined) return historyLimits.spanMs;
-  const lastMs = parseTtl(text);
-  if (lastMs !== undefined && lastMs <= historyLimits.spanMs) return lastMs;
-  const help = `Use a duration such as 90s or 5m, of at most ${historyLimits.spanMs / 60_000}m.`;
-  return failure('invalid_request', explainDuration('last', text, help));
-}
-
-function parseLimit(text = String(eventsDefault)): number | Failure {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= eventsMax) return Number(text);
-  return failure('invalid_request', `limit must be a whole number from 1 to ${eventsMax}.`);
 }
 
 function statsInJson({ id, reachable, figures }: NodeStats) {

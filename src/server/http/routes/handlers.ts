@@ -37,6 +37,7 @@ export function handleKey(context: HttpContext, exchange: Exchange): void {
     exchange.problem(path === keyPrefix ? emptyKey : key);
     return;
   }
+  exchange.usage.concerns('key', key.bytes);
   const options = parseKeyOptions(exchange, method, query, context.config);
   if (options.type === 'failure') {
     exchange.problem(options);

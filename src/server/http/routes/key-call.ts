@@ -3,6 +3,7 @@ import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
 import type { Origin } from '../../../cluster/routing/requests.ts';
 import type { Version } from '../../../core/kv/types.ts';
+import type { KeyUse } from '../../service/diagnosis/request-usage.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
@@ -22,11 +23,16 @@ export interface KeyCall extends Call {
   readonly options: KeyOptions;
 }
 
-/** Passes the outcome of a single-key operation to `respond`, and turns an exception into a 500. */
-export function callerOf(call: KeyCall, respond: (call: KeyCall, outcome: KeyOutcome) => void): KeyCallbacks {
+/** Counts a single-key operation, passes its outcome to `respond`, and turns an exception into a 500. */
+export function callerOf(
+  call: KeyCall,
+  use: KeyUse,
+  respond: (call: KeyCall, outcome: KeyOutcome) => void,
+): KeyCallbacks {
   const fail = (error: unknown): void => failed(call, error);
   const answer = (outcome: KeyOutcome): void => {
     try {
+      call.exchange.usage.single(use, outcome);
       respond(call, outcome);
     } catch (error) {
       fail(error);

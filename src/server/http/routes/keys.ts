@@ -40,6 +40,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const { method, headers } = exchange.request;
   const call = parseScan(query);
   if (isFailure(call)) return call;
+  exchange.usage.concernsRange(call.query);
   const context = { ...caller, timeoutMs: request.timeoutMs, failOnStall: failsOnStall(headers) };
   const alternatives = method === 'GET' ? [ndjson, binaryPageType] : [binaryPageType];
   const type = chooseType(headers.accept, 'application/json', ...alternatives);
@@ -53,6 +54,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
+  exchange.usage.listed(page.items);
   if (page.items.length >= pacedItemsMin) await exchange.takeTurn(costOfKeys(page.items.length));
   const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
@@ -99,6 +101,7 @@ async function streamLines(
         const error = problem({ code, detail, requestId: exchange.requestId(), partition });
         return stream.end(text + line({ end: false, count, cursor: cursorAfter(call, last), error }));
       }
+      exchange.usage.listed(event.items);
       for (const item of event.items) {
         if (stream.gone) return;
         text += line(item.folder === undefined ? itemInJson(context, call, item) : folderInJson(item.folder));

@@ -6,6 +6,7 @@ import { explainDuration, parseTtl, parseWait } from '../../../api/ttl.ts';
 import { formatLeaseId, parseLeaseId } from '../../service/leases/leases.ts';
 import type { LockState } from '../../service/locks/inspection.ts';
 import type { AcquireRequest } from '../../service/locks/locks.ts';
+import { lockPrefix } from '../../service/locks/names.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { parameter, text } from '../parse/query.ts';
@@ -17,6 +18,7 @@ const acquire = endpoint({ ...metered({}), body: 'acquireLock' }, async (request
   const { kv, exchange, memory, variable, body, caller } = request;
   const name = parseName(variable);
   if (isFailure(name)) return name;
+  exchange.usage.concerns('prefix', lockPrefix(name));
   const terms = parseTerms(body);
   if (isFailure(terms)) return terms;
   // The service limits the waiters, which must use up neither the node's requests in flight nor its memory budget.

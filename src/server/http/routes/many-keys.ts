@@ -1,5 +1,6 @@
 /** Prefix deletes, counts and client ids. Scans, batches and transactions have files of their own. */
 import { asSentence } from '../../../api/errors.ts';
+import type { OnDeleted } from '../../service/prefix-delete/page.ts';
 import { startAfter } from '../../service/scan/cursor.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
@@ -18,7 +19,9 @@ export const deletePrefix = endpoint({ query: parameters, timed: true }, async (
   if (isFailure(prefix)) return prefix;
   // A disconnect cannot be distinguished from a half-close.
   const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
-  const outcome = await kv.deletePrefix({ prefix, cursor: query.cursor, mayBeAbandoned }, caller);
+  exchange.usage.concerns('prefix', prefix);
+  const onDeleted: OnDeleted = (keys, revision) => exchange.usage.deleted(keys, revision);
+  const outcome = await kv.deletePrefix({ prefix, cursor: query.cursor, mayBeAbandoned, onDeleted }, caller);
   if (outcome.type === 'refused') return outcome;
   if (outcome.type === 'deleted') return json('prefixDelete', { deleted: outcome.deleted, cursor: outcome.cursor });
   const { cause, deleted } = outcome;
@@ -38,6 +41,7 @@ const count = endpoint({ query: countParameters, timed: true }, async ({ kv, exc
   // A disconnect cannot be distinguished from a half-close.
   const mayBeAbandoned = (): boolean => !exchange.connection.socket.readable;
   const failOnStall = failsOnStall(exchange.request.headers);
+  exchange.usage.concernsRange(whole);
   const outcome = await kv.count({ range, cursor, mayBeAbandoned }, { ...caller, failOnStall });
   if (outcome.type === 'refused') return outcome;
   if (outcome.type === 'failed') return outcomeFailure(outcome.outcome, 'read', '');

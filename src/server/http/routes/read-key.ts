@@ -23,7 +23,7 @@ type ReadOutcome = Extract<KvOutcome, { type: 'value' | 'stale_value' }>;
 
 export function readKey(call: KeyCall): void {
   const { context, key, options } = call;
-  context.kv.get(key, options.consistency, options, callerOf(call, respondToRead));
+  context.kv.get(key, options.consistency, options, callerOf(call, { key }, respondToRead));
 }
 
 /** `sendValue` sends the value once the conditions have passed. It receives all headers that describe the value. */

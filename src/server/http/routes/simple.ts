@@ -130,6 +130,7 @@ async function get(request: Request, key: Buffer): Promise<Reply> {
   const outcome = await new Promise<KeyOutcome>((answer, fail) => {
     kv.get(key, linearizable, call.options, { answer, fail });
   });
+  exchange.usage.single({ key }, outcome);
   respondToRead(call, outcome, (_, record, headers) => {
     if (memory.maybeReserve(bytesToEncode(record.value))) sendJson(call, record, headers);
     else exchange.problem(refusalFailure(memory.refusal));

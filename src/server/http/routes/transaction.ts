@@ -69,6 +69,7 @@ export async function runJsonTransaction(
   if (transaction.type === 'failure') return transaction;
 
   const outcome = await context.kv.transaction(transaction, request, fields.ranges);
+  exchange.usage.transaction(transaction, outcome);
   const expiry = outcome.markExpired && { markExpired: outcome.markExpired };
   if (outcome.type === 'empty') {
     const succeeded = outcome.hasFailed !== true;

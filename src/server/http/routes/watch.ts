@@ -49,7 +49,8 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   if (isFailure(call)) return call;
   const format = chooseType(headers.accept, eventType, ndjson) === ndjson ? asLines : asEvents;
   const { target, from, initial } = call;
-  const { connection } = exchange;
+  const { connection, usage } = exchange;
+  usage.concerns(target.type, target.bytes);
   const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';
   const wantsBalance = wantsHints && headers['flotilla-balance-hints'] === 'true';
   const wantsPages = format === asLines && headers['flotilla-listing-pages'] === 'true';
@@ -59,6 +60,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     const type = format === asLines ? ndjson : eventStream;
     const counted = watchBalance.open();
     connection.whenClosed(counted.close);
+    connection.whenClosed(usage.openWatch());
     // Proxies must neither buffer nor cache the stream.
     const stream = exchange.stream([
       'Content-Type',
@@ -86,7 +88,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
       stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader, quieter })}\n`);
     };
     const hinted = wantsHints ? { ...sink, bookmark } : sink;
-    return wantsPages ? withPages(hinted, stream) : hinted;
+    return wantsPages ? withPages(hinted, stream, usage) : hinted;
   };
   const outcome = await kv.watch({ target, from, initial, begin }, { ...caller, timeoutMs });
   if (outcome.type === 'watching') connection.whenClosed(outcome.close);

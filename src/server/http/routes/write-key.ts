@@ -79,7 +79,8 @@ function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
   if (body.type === 'aborted') return call.exchange.abandon();
   if (body.type === 'failure') return call.exchange.problem(body);
   // The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`.
-  call.context.kv.write(putOperation(call, contentType, body.bytes), call.options, callerOf(call, respondToPut));
+  const operation = putOperation(call, contentType, body.bytes);
+  call.context.kv.write(operation, call.options, callerOf(call, operation, respondToPut));
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {
@@ -111,7 +112,8 @@ function refusePut(call: KeyCall, outcome: KeyOutcome): void {
 
 export function deleteKey(call: KeyCall): void {
   const { context, key, options } = call;
-  context.kv.write({ type: 'delete', key, conditions: options.conditions }, options, callerOf(call, respondToDelete));
+  const operation: DeleteOperation = { type: 'delete', key, conditions: options.conditions };
+  context.kv.write(operation, options, callerOf(call, operation, respondToDelete));
 }
 
 function respondToDelete(call: KeyCall, outcome: KeyOutcome): void {
@@ -122,8 +124,13 @@ function respondToDelete(call: KeyCall, outcome: KeyOutcome): void {
 }
 
 /** A write as a promise, for the handlers outside the hot path. */
-export function write({ context, options }: KeyCall, operation: PutOperation | DeleteOperation): Promise<KeyOutcome> {
-  return new Promise((answer, fail) => context.kv.write(operation, options, { answer, fail }));
+export async function write(call: KeyCall, operation: PutOperation | DeleteOperation): Promise<KeyOutcome> {
+  const { context, exchange, options } = call;
+  const outcome = await new Promise<KeyOutcome>((answer, fail) => {
+    context.kv.write(operation, options, { answer, fail });
+  });
+  exchange.usage.single(operation, outcome);
+  return outcome;
 }
 
 export function refuseWrite(call: Call, outcome: KeyOutcome): void {

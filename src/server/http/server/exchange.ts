@@ -8,6 +8,8 @@ import type { Account } from '../../../cluster/scheduler/account.ts';
 import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
+import type { Diagnosis } from '../../service/diagnosis/diagnosis.ts';
+import type { RequestUsage } from '../../service/diagnosis/request-usage.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { ResponseStream } from './response-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead } from './carrier.ts';
@@ -26,6 +28,7 @@ export interface ExchangeHost {
   readonly streamStallTimeoutMs: number;
   readonly corsOrigins: readonly string[];
   readonly takeTurn: TakeTurn;
+  readonly diagnosis: Pick<Diagnosis, 'usageOf'>;
   clusterId(): string | undefined;
   draining(): boolean;
   newRequestId(): string;
@@ -45,6 +48,8 @@ export class Exchange {
   /** The request's credentials. The services decide whether they are valid. */
   readonly principal: Principal;
   readonly account: Account;
+  /** A route tells it which keys the request has used. */
+  readonly usage: RequestUsage;
   /** Set only on the fast path, where the body arrives with the headers. */
   readonly body: Buffer | undefined;
   /** The request cannot change any state (RFC 9110, section 9.2.1). */
@@ -83,6 +88,7 @@ export class Exchange {
     this.connection = options.connection;
     this.principal = options.connection.principal.of(carrier.request.headers.authorization);
     this.account = options.connection.account.of(this.principal, carrier.request.headers['flotilla-client']);
+    this.usage = options.host.diagnosis.usageOf(options.connection.account.caller);
     this.safe = (method === 'GET' && !changesByGet(url)) || method === 'HEAD';
     this.allowedOrigin = allowedOriginOf(carrier.request, options.host.corsOrigins);
     this.#awaitsContinue = options.awaitsContinue;
@@ -132,6 +138,7 @@ export class Exchange {
 
   problem(failure: Failure): void {
     this.#host.refused(failure.code);
+    this.usage.failed(failure.code);
     const requestId = this.requestId();
     const headers = ['Content-Type', problemContentType, 'Cache-Control', 'no-store', 'X-Request-Id', requestId];
     if (failure.headers !== undefined) headers.push(...failure.headers);

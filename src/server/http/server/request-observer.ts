@@ -1,17 +1,23 @@
-/** Counts each request and logs the slow ones. It runs for every request, so it must be cheap. */
-import type { Config } from '../../../config/config.ts';
-import type { Logger } from '../../../base/logger.ts';
+/** Counts each request and logs the slow and the refused ones. It runs for every request, so it must be cheap. */
 import type { RequestMeter, RequestOutcome } from '../../metrics/ports.ts';
+import type { HttpContext } from '../http-context.ts';
 import type { Exchange } from './exchange.ts';
-import { SlowRequests } from './slow-requests.ts';
+import { RefusedRequests } from './refused-requests.ts';
+import { SlowRequests, type LoggedCaller, type SlowRequest } from './slow-requests.ts';
+
+type RequestLine = LoggedCaller & Pick<SlowRequest, 'requestId' | 'method' | 'operation'>;
 
 export class RequestObserver {
   readonly #meter: RequestMeter;
   readonly #slowMs: number;
   readonly #slow: SlowRequests;
+  readonly #refused: RefusedRequests;
+  readonly #access: HttpContext['access'];
 
-  constructor(meter: RequestMeter, limits: Config['limits'], logger: Logger) {
-    this.#meter = meter;
+  constructor({ metrics, config: { limits }, logger, access }: HttpContext) {
+    this.#meter = metrics.requests;
+    this.#access = access;
+    this.#refused = new RefusedRequests(logger);
     this.#slowMs = limits.slowRequestMs === 0 ? Infinity : limits.slowRequestMs;
     this.#slow = new SlowRequests(logger, limits.slowRequestLinesMax);
   }
@@ -31,8 +37,14 @@ export class RequestObserver {
     if (!headers.includes(requestIdName)) headers.push(requestIdName, exchange.requestId());
   }
 
-  /** The client disconnected before the response. */
-  gone(exchange: Exchange): void {
+  /** The response has ended, or the client has disconnected. */
+  finished(exchange: Exchange): void {
+    const code = exchange.usage.refusal;
+    // The audit log has the refusals of access.
+    if (code === 'overloaded' || code === 'disk_full') {
+      this.#refused.log(exchange.account.owner, performance.now(), () => ({ ...this.#lineOf(exchange), code }));
+    }
+    if (exchange.responseStarted) return;
     const ms = this.#count(exchange, 'gone');
     if (ms >= this.#slowMs) this.#logSlow(exchange, { outcome: 'gone', status: undefined, ms });
   }
@@ -41,19 +53,30 @@ export class RequestObserver {
     this.#slow.close();
   }
 
-  #count({ operation, startedAt }: Exchange, outcome: RequestOutcome): number {
+  #count({ operation, startedAt, usage }: Exchange, outcome: RequestOutcome): number {
     const ms = performance.now() - startedAt;
     this.#meter.responded(operation, outcome, ms);
+    if (outcome !== 'redirected' && operation !== 'health' && operation !== 'metrics') usage.end(operation);
     return ms;
   }
 
-  #logSlow(
-    exchange: Exchange,
-    details: Omit<Parameters<SlowRequests['log']>[0], 'requestId' | 'method' | 'operation'>,
-  ): void {
+  #logSlow(exchange: Exchange, details: Omit<SlowRequest, keyof RequestLine>): void {
     this.#meter.slow();
-    const { operation, request } = exchange;
-    this.#slow.log({ requestId: exchange.requestId(), method: request.method, operation, ...details });
+    this.#slow.log({ ...this.#lineOf(exchange), ...details });
+  }
+
+  /** It names no key, because more people read logs than may read keys. */
+  #lineOf(exchange: Exchange): RequestLine {
+    const { tokenId, address, client } = exchange.usage.caller;
+    return {
+      requestId: exchange.requestId(),
+      method: exchange.request.method,
+      operation: exchange.operation,
+      tokenId: tokenId || undefined,
+      tokenName: this.#access.actorOf(exchange.principal).tokenName,
+      address,
+      client: client || undefined,
+    };
   }
 }
 

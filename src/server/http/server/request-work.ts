@@ -1,6 +1,6 @@
 /** Estimates the work of a request from its first line and its headers, in the units of the scheduler. */
 import { costOfKeys } from '../../../cluster/scheduler/range-queue.ts';
-import type { RequestWork } from '../../../cluster/scheduler/request-queue.ts';
+import { valueBytesPerCost, type RequestWork } from '../../../cluster/scheduler/request-queue.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import { originForm } from '../parse/target.ts';
 import type { RequestHead } from './carrier.ts';
@@ -12,7 +12,6 @@ const revoke: RequestWork = { cost: 32, readsRanges: true };
 /** The start of a watch, a status, and anything else that involves every partition or node. */
 const fanOut: RequestWork = { cost: 32, readsRanges: false };
 
-const valueBytesPerCost = 2048;
 const jsonBytesPerCost = 256;
 /** Stands in for the length of a chunked body. */
 const undeclaredBytes = 16 * 1024;

@@ -15,6 +15,7 @@ export function maybeStartNow(context: HttpContext, exchange: Exchange, start: (
   const { limits } = context.config;
   if (isMonitoring(request) || isRenewal(request)) return true;
   const work = workOf(request, limits);
+  exchange.usage.cost = work.cost;
   if (requests.maybeStart(account, work)) return true;
   const queuedAt = context.admin.nowMs();
   requests.wait({

@@ -122,6 +122,7 @@ class Listener implements ExchangeHost {
   readonly unreadBytesMax: number;
   readonly streamStallTimeoutMs: number;
   readonly corsOrigins: readonly string[];
+  readonly diagnosis: ExchangeHost['diagnosis'];
   readonly #context: HttpContext;
   /** Loading Express and its routes would slow every start of an embedded store, and many never need it. */
   #application: Application | undefined;
@@ -148,7 +149,8 @@ class Listener implements ExchangeHost {
     this.unreadBytesMax = context.config.limits.unreadBytesMax;
     this.streamStallTimeoutMs = context.config.limits.streamStallTimeoutMs;
     this.corsOrigins = context.config.cors.origins;
-    this.#observer = new RequestObserver(context.metrics.requests, context.config.limits, context.logger);
+    this.diagnosis = context.diagnosis;
+    this.#observer = new RequestObserver(context);
     this.server = createHttpServer(serverOptions(context));
     this.server.maxConnections = context.config.limits.connectionsMax;
     // The total size of the headers is limited already. A limit on their number would silently drop the excess.
@@ -205,7 +207,7 @@ class Listener implements ExchangeHost {
 
   finished(exchange: Exchange): void {
     if (!exchange.detached) this.detached(exchange);
-    if (!exchange.responseStarted) this.#observer.gone(exchange);
+    this.#observer.finished(exchange);
     const { connection } = exchange;
     if (exchange.entered) connection.leave();
   }

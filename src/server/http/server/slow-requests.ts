@@ -5,7 +5,10 @@
 import type { Logger } from '../../../base/logger.ts';
 import type { Operation, RequestOutcome } from '../../metrics/ports.ts';
 
-export interface SlowRequest {
+/** How a log line names the sender of a request. */
+export type LoggedCaller = Readonly<Record<'tokenId' | 'tokenName' | 'address' | 'client', string | undefined>>;
+
+export interface SlowRequest extends LoggedCaller {
   readonly requestId: string;
   readonly method: string | undefined;
   readonly operation: Operation;

@@ -1,8 +1,10 @@
 /** Builds the services that the HTTP server calls, on top of a node's subsystems. */
 import { shareReports } from '../../../cluster/admin/shared-reports.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
+import { memberNodes } from '../../../cluster/map/partition-map.ts';
 import { Delegation } from '../../../cluster/routing/delegation.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
 import { createAdmin, type Admin } from '../../service/admin.ts';
 import type { ServicePorts } from '../../service/backend.ts';
@@ -113,17 +115,20 @@ export function buildServices(
   server.register(streamCountRpc, () => (health.readiness().ready ? watchBalance.streams : null));
   const policy = auth.cache;
   const { scheduler } = host;
+  const peers = (): NodeId[] => memberNodes(map).flatMap(({ nodeId }) => (nodeId === admin.nodeId ? [] : nodeId));
   const services = createServices({
     kv: servicePorts,
     admin,
     auth,
     backup,
     restore,
+    diagnosis: { peers, transport: ports.transport, random: parts.random, keyChanges: subsystems.keyChanges },
     policy,
     audit,
     watchBalance,
     scheduler,
   });
+  services.diagnosis.register(server);
   return { services, servicePorts, backend, admin, health, resolver, reaper };
 }
 

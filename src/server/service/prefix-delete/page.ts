@@ -18,7 +18,11 @@ import type { DelegatedPage, PageOutcomes, PageToDelete } from './page-messages.
 export interface PageRoute {
   readonly partition: PartitionId;
   readonly execute: (request: KvRequest) => Promise<KvOutcome>;
+  readonly onDeleted?: OnDeleted | undefined;
 }
+
+/** Receives the keys of a page, and the revision of the entry that deleted those that still existed. */
+export type OnDeleted = (keys: readonly Uint8Array[], revision: number) => void;
 
 export interface DeletedPage {
   readonly deleted: number;
@@ -48,6 +52,9 @@ export async function deletePage(
   const deletion = delegated?.deletion ?? (await route.execute(deleteOf(listing)));
   if (deletion.type !== 'done' || deletion.result.type !== 'batch') return { kind: 'write', outcome: deletion };
   const deleted = deletion.result.results.filter(({ type }) => type === 'deleted').length;
+  const revision = deletion.result.results.find((result) => result.type === 'deleted')?.revision;
+  const keys = listing.page.values.map(({ key }) => key);
+  if (revision !== undefined) route.onDeleted?.(keys, revision);
   // Safety: a deposed leader's listing lacks the keys of its successor, which has then committed the delete.
   return { deleted, page: isSameLeadership(listing.origin, deletion.origin) ? listing.page : undefined };
 }

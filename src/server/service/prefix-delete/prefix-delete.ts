@@ -19,7 +19,7 @@ import { partitionsOf } from '../scan/mark.ts';
 import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from '../scan/step-cursor.ts';
 import { provesNoEffect } from './lost-page.ts';
 import { deletePageTask, type PageToDelete } from './page-messages.ts';
-import { deletePage, type DeletedPage, type StepFailure } from './page.ts';
+import { deletePage, type DeletedPage, type OnDeleted, type StepFailure } from './page.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;
@@ -29,6 +29,7 @@ export interface PrefixDeleteRequest {
   readonly mayBeAbandoned: () => boolean;
   /** Keys deleted by one log entry. Other writes interleave between entries. The simulator lowers it. */
   readonly keysAtOnce?: number;
+  readonly onDeleted?: OnDeleted;
 }
 
 export type PrefixDeleteOutcome =
@@ -45,7 +46,7 @@ const pauseAfterShare = 0.4;
 
 export async function deletePrefix(
   ports: ServicePorts,
-  { prefix, cursor, mayBeAbandoned, keysAtOnce = keysAtOnceDefault }: PrefixDeleteRequest,
+  { prefix, cursor, mayBeAbandoned, onDeleted, keysAtOnce = keysAtOnceDefault }: PrefixDeleteRequest,
   context: RequestContext,
   recheck: Recheck,
 ): Promise<PrefixDeleteOutcome> {
@@ -69,7 +70,7 @@ export async function deletePrefix(
     failures: [],
     doneThrough: new Map(),
     deletePage: (partition, page) =>
-      sendPage({ ports, context, stepDeadline }, partition, { ...page, limit: keysAtOnce }),
+      sendPage({ ports, context, stepDeadline, onDeleted }, partition, { ...page, limit: keysAtOnce }),
     shouldStop: () => {
       // The caller may have lost access, and a delete of many keys takes long.
       refused ??= recheck();
@@ -109,10 +110,11 @@ interface PageSender {
   readonly context: RequestContext;
   /** The deadline of a step that starts at this time. */
   readonly stepDeadline: (stepAt: number) => number;
+  readonly onDeleted: OnDeleted | undefined;
 }
 
 async function sendPage(
-  { ports, context, stepDeadline }: PageSender,
+  { ports, context, stepDeadline, onDeleted }: PageSender,
   partition: PartitionId,
   page: PageToDelete,
 ): Promise<DeletedPage | StepFailure> {
@@ -132,7 +134,7 @@ async function sendPage(
   const fence = backend.logEnd(partition);
   const mayForward = (context.hops ?? 0) < limits.hopsMax;
   const delegated = mayForward ? await backend.delegate(deletePageTask, { ...page, fence }, scope) : 'declined';
-  const route = { partition, execute };
+  const route = { partition, execute, onDeleted };
   // Without a fence, the leader only lists.
   if (delegated === 'lost' && fence !== undefined && !(await provesNoEffect(ports, route, { ...scope, fence }))) {
     return { kind: 'write', outcome: { type: 'unknown', partition, detail: 'the leader did not respond' } };

@@ -46,7 +46,7 @@ it('logs a slow request with the request id of its response, and no other reques
   const answer = await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/secret', body: 'x' });
   slowNext(front, 80);
   await send(front.baseUrl, { path: '/v1/kv/none', headers: { 'X-Request-Id': 'mine' } });
-  const common = { level: 40, msg: 'slow request', partition: 1, term: 7, ms: 80 };
+  const common = { level: 40, msg: 'slow request', address: '127.0.0.1', partition: 1, term: 7, ms: 80 };
   expect(lines).toEqual([
     {
       ...common,

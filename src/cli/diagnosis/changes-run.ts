@@ -1,0 +1,77 @@
+/** Runs `flotilla changes`. */
+import type { KeyChange, KeyChangesReport } from '../../client/connect.ts';
+import { valueOf } from '../../client/keys/values.ts';
+import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { formatBytes } from '../terminal/progress.ts';
+import { table } from '../terminal/table.ts';
+import { callerCell, targetCell } from './cells.ts';
+
+export interface ChangesFlags extends ClientFlags {
+  readonly limit: number;
+  /** In ms since 1970. */
+  readonly until?: number;
+  /** A revision. */
+  readonly value?: number;
+}
+
+const shownCharactersMax = 100;
+
+export function runChanges(target: { key: string } | { prefix: string }, flags: ChangesFlags): Promise<void> {
+  return withStore(flags, async ({ cluster }) => {
+    const until = flags.until === undefined ? undefined : new Date(flags.until);
+    const report = await cluster.changes({ ...target, limit: flags.limit, until });
+    await printLines(flags, report, changeLines(report));
+    if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);
+    if (isPartial(report)) process.exitCode = exitCodes.unavailable;
+  });
+}
+
+export function runOldValue(key: string, revision: number, flags: ChangesFlags): Promise<void> {
+  return withStore(flags, async ({ cluster }) => {
+    const report = await cluster.changes({ key, revision, limit: 1 });
+    const [put] = report.changes;
+    if (put === undefined || (put.value ?? put.valueBase64) === undefined) {
+      printNotice(`found no value of this key with revision ${revision}`);
+      for (const { detail } of report.horizons) printNotice(detail);
+      process.exitCode = isPartial(report) ? exitCodes.unavailable : exitCodes.notFound;
+      return;
+    }
+    await print(flags.json === true ? line(put) : valueOf(put).value);
+    if (process.stdout.isTTY && flags.json !== true) await print('\n');
+  });
+}
+
+export function changeLines({ changes }: KeyChangesReport): string[] {
+  const rows = changes.map((change) => {
+    const { at, revision, type, caller } = change;
+    const author = callerCell(caller) || (type === 'expire' ? '' : 'unknown');
+    return [at.toISOString(), String(revision), type, author, targetCell(change), valueCell(change)];
+  });
+  return table([['TIME', 'REVISION', 'CHANGE', 'CALLER', 'KEY', 'VALUE'], ...rows]);
+}
+
+/** Says where the list ends. Of the partitions with the same reason, it names the one that is known for the least time. */
+export function reachNotices({ more, horizons }: KeyChangesReport): string[] {
+  const latestFirst = horizons.toSorted(
+    (one, other) => Number(other.since ?? Infinity) - Number(one.since ?? Infinity),
+  );
+  const notices = latestFirst.flatMap((horizon) => {
+    const [first, ...others] = latestFirst.filter(({ reason }) => reason === horizon.reason);
+    if (horizon !== first) return [];
+    const when = horizon.since === undefined ? '' : ` until ${horizon.since.toISOString()}`;
+    const alike = others.length === 0 ? '' : ` Other partitions with this cause: ${others.length}.`;
+    return `changes${when} may be missing. ${horizon.detail}${alike}`;
+  });
+  if (more) notices.push('there are older changes; raise --limit, or pass --until');
+  return notices.length === 0 ? ['there are no older changes'] : notices;
+}
+
+function isPartial({ horizons }: KeyChangesReport): boolean {
+  return horizons.some(({ reason }) => reason === 'unavailable' || reason === 'unread');
+}
+
+function valueCell({ value, size }: KeyChange): string {
+  if (size === undefined) return '';
+  if (value === undefined || size === 0) return `(${formatBytes(size)})`;
+  return value.length > shownCharactersMax ? `${value.slice(0, shownCharactersMax)}… (${formatBytes(size)})` : value;
+}

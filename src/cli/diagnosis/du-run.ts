@@ -1,0 +1,40 @@
+/** Runs `flotilla du`. */
+import type { SizesReport } from '../../client/connect.ts';
+import { printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { Progress } from '../terminal/progress.ts';
+import { table } from '../terminal/table.ts';
+import { bytesCell, shareCells, targetCell } from './cells.ts';
+
+export interface DuFlags extends ClientFlags {
+  readonly delimiter: string;
+  readonly limit: number;
+}
+
+export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void> {
+  return withStore(flags, async ({ cluster }) => {
+    const progress = new Progress({ label: 'Measuring', unit: 'keys' });
+    let shown = 0;
+    const onProgress = (keys: number): void => {
+      progress.add(keys - shown);
+      shown = keys;
+    };
+    const { delimiter, limit } = flags;
+    const report = await cluster.sizes({ prefix, delimiter, limit, onProgress }).finally(() => progress.clear());
+    return printLines(flags, report, duLines(report));
+  });
+}
+
+export function duLines({ keys, bytes, entries }: SizesReport): string[] {
+  const rows = entries.map((entry) => {
+    const writes = [bytesCell(entry.writtenBytesPerSecond), ...shareCells(entry.writers)];
+    return [bytesCell(entry.bytes), String(entry.keys), ...writes, targetCell(entry)];
+  });
+  const otherKeys = entries.reduce((rest, entry) => rest - entry.keys, keys);
+  const otherBytes = entries.reduce((rest, entry) => rest - entry.bytes, bytes);
+  return table([
+    ['SIZE', 'KEYS', 'WRITTEN/S', 'WRITER', 'SHARE', 'NAME'],
+    ...rows,
+    ...(otherKeys === 0 ? [] : [[bytesCell(otherBytes), String(otherKeys), '', '', '', '(others)']]),
+    [bytesCell(bytes), String(keys), '', '', '', '(total)'],
+  ]);
+}

@@ -1,0 +1,52 @@
+/** Runs `flotilla top`: once into a pipe or as JSON, and on a terminal until it is interrupted. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { FlotillaError, type TopOptions, type TopReport } from '../../client/connect.ts';
+import { exitCodeOf, exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { escapeField } from '../terminal/escape.ts';
+import { Interruption } from '../terminal/interruption.ts';
+import { writeStdout } from '../terminal/write-failure.ts';
+import { fittedLines, topLines } from './top-lines.ts';
+
+export interface TopFlags extends ClientFlags, Pick<TopOptions, 'last' | 'sort' | 'caller'> {
+  readonly limit: number;
+  readonly once?: boolean;
+}
+
+const refreshMs = 2000;
+const clearScreen = '\x1b[H\x1b[J';
+
+export function runTop(prefix: string | undefined, flags: TopFlags): Promise<void> {
+  const { last, sort, caller, limit, once = false, json = false } = flags;
+  const options = { prefix, last, sort, caller, limit };
+  return withStore(flags, async ({ cluster }) => {
+    const first = await cluster.top(options);
+    const refreshes = process.stdout.isTTY && process.env['TERM'] !== 'dumb' && !once && !json;
+    if (refreshes) await keepShowing(first, limit, (signal) => cluster.top({ ...options, signal }));
+    else await printLines(flags, first, topLines(first, limit));
+  });
+}
+
+/** It outlasts an outage, and leaves the last report on the screen, so that its keys and tokens can be copied. */
+async function keepShowing(
+  first: TopReport,
+  limit: number,
+  read: (signal: AbortSignal) => Promise<TopReport>,
+): Promise<void> {
+  const { signal } = new Interruption();
+  let report = first;
+  let problem: string[] = [];
+  for (;;) {
+    // Some terminals report a size of 0.
+    const screen = { rows: (process.stdout.rows || 24) - problem.length, columns: process.stdout.columns || 80 };
+    await writeStdout(`${clearScreen}${[...fittedLines(report, limit, screen), ...problem].join('\n')}\n`);
+    try {
+      await delay(refreshMs, undefined, { signal });
+      report = await read(signal);
+      problem = [];
+    } catch (error) {
+      if (signal.aborted) return;
+      if (!(error instanceof FlotillaError) || exitCodeOf(error) !== exitCodes.unavailable) throw error;
+      problem = ['', `This report is outdated: ${escapeField(error.detail)}`];
+    }
+  }
+}

@@ -1,0 +1,27 @@
+/** The sender of a request, as reports and logs name it. */
+import { fieldsOf } from '../../../base/shapes.ts';
+
+/** An unknown part is empty. */
+export interface CallerId {
+  /** Where tokens are required, only that of a valid token. */
+  readonly tokenId: string;
+  readonly address: string;
+  /** The client chooses it, so it proves nothing. */
+  readonly client: string;
+}
+
+/** The owner of the caller's account in the scheduler. */
+export function ownerOf({ tokenId, address }: CallerId): string {
+  return tokenId === '' ? address : tokenId;
+}
+
+/** Differs between callers, because no part contains a space. */
+export function callerText({ tokenId, address, client }: CallerId): string {
+  return `${tokenId} ${address} ${client}`;
+}
+
+export function decodeCaller(encoded: unknown): CallerId | undefined {
+  const { tokenId, address, client } = fieldsOf(encoded);
+  if (typeof tokenId !== 'string' || typeof address !== 'string' || typeof client !== 'string') return undefined;
+  return { tokenId, address, client };
+}

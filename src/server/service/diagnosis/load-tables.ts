@@ -1,0 +1,184 @@
+/** Sums sampled calls by caller, by key and by prefix. */
+import { callerText, ownerOf, type CallerId } from './caller.ts';
+import type { Scaled } from './priority-sample.ts';
+import type { Measure, Usage } from './recent-calls.ts';
+
+export type Samples = readonly Scaled<Usage>[];
+
+export interface Load extends Readonly<Record<Measure, number>> {
+  /** The operation with the largest share. */
+  readonly operation: string;
+  readonly transactionKeys: number;
+}
+
+/** One client, or several of one owner. Then only the parts that they have in common are set. */
+export interface CallerGroup extends CallerId {
+  readonly clients: number;
+}
+
+export interface CallerShare extends CallerGroup {
+  readonly share: number;
+}
+
+export interface TargetLoad extends Load {
+  readonly target: 'key' | 'prefix';
+  readonly name: Buffer;
+  readonly callers: readonly CallerShare[];
+}
+
+export interface LoadTables {
+  readonly total: Load;
+  readonly callers: readonly (CallerGroup & Load)[];
+  readonly keys: readonly TargetLoad[];
+  readonly ranges: readonly TargetLoad[];
+  readonly watches: readonly TargetLoad[];
+}
+
+interface TargetGroup {
+  readonly target: 'key' | 'prefix';
+  readonly name: string;
+  readonly samples: Samples;
+  /** It gets only a row that is left over. */
+  readonly isMinor?: boolean;
+}
+
+/** With fewer, a key that was called once could appear as hundreds of calls. */
+const samplesMin = 4;
+/** A folder is not listed if one key or folder in it has this share, because that one says more. */
+const dominantShare = 0.9;
+/** The others are minor, or the many subfolders of one cause would displace all other causes. */
+const majorSubfoldersMax = 3;
+const folderDepthMax = 8;
+/** Of an owner with more clients, only the heavy ones are listed by themselves. A fleet then adds up to one row. */
+const separateClientsMax = 8;
+const callersPerTargetMax = 3;
+
+export function loadTables(samples: Samples, sort: Measure, limit: number): LoadTables {
+  const table = (groups: readonly TargetGroup[], measure: Measure): TargetLoad[] =>
+    chooseRows(groups, measure, limit).map(({ target, name, samples: own }) => ({
+      target,
+      name: Buffer.from(name, 'latin1'),
+      callers: callerShares(own, measure),
+      ...loadOf(own, measure),
+    }));
+  const targeted = samples.filter(({ item }) => item.target !== 'none');
+  const watched = targeted.filter(({ item }) => item.operation === 'watch');
+  const callers = largest(callerGroups(samples, sort), sort, limit);
+  return {
+    total: loadOf(samples, sort),
+    callers: callers.map(({ caller, samples: own }) => ({ ...caller, ...loadOf(own, sort) })),
+    keys: table(keyGroups(targeted), sort),
+    ranges: table(prefixGroups(targeted, sort), sort),
+    watches: table([...prefixGroups(watched, 'watches'), ...keyGroups(watched)], 'watches'),
+  };
+}
+
+export function callerShares(samples: Samples, measure: Measure): CallerShare[] {
+  const total = sumOf(samples, measure);
+  const groups = largest(callerGroups(samples, measure), measure, callersPerTargetMax);
+  return groups.map(({ caller, samples: own }) => ({ ...caller, share: sumOf(own, measure) / total }));
+}
+
+export function sumOf(samples: Samples, measure: Measure): number {
+  return samples.reduce((sum, { item, scale }) => sum + item[measure] * scale, 0);
+}
+
+export function groupBy(samples: Samples, nameOf: (usage: Usage) => string): { name: string; samples: Samples }[] {
+  const groups = new Map<string, { name: string; samples: Scaled<Usage>[] }>();
+  for (const sample of samples) {
+    const name = nameOf(sample.item);
+    const group = groups.get(name);
+    if (group === undefined) groups.set(name, { name, samples: [sample] });
+    else group.samples.push(sample);
+  }
+  return [...groups.values()];
+}
+
+function chooseRows(groups: readonly TargetGroup[], measure: Measure, limit: number): TargetGroup[] {
+  const ranked = largest(groups.filter(isSupported), measure, Infinity);
+  const majorFirst = ranked.sort((one, other) => Number(one.isMinor ?? false) - Number(other.isMinor ?? false));
+  return largest(majorFirst.slice(0, limit), measure, limit);
+}
+
+function loadOf(samples: Samples, measure: Measure): Load {
+  const operations = groupBy(samples, ({ operation }) => operation);
+  return {
+    calls: sumOf(samples, 'calls'),
+    read: sumOf(samples, 'read'),
+    written: sumOf(samples, 'written'),
+    cost: sumOf(samples, 'cost'),
+    refusals: sumOf(samples, 'refusals'),
+    watches: sumOf(samples, 'watches'),
+    operation: largest(operations, measure, 1)[0]?.name ?? 'none',
+    transactionKeys: samples.reduce((widest, { item }) => Math.max(widest, item.transactionKeys), 0),
+  };
+}
+
+function callerGroups(samples: Samples, measure: Measure): { caller: CallerGroup; samples: Samples }[] {
+  return groupBy(samples, ({ caller }) => ownerOf(caller)).flatMap((owner) => {
+    const clients = groupBy(owner.samples, ({ caller }) => callerText(caller)).map((client) => client.samples);
+    const heavyFrom = clients.length > separateClientsMax ? sumOf(owner.samples, measure) / separateClientsMax : 0;
+    const heavy = clients.filter((own) => sumOf(own, measure) >= heavyFrom);
+    const light = clients.filter((own) => sumOf(own, measure) < heavyFrom);
+    return [...heavy.map((own) => [own]), light].map((group) => ({ caller: commonTo(group), samples: group.flat() }));
+  });
+}
+
+function commonTo(clients: readonly Samples[]): CallerGroup {
+  const common = (part: keyof CallerId): string => {
+    const [first = '', ...others] = new Set(clients.map(([sample]) => sample?.item.caller[part]));
+    return others.length === 0 ? first : '';
+  };
+  return { tokenId: common('tokenId'), address: common('address'), client: common('client'), clients: clients.length };
+}
+
+function keyGroups(samples: Samples): TargetGroup[] {
+  const onKeys = samples.filter(({ item }) => item.target === 'key');
+  return groupBy(onKeys, ({ name }) => name).map((group) => ({ target: 'key', ...group }));
+}
+
+/** The folder `name` and those below it. The root stands only for the calls on all keys, since the total has the rest. */
+function prefixGroups(samples: Samples, measure: Measure, name = '', depth = 0): TargetGroup[] {
+  const children = groupBy(samples, (usage) => (depth < folderDepthMax ? childOf(name, usage) : name));
+  const direct = children.find((child) => child.name === name)?.samples ?? [];
+  const folders = children.filter((child) => child.name !== name && isSupported(child));
+  const below = largest(folders, measure, Infinity).flatMap((folder, rank) => {
+    const groups = prefixGroups(folder.samples, measure, folder.name, depth + 1);
+    return depth === 0 || rank < majorSubfoldersMax ? groups : groups.map((group) => ({ ...group, isMinor: true }));
+  });
+  if (depth === 0) {
+    return [{ target: 'prefix', name, samples: direct.filter(({ item }) => item.target === 'prefix') }, ...below];
+  }
+  const dominantFrom = dominantShare * sumOf(samples, measure);
+  const isDominated = [...folders, ...keyGroups(direct)].some((part) => sumOf(part.samples, measure) >= dominantFrom);
+  return isDominated ? below : [{ target: 'prefix', name, samples }, ...below];
+}
+
+/**
+ * The next folder of a target, or `parent` if it has none. A folder ends with `/` or `:`. For a key without either, such
+ * as `job-17`, the first word stands in.
+ */
+function childOf(parent: string, { target, name }: Usage): string {
+  const folder = /^[^/:]*[/:]/.exec(name.slice(parent.length))?.[0];
+  if (folder !== undefined) return parent + folder;
+  if (target === 'prefix') return name;
+  return parent === '' ? (/^[^-_.\d]*[-_.]?/.exec(name)?.[0] ?? '') : parent;
+}
+
+function isSupported({ samples }: { readonly samples: Samples }): boolean {
+  return samples.length >= samplesMin || samples.some(({ scale }) => scale === 1);
+}
+
+/** Omits the groups that have nothing of the measure. */
+function largest<Group extends { readonly samples: Samples }>(
+  groups: readonly Group[],
+  measure: Measure,
+  limit: number,
+): Group[] {
+  return groups
+    .map((group) => ({ group, sum: sumOf(group.samples, measure) }))
+    .filter(({ sum }) => sum > 0)
+    .sort((one, other) => other.sum - one.sum)
+    .slice(0, limit)
+    .map(({ group }) => group);
+}

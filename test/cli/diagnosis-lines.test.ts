@@ -1,0 +1,50 @@
+/** The text of `top`, `du` and `changes`. */
+import { expect, test } from 'vitest';
+import { changeLines, reachNotices } from '../../src/cli/diagnosis/changes-run.ts';
+import { duLines } from '../../src/cli/diagnosis/du-run.ts';
+import { fittedLines, topLines } from '../../src/cli/diagnosis/top-lines.ts';
+import { clientName } from '../../src/client/routing/client-name.ts';
+
+const hostile = 'a\n\x1b[2J\u202eb';
+const caller = { tokenId: 'id', tokenName: `my ${hostile}`, address: '::1', client: 'app', share: 1 };
+const rates = { callsPerSecond: 1, readBytesPerSecond: 2048, writtenBytesPerSecond: 0, costPerSecond: 0.25 };
+const load = { ...rates, refusalsPerSecond: 0, watches: 0, operation: 'txn', transactionKeysMax: 50 };
+const rows = Array.from({ length: 10 }, () => ({ ...load, key: hostile, callers: [caller] }));
+const tables = { callers: [{ ...load, ...caller }], keys: rows, ranges: rows, watches: rows };
+const report = { lastMs: 10_000, sampled: false, total: load, missing: ['n3'], ...tables };
+
+test('keys, values and token names stay text, and the cells before the last stay words', () => {
+  const entry = { prefixBase64: '/xsv', keys: 1, bytes: 9, writtenBytesPerSecond: 0, writers: [caller] };
+  const change = { at: new Date(0), type: 'put', revision: 1, partition: 1, size: 9, caller } as const;
+  const du = duLines({ keys: 3, bytes: 20, entries: [entry] });
+  const changes = changeLines({ changes: [{ ...change, key: hostile, value: hostile }], more: false, horizons: [] });
+  const top = topLines(report, 1);
+  expect([...du, ...changes, ...top].join('')).toMatch(/^[ -~]+$/);
+  expect(du.map((line) => line.split(/ +/)[5])).toEqual(['NAME', '\\xff\\x1b/', '(others)', '(total)']);
+  expect(du[2]).toMatch(/^11B +2 /);
+  expect(top[1]).toContain('without n3');
+  expect(top[4]).toMatch(/^0.25 +1 +2.0KiB +0 +0 +txn\(50\) +0 +id +my .*@::1\/app$/);
+});
+
+test('the tables shrink to fit the screen, also if their lines wrap', () => {
+  expect(fittedLines(report, 10, { rows: 24, columns: 200 })).toEqual(topLines(report, 4));
+  expect(fittedLines(report, 10, { rows: 28, columns: 80 })).toEqual(topLines(report, 2));
+});
+
+test('the end of the known changes is the latest of the partitions, for each cause', () => {
+  const compacted = (ms: number) => ({ partition: 1, reason: 'compacted', detail: 'C.', since: new Date(ms) });
+  const horizons = [compacted(1), { partition: 2, reason: 'unavailable', detail: 'U.' }, compacted(5)];
+  expect(reachNotices({ changes: [], more: false, horizons })).toEqual([
+    'changes may be missing. U.',
+    'changes until 1970-01-01T00:00:00.005Z may be missing. C. Other partitions with this cause: 1.',
+  ]);
+  expect(reachNotices({ changes: [], more: false, horizons: [] })).toEqual(['there are no older changes']);
+});
+
+test.each([
+  ['/srv/app/worker.js', 'worker'],
+  [`/srv/my ö${'x'.repeat(80)}.js`, `my__${'x'.repeat(20)}`],
+  ['an-argument', 'node'],
+])('a client that runs as %s calls itself %s', (script, program) => {
+  expect(clientName(script)).toMatch(new RegExp(`^${program}:${process.pid}:[0-9a-f]{6}$`));
+});
