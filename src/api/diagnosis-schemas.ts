@@ -75,6 +75,10 @@ const change = object(
   {
     key: text,
     keyBase64: base64,
+    mayBeEarlier: {
+      ...flag,
+      description: '`at` is only an upper bound, because all replicas may have restarted since.',
+    },
     size: { ...count, description: 'The bytes of a put’s value, even if the value is omitted.' },
     value: text,
     valueBase64: base64,

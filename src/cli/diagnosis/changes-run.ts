@@ -45,7 +45,8 @@ export function changeLines({ changes }: KeyChangesReport): string[] {
   const rows = changes.map((change) => {
     const { at, revision, type, caller } = change;
     const author = callerCell(caller) || (type === 'expire' ? '' : 'unknown');
-    return [at.toISOString(), String(revision), type, author, targetCell(change), valueCell(change)];
+    const time = `${change.mayBeEarlier === true ? '<' : ''}${at.toISOString()}`;
+    return [time, String(revision), type, author, targetCell(change), valueCell(change)];
   });
   return table([['TIME', 'REVISION', 'CHANGE', 'CALLER', 'KEY', 'VALUE'], ...rows]);
 }

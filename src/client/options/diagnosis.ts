@@ -119,6 +119,8 @@ export interface SizesReport {
 
 export interface KeyChange extends Pick<ReportedTarget, 'key' | 'keyBase64'> {
   readonly at: Date;
+  /** `at` is only an upper bound, because all replicas may have restarted since. */
+  readonly mayBeEarlier?: boolean;
   readonly type: 'put' | 'delete' | 'expire';
   readonly revision: number;
   readonly partition: number;

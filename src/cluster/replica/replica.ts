@@ -350,7 +350,7 @@ export class Replica implements Driven {
     return this.#parts.raft.isUnverified;
   }
 
-  get logClock(): Pick<LogClock, 'now' | 'advanceTo'> {
+  get logClock(): Pick<LogClock, 'now' | 'advanceTo' | 'openedAt'> {
     return this.#parts.logClock;
   }
 

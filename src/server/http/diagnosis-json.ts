@@ -42,6 +42,7 @@ export function changeInJson(change: AttributedChange, names: TokenNames): Chang
   const value = change.value && asText(change.value);
   return {
     at: new Date(atMs).toISOString(),
+    mayBeEarlier: change.mayBeEarlier || undefined,
     type,
     key: key.text,
     keyBase64: key.base64,

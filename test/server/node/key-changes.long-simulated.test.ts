@@ -125,6 +125,19 @@ test('after an outage, new changes have their wall time, and older ones their di
   expect(await distance()).toBe(distanceMs);
 });
 
+test('a time from before a restart of all replicas is marked as an upper bound', async () => {
+  const world = await SplitWorld.start();
+  const { nodes } = world;
+  const marks = async () => (await search(nodes, 'k')).changes.map(({ mayBeEarlier }) => mayBeEarlier);
+  await world.write(put('k', 'before'));
+  expect(await marks()).toEqual([false]);
+  await restartAll(nodes, 60_000);
+  await nodes.run(2000);
+  world.client = new Client(nodes);
+  await world.write(put('k', 'after'));
+  expect(await marks()).toEqual([false, true]);
+});
+
 test('the history ends at a restore, also through a later split', async () => {
   const target = await Target.start({ partitions: 1, splits: true });
   const client = new Client(target.nodes);

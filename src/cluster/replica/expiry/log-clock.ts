@@ -38,6 +38,8 @@ export function timeOf({ appliedTerm, logTime }: MachineState): TermTime {
 }
 
 export class LogClock {
+  /** When this replica was opened, on the monotonic clock. Log time may have paused before that. */
+  readonly openedAt: number;
   readonly #clock: Clock;
   readonly #isChild: boolean;
   #timeTerm: Term;
@@ -61,6 +63,7 @@ export class LogClock {
     this.#latest = logTime;
     this.#appliedTime = logTime;
     this.#receivedAt = clock.monotonicMs();
+    this.openedAt = this.#receivedAt;
   }
 
   /** The current log time in whole ms. On a leader it never decreases. */

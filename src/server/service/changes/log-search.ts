@@ -18,6 +18,8 @@ export type LogSearch<Result> = Generator<LoggedEntry, Result, boolean>;
 
 /** An upper bound for the encoding of a change without its key, value and content type. */
 const changeOverheadBytes = 256;
+/** Log time that is this close to wall time counts as exact. */
+const toleranceMs = 1000;
 
 /** Reads backwards. Only a page of one change exceeds `bytesMax`. */
 export function* findChanges(
@@ -27,6 +29,8 @@ export function* findChanges(
 ): LogSearch<SearchPage> {
   const { generation, limit, untilMs = Infinity, floorMs = -Infinity } = request;
   const offsetMs = request.offsetMs ?? Math.floor(clock.wallMs()) - replica.logClock.now();
+  const openedAtMs = clock.wallMs() - (clock.monotonicMs() - replica.logClock.openedAt);
+  const exactFromMs = offsetMs > toleranceMs ? openedAtMs + toleranceMs : -Infinity;
   const changes: FoundChange[] = [];
   let { index, skip, mayBeUnopened = false } = request.position;
   let sinceMs: number | undefined;
@@ -50,7 +54,12 @@ export function* findChanges(
 
       const matches = atMs > untilMs ? [] : entry.changes.filter((change) => isWanted(change, request));
       if (matches.length > 0 && atMs < floorMs) return page('done');
-      const origin = { atMs, partition: replica.partition, withValues: request.withValues };
+      const origin = {
+        atMs,
+        mayBeEarlier: atMs < exactFromMs,
+        partition: replica.partition,
+        withValues: request.withValues,
+      };
       for (const change of describe(matches.reverse().slice(skip), entry.decoded, origin)) {
         bytes += bytesOf(change);
         if (bytes > bytesMax && changes.length > 0) return page('paused');
@@ -98,7 +107,10 @@ function isWanted(change: Change, { target, hashes, revision = change.revision }
 function describe(
   changes: readonly Change[],
   { command, dedup }: DecodedCommand,
-  { withValues, ...origin }: Pick<FoundChange, 'atMs' | 'partition'> & Pick<SearchRequest, 'withValues'>,
+  {
+    withValues,
+    ...origin
+  }: Pick<FoundChange, 'atMs' | 'mayBeEarlier' | 'partition'> & Pick<SearchRequest, 'withValues'>,
 ): FoundChange[] {
   if (changes.length === 0) return [];
   const writers = writersOf(command);

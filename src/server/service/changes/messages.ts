@@ -57,6 +57,7 @@ const isTransactionId = shape<TransactionId>({ home: isCount, revision: isCount,
 
 const isChange = shape<FoundChange>({
   atMs: isTime,
+  mayBeEarlier: isFlag,
   type: oneOf(['put', 'delete', 'expire']),
   key: isBytes,
   revision: isCount,

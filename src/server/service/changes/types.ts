@@ -15,8 +15,9 @@ export interface ChangesQuery {
 }
 
 export interface LoggedChange {
-  /** Too late by the time that the partition's log clock has lost since, as it does when all replicas restart. */
   readonly atMs: number;
+  /** `atMs` is only an upper bound, because the log clock may have lost time since, as when all replicas restart. */
+  readonly mayBeEarlier: boolean;
   readonly type: 'put' | 'delete' | 'expire';
   readonly key: Uint8Array;
   readonly revision: number;
