@@ -2,7 +2,7 @@
  * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
  *
  *   npm run bench -- client [--cases set:256,get:256] [--targets auto,flotilla,secure,etcd3]
- *       [--seconds 5] [--turns 3] [--warm-up 25] [--keys 10000] [--settings JSON] [--out FILE]
+ *       [--seconds 5] [--turns 3] [--warm-up 25] [--keys 10000] [--settings JSON] [--baseline DIR] [--out FILE]
  *
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
  *
@@ -11,6 +11,7 @@
  *   secure      the same on a cluster with TLS on both ports, with a token that has access to one prefix
  *   etcd3       new Etcd3({ hosts }) with only etcd's leader, so that no member forwards a call
  *   etcd3-all   the same with all three members, of which etcd3 picks one at random for each call
+ *   baseline    the server and client of the built checkout in --baseline, to compare with `flotilla`
  *
  * Each client runs in a process of its own. For each case, every target warms up for --warm-up seconds, and then the
  * targets take turns in alternating order. --settings applies to the Flotilla nodes. A quick partial run:
@@ -19,8 +20,9 @@
  *
  * Exits with 1 if a call fails or a goal is missed.
  */
-import { startCluster } from '../dist/testing/cluster.js';
+import { resolve } from 'node:path';
 import { barChart } from './lib/charts.js';
+import { importBuilt } from './lib/checkout.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
@@ -54,6 +56,7 @@ const clusters = {
   flotilla: (settings) => startNodes({ settings, secure: false }),
   auto: (settings) => startNodes({ settings, secure: false, partitions: 'auto' }),
   secure: (settings) => startNodes({ settings, secure: true }),
+  baseline: (settings, checkout) => startNodes({ settings, secure: false, checkout }),
   etcd: () => startEtcd(),
 };
 
@@ -61,6 +64,7 @@ const clusters = {
 const targets = {
   flotilla: { cluster: 'flotilla', connection: ({ connection }) => connection, baseline: 'etcd3' },
   auto: { cluster: 'auto', connection: ({ connection }) => connection, baseline: 'etcd3' },
+  baseline: { cluster: 'baseline', connection: ({ connection }) => connection, baseline: 'flotilla' },
   secure: { cluster: 'secure', connection: ({ connection }) => connection, baseline: 'flotilla' },
   etcd3: { cluster: 'etcd', connection: async (etcd) => ({ library: 'etcd3', urls: [await etcd.leaderUrl()] }) },
   'etcd3-all': { cluster: 'etcd', connection: ({ urls }) => ({ library: 'etcd3', urls }), baseline: 'etcd3' },
@@ -75,18 +79,23 @@ export async function client(args) {
     'warm-up': 25,
     keys: 10_000,
     settings: '{}',
+    baseline: '',
   });
   const cases = flags.cases.split(',').map(parseCase);
   const names = parseTargets(flags.targets);
   if (!(flags.seconds > 0) || ![flags.turns, flags.keys].every((count) => Number.isInteger(count) && count > 0)) {
     throw new Error('--seconds must be positive, and --turns and --keys must be positive integers');
   }
+  if (names.includes('baseline') !== (flags.baseline !== '')) {
+    throw new Error('the target baseline and --baseline DIR need each other');
+  }
   const started = new Map();
   const contenders = [];
   try {
     for (const name of names) {
       const { cluster, connection } = targets[name];
-      if (!started.has(cluster)) started.set(cluster, await clusters[cluster](JSON.parse(flags.settings)));
+      if (!started.has(cluster))
+        started.set(cluster, await clusters[cluster](JSON.parse(flags.settings), resolve(flags.baseline)));
       contenders.push(new Contender(name, started.get(cluster), connection));
     }
     const runs = await runAll(contenders, cases, flags);
@@ -123,12 +132,13 @@ function parseTargets(text) {
   return names;
 }
 
-async function startNodes({ settings, secure, partitions = 12 }) {
+async function startNodes({ settings, secure, partitions = 12, checkout }) {
+  const { startCluster } = await importBuilt('testing/cluster.js', checkout);
   const cluster = await startCluster({ settings, secure, partitions, timeoutMs: 60_000 });
   try {
     const options = secure ? { tls: { ca: cluster.ca }, token: await createNarrowToken(cluster) } : {};
     return {
-      connection: { library: 'flotilla', urls: cluster.nodes.map(({ url }) => url), options },
+      connection: { library: 'flotilla', urls: cluster.nodes.map(({ url }) => url), options, checkout },
       pids: () => cluster.nodes.map(({ pid }) => pid),
       close: () => cluster.close(),
     };

@@ -3,6 +3,7 @@
  * heap are its own. Each message is a job, `{ connection, job, ...arguments }`, and gets one reply.
  */
 import { randomBytes } from 'node:crypto';
+import { importBuilt } from './checkout.js';
 import { closedLoop } from './closed-loop.js';
 import { inParallel } from './requests.js';
 
@@ -11,8 +12,8 @@ const valueCount = 1024;
 
 /** Both libraries with default options. Both read linearizably by default, and `get` resolves to the value's bytes. */
 const libraries = {
-  async flotilla({ urls, options }) {
-    const { connect } = await import('../../dist/client/connect.js');
+  async flotilla({ urls, options, checkout }) {
+    const { connect } = await importBuilt('client/connect.js', checkout);
     const store = connect(urls, options);
     return {
       set: (key, value) => store.set(key, value),
