@@ -15,7 +15,7 @@ test('sizes are exact under an older leader, and the other reports say what they
   // Leadership may move again by itself.
   const under = <Report>(leader: string, read: () => Promise<Report>) =>
     expect.poll(() => store.cluster.moveLeader(1, leader).then(read));
-  const changes = () => store.cluster.changes({ key: 'a/1' });
+  const changes = () => store.cluster.changes({ key: 'a/1', timeoutMs: 10_000 });
 
   await under('n1', () => store.cluster.sizes()).toMatchObject({ entries: [{ prefix: 'a/', keys: 1, bytes: 8 }] });
   await under('n1', () => store.cluster.top()).toMatchObject({ missing: ['n1', 'n2'] });

@@ -35,7 +35,7 @@ const sizes: OperationDescription = {
   access: 'admin',
   summary: 'Sum the keys and bytes of each folder',
   description:
-    'A request covers up to 20,000 keys. Repeat it with the `cursor` of its response until there is none. The leaders ' +
+    'A request covers up to 10,000 keys. Repeat it with the `cursor` of its response until there is none. The leaders ' +
     'read every value, but send only its size. Like a scan, it is not a snapshot.',
   parameters: [
     inQuery('delimiter', 'Ends a folder. The default is `/`.'),

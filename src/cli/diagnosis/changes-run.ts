@@ -19,7 +19,7 @@ const shownCharactersMax = 100;
 export function runChanges(target: { key: string } | { prefix: string }, flags: ChangesFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
     const until = flags.until === undefined ? undefined : new Date(flags.until);
-    const report = await cluster.changes({ ...target, limit: flags.limit, until });
+    const report = await cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
     await printLines(flags, report, changeLines(report));
     if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);
     if (isPartial(report)) process.exitCode = exitCodes.unavailable;
@@ -28,7 +28,7 @@ export function runChanges(target: { key: string } | { prefix: string }, flags: 
 
 export function runOldValue(key: string, revision: number, flags: ChangesFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
-    const report = await cluster.changes({ key, revision, limit: 1 });
+    const report = await cluster.changes({ key, revision, limit: 1, timeoutMs: flags.timeout });
     const [put] = report.changes;
     if (put === undefined || (put.value ?? put.valueBase64) === undefined) {
       printNotice(`found no value of this key with revision ${revision}`);

@@ -7,6 +7,9 @@ import type { ChangesFlags } from './changes-run.ts';
 import type { DuFlags } from './du-run.ts';
 import type { TopFlags } from './top-run.ts';
 
+/** A search may read every log. */
+const searchTimeoutS = 60;
+
 export function addDiagnosisCommands(program: Command): void {
   prefixCommand(program, 'top')
     .description('show the busiest callers, keys and ranges')
@@ -34,7 +37,7 @@ function addChanges(program: Command): void {
   const value = new Option('--value <revision>', 'print only the value that the key got at this revision')
     .argParser(upTo(Number.MAX_SAFE_INTEGER))
     .conflicts(['prefix', 'until']);
-  clientCommand(program, 'changes')
+  clientCommand(program, 'changes', searchTimeoutS)
     .description('list who changed a key or a prefix, when, and to what')
     .argument('[key]', 'the key, or a prefix that ends with /')
     .option('--prefix [prefix]', 'all keys with this prefix')

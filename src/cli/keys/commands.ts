@@ -218,12 +218,12 @@ function addStatus(program: Command): void {
 }
 
 /** Adds a subcommand with the options that all client commands share. */
-export function clientCommand(program: Command, name: string): Command {
+export function clientCommand(program: Command, name: string, timeoutS = 5): Command {
   const server = new Option('--server <address>', 'host:port or URL of any node, or a comma-separated list')
     .default('127.0.0.1:7001', '127.0.0.1:7001, or another node of its dev cluster')
     .env('FLOTILLA_SERVER');
   const timeout = new Option('--timeout <time>', 'request timeout, such as 500ms or 5s; a bare number is seconds')
-    .default(5000, '5s')
+    .default(1000 * timeoutS, `${timeoutS}s`)
     .argParser(milliseconds);
   return program
     .command(name)

@@ -5,6 +5,7 @@ import { jsonOf } from '../calls/responses.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { clientLimits } from '../limits.ts';
 import type {
   CancelSplitsOptions,
   CertificateStatus,
@@ -236,10 +237,14 @@ export class ClusterCalls {
     return readSizes(this.#caller, options, this.#limitsOf(options));
   }
 
-  /** Lists the changes of a key or a prefix that the logs still hold, newest first. Needs the admin role. */
+  /**
+   * Lists the changes of a key or a prefix that the logs still hold, newest first. Needs the admin role. It may search
+   * every log, so its default timeout is 60 s, whatever the store's.
+   */
   async changes(options: Diagnosis.KeyChangesOptions): Promise<Diagnosis.KeyChangesReport> {
     optionCheckers.changes.check(options);
-    return readChanges(this.#caller, options, this.#limitsOf(options));
+    const { timeoutMs = clientLimits.timeoutMsMax } = options;
+    return readChanges(this.#caller, options, this.#limitsOf({ ...options, timeoutMs }));
   }
 
   /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */

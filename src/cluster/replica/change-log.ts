@@ -8,7 +8,13 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { crc32 } from '../../base/checksum.ts';
 import { changesOf, type Change } from '../../core/kv/changes.ts';
-import { decodeCommand, type DecodedCommand } from '../../core/kv/command.ts';
+import {
+  decodeCommand,
+  isOperationOrBatch,
+  stampedGeneration,
+  stampedTime,
+  type DecodedCommand,
+} from '../../core/kv/command.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import { touchedKeys } from '../../core/kv/touches.ts';
@@ -56,7 +62,9 @@ export interface KeySlice {
 
 export interface LoggedEntry {
   /** Undefined for an entry without a command. */
-  readonly decoded: DecodedCommand | undefined;
+  readonly stamp?: { readonly logTime: number; readonly incarnation: number };
+  /** Undefined also for a command that was skipped. */
+  readonly decoded?: DecodedCommand;
   readonly changes: readonly Change[];
   /** How much of the log was decoded. */
   readonly bytes: number;
@@ -116,15 +124,22 @@ export class ChangeLog {
     return entry && crc32(entry.body.subarray(0, fingerprintedBytes), entry.term % 2 ** 32);
   }
 
-  /** An entry of any generation. Undefined if it is compacted or not applied. Throws a StorageCorruption. */
-  entryAt(index: number): LoggedEntry | undefined {
+  /**
+   * An entry of any generation. Undefined if it is compacted or not applied. A command that changes no key with `prefix`
+   * may be skipped, because decoding a batch costs far more than searching its bytes. Throws a StorageCorruption.
+   */
+  entryAt(index: number, prefix?: Uint8Array): LoggedEntry | undefined {
     const { partition, firstIndex, now, range, entries, storage } = this.#options;
     const [entry] =
       index >= firstIndex() && index <= now().index ? entries(index as LogIndex, index as LogIndex, 1) : [];
-    if (entry?.kind !== EntryKind.command) return entry && { decoded: undefined, changes: [], bytes: 0 };
+    if (entry?.kind !== EntryKind.command) return entry && { changes: [], bytes: 0 };
+    const body = asBuffer(entry.body);
+    const stamp = { logTime: stampedTime(body), incarnation: stampedGeneration(body) };
+    const isSkipped = isOperationOrBatch(body) && prefix !== undefined && !body.includes(asBuffer(prefix));
+    if (isSkipped) return { stamp, changes: [], bytes: body.length };
     const kept = storage.keptChanges(partition, index as LogIndex);
     const changes = changesOf(entry, kept, range().revisionBase);
-    return { decoded: decodeCommand(asBuffer(entry.body)), changes, bytes: entry.body.length + (kept?.length ?? 0) };
+    return { stamp, decoded: decodeCommand(body), changes, bytes: body.length + (kept?.length ?? 0) };
   }
 
   /** The index of the entry with this revision. It lies outside the log for a revision of another generation. */

@@ -79,6 +79,10 @@ export function stampedTime(body: Uint8Array): number {
   return readU64(asBuffer(body), 4);
 }
 
+export function stampedGeneration(body: Buffer): number {
+  return body.readUInt32BE(16);
+}
+
 /** Keys and values are views of `body`. Throws a CommandFormatError for bytes that `encodeCommand` never writes. */
 export function decodeCommand(body: Buffer): DecodedCommand {
   const version = body.length > 0 ? body[0] : undefined;
@@ -131,6 +135,11 @@ export function operationsIn(body: Buffer): number {
     at += 4 + body.readUInt32BE(at);
   }
   return count;
+}
+
+/** Whether an encoded command is one operation or a batch. Either changes only keys that its bytes contain. */
+export function isOperationOrBatch(body: Buffer): boolean {
+  return body.readUInt8(commandStart(body)) <= batchCode;
 }
 
 function commandStart(body: Buffer): number {

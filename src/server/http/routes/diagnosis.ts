@@ -8,6 +8,8 @@ import { bytes, parameter, period, text, wholeNumber } from '../parse/query.ts';
 import { endpoint, json, route } from './endpoint.ts';
 
 const allKeys = Buffer.alloc(0);
+/** A search may read every log. */
+const searchTimeoutMsDefault = 20_000;
 
 const topParameters = {
   last: period({ msDefault: topLimits.lastMsDefault, msMax: topLimits.lastMsMax }),
@@ -50,7 +52,8 @@ const listChanges = endpoint({ query: changesParameters, timed: true }, async ({
     return failure('invalid_request', 'Pass either a key or a prefix. Only the prefix may be empty.');
   }
   const target = { type: key === undefined ? 'prefix' : 'key', bytes: key ?? prefix ?? allKeys } as const;
-  const report = await diagnosis.changes({ target, limit, untilMs, revision }, caller);
+  const { timeoutMs = searchTimeoutMsDefault } = caller;
+  const report = await diagnosis.changes({ target, limit, untilMs, revision }, { ...caller, timeoutMs });
   if (isRefusal(report)) return report;
   const names = diagnosis.tokenNames();
   const changes = report.changes.map((change) => changeInJson(change, names));

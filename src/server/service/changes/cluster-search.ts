@@ -45,6 +45,8 @@ type LogEnd = SearchPage['end'] | 'unread' | 'unavailable';
 const valueBytesMax = 4 * 1024 * 1024;
 /** Bounds the pages in flight. A node that does not respond delays only its own partitions. */
 const lanesPerNode = 4;
+/** A long timeout is for long logs. A partition without a leader must not hold the report back for all of it. */
+const leaderWaitMsMax = 5000;
 /** The shares of the time within which searches begin, searches end, and transactions are traced to their tokens. */
 const timeShares = { begin: 0.7, end: 0.8, trace: 0.95 };
 
@@ -93,7 +95,7 @@ export class ClusterSearch {
   }
 
   async #searchPartition(partition: PartitionId, { from, to }: HashRange): Promise<void> {
-    const outcome = await this.#ports.point(partition, this.#deadline('begin'), keysOf(this.#query.target));
+    const outcome = await this.#ports.point(partition, this.#leaderDeadline(), keysOf(this.#query.target));
     if (outcome.type !== 'point') return this.#addHorizon(partition, 'unavailable', undefined);
     // These splits are newer than the map with which the search began.
     const children = outcome.lineage?.children.filter((child) => child.from <= to && child.to >= from) ?? [];
@@ -133,7 +135,7 @@ export class ClusterSearch {
     if (parent === undefined || end === 'unread' || end === 'unavailable') return end === 'start' ? undefined : end;
 
     const reason = end === 'start' ? 'split' : end;
-    const outcome = await this.#ports.point(parent, this.#deadline('begin'));
+    const outcome = await this.#ports.point(parent, this.#leaderDeadline());
     if (outcome.type !== 'point') return reason;
     const child = outcome.lineage?.children.find((one) => one.partition === partition);
     // Safety: unless the child's log was read back to the split, the parent's changes would follow a gap.
@@ -204,6 +206,10 @@ export class ClusterSearch {
 
   #addHorizon(partition: PartitionId, reason: Horizon['reason'], sinceMs: number | undefined): void {
     this.#horizons.push({ partition, reason, detail: details[reason], sinceMs });
+  }
+
+  #leaderDeadline(): number {
+    return Math.min(this.#deadline('begin'), this.#ports.clock.monotonicMs() + leaderWaitMsMax);
   }
 
   #deadline(phase: keyof typeof timeShares): number {

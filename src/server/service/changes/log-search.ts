@@ -42,15 +42,16 @@ export function* findChanges(
   while (index > 0) {
     // A change has the revision of its own entry, or of an earlier prepare.
     if (index < replica.changes.indexOf(request.revision ?? 0)) return page('done');
-    const entry = replica.changes.entryAt(index);
+    const entry = replica.changes.entryAt(index, request.target.bytes);
     if (entry === undefined) return page('compacted');
-    if (entry.decoded !== undefined) {
-      const { stamp, command } = entry.decoded;
+    const { stamp, decoded } = entry;
+    if (stamp !== undefined) {
+      const command = decoded?.command;
       if (stamp.incarnation !== generation) return page('recovered');
       const atMs = stamp.logTime + offsetMs;
       if (!mayBeUnopened || entry.changes.length > 0) sinceMs = atMs;
-      mayBeUnopened ||= command.type === 'split' && command.step === 'open';
-      if (command.type === 'restore' && command.step === 'import') return page('recovered');
+      mayBeUnopened ||= command?.type === 'split' && command.step === 'open';
+      if (command?.type === 'restore' && command.step === 'import') return page('recovered');
 
       const matches = atMs > untilMs ? [] : entry.changes.filter((change) => isWanted(change, request));
       if (matches.length > 0 && atMs < floorMs) return page('done');
@@ -60,7 +61,7 @@ export function* findChanges(
         partition: replica.partition,
         withValues: request.withValues,
       };
-      for (const change of describe(matches.reverse().slice(skip), entry.decoded, origin)) {
+      for (const change of describe(matches.reverse().slice(skip), decoded, origin)) {
         bytes += bytesOf(change);
         if (bytes > bytesMax && changes.length > 0) return page('paused');
         changes.push(detached(change));
@@ -106,13 +107,14 @@ function isWanted(change: Change, { target, hashes, revision = change.revision }
 
 function describe(
   changes: readonly Change[],
-  { command, dedup }: DecodedCommand,
+  decoded: DecodedCommand | undefined,
   {
     withValues,
     ...origin
   }: Pick<FoundChange, 'atMs' | 'mayBeEarlier' | 'partition'> & Pick<SearchRequest, 'withValues'>,
 ): FoundChange[] {
-  if (changes.length === 0) return [];
+  if (decoded === undefined || changes.length === 0) return [];
+  const { command, dedup } = decoded;
   const writers = writersOf(command);
   const finished = command.type === 'two_phase' && command.step === 'finish' ? command.id : undefined;
   return changes.map((change) => {

@@ -72,6 +72,7 @@ const reportSamplesMax = 4096;
 const sampleBytesMax = 1024;
 /** The share of the timeout for asking the peers. The rest is for reading keys or logs. */
 const peersShare = 0.25;
+const peersMsMax = 3000;
 
 export class Diagnosis {
   readonly #ports: DiagnosisPorts;
@@ -101,7 +102,9 @@ export class Diagnosis {
     if (refused !== undefined) return refused;
     const named = [...this.tokenNames()].flatMap(([id, name]) => (name === caller ? id : []));
     const callers = caller === undefined ? [] : [caller, ...named];
-    const { samples, missing } = await this.#samples(prefix, { lastMs, callers, writesOnly: false }, context);
+    // The overloaded node is the one whose calls matter, so the peers get most of the time.
+    const timeoutMs = Math.ceil((1 - peersShare) * timeoutOf(this.#ports.kv, context));
+    const { samples, missing } = await this.#samples(prefix, { lastMs, callers, writesOnly: false }, timeoutMs);
     return { ...loadTables(samples, sort, limit), sampled: samples.some(({ scale }) => scale > 1), missing };
   }
 
@@ -116,7 +119,7 @@ export class Diagnosis {
     if (sizes.type !== 'sizes') return sizes;
     if (sizes.entries.length === 0) return { ...sizes, entries: [] };
     const writes = { lastMs: topLimits.lastMsMax, callers: [], writesOnly: true };
-    const { samples } = await this.#samples(request.prefix, writes, context);
+    const { samples } = await this.#samples(request.prefix, writes, this.#peersMs(context));
     const groups = groupBy(samples, ({ name }) => entryOf(Buffer.from(name, 'latin1'), request).name.toString('hex'));
     const byEntry = new Map(groups.map((group) => [group.name, group.samples]));
     const entries = sizes.entries.map((entry) => {
@@ -137,7 +140,7 @@ export class Diagnosis {
     const deadlineAt = kv.clock.monotonicMs() + timeoutOf(kv, this.#forReading(context));
     const report = await keyChanges.read({ ...request, deadlineAt, account: context.account });
     const writes = report.changes.map(writeIdOf);
-    const { responses } = await this.#askPeers(writersRpc, writes, context);
+    const { responses } = await this.#askPeers(writersRpc, writes, this.#peersMs(context));
     const byNode = [this.#tables.writers.find(writes), ...responses];
     const changes = report.changes.map((change, at) => {
       // An expiry has the revision of the write that met the expired key, whose caller did not cause it.
@@ -155,31 +158,34 @@ export class Diagnosis {
   }
 
   #forReading(context: RequestContext): RequestContext {
-    return { ...context, timeoutMs: Math.ceil((1 - peersShare) * timeoutOf(this.#ports.kv, context)) };
+    return { ...context, timeoutMs: Math.max(1, timeoutOf(this.#ports.kv, context) - this.#peersMs(context)) };
+  }
+
+  #peersMs(context: RequestContext): number {
+    return Math.min(peersMsMax, Math.ceil(peersShare * timeoutOf(this.#ports.kv, context)));
   }
 
   async #samples(
     prefix: Buffer,
     filter: Omit<UsageQuery, 'prefix' | 'samplesMax'>,
-    context: RequestContext,
+    timeoutMs: number,
   ): Promise<{ readonly samples: Samples; readonly missing: readonly NodeId[] }> {
     const { peers, kv } = this.#ports;
     const fitting = kv.frameBytesMax / sampleBytesMax / 2;
     const samplesMax = Math.ceil(Math.min(fitting, reportSamplesMax / (peers().length + 1)));
     const query = { ...filter, prefix: prefix.toString('latin1', 0, nameBytesMax), samplesMax };
     const own = this.#tables.calls.select(query);
-    const { responses, missing } = await this.#askPeers(callsRpc, query, context);
+    const { responses, missing } = await this.#askPeers(callsRpc, query, timeoutMs);
     return { samples: [own, ...responses].flat(), missing };
   }
 
   async #askPeers<Request, Response>(
     rpc: Rpc<Request, Response>,
     request: Request,
-    context: RequestContext,
+    timeoutMs: number,
   ): Promise<{ readonly responses: readonly Response[]; readonly missing: readonly NodeId[] }> {
-    const { transport, kv } = this.#ports;
+    const { transport } = this.#ports;
     const peers = this.#ports.peers();
-    const timeoutMs = Math.ceil(peersShare * timeoutOf(kv, context));
     const responses = await Promise.all(peers.map((peer) => tryCall(transport, peer, rpc, request, timeoutMs)));
     return {
       responses: responses.filter((response) => response !== undefined),

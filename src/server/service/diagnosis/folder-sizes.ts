@@ -38,7 +38,7 @@ export interface Sizes<Entry = SizeEntry> {
 
 export type SizesFailure = Exclude<PageOutcome, Page>;
 
-const pageKeysMax = 20_000;
+const pageKeysMax = 10_000;
 
 export async function readSizes(
   ports: ServicePorts,

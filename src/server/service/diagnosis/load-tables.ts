@@ -44,6 +44,8 @@ interface TargetGroup {
 
 /** With fewer, a key that was called once could appear as hundreds of calls. */
 const samplesMin = 4;
+/** Without a hot key, the table would fill with arbitrary ones. */
+const keyShareMin = 0.001;
 /** A folder is not listed if one key or folder in it has this share, because that one says more. */
 const dominantShare = 0.9;
 /** The others are minor, or the many subfolders of one cause would displace all other causes. */
@@ -63,11 +65,12 @@ export function loadTables(samples: Samples, sort: Measure, limit: number): Load
     }));
   const targeted = samples.filter(({ item }) => item.target !== 'none');
   const watched = targeted.filter(({ item }) => item.operation === 'watch');
+  const total = loadOf(samples, sort);
   const callers = largest(callerGroups(samples, sort), sort, limit);
   return {
-    total: loadOf(samples, sort),
+    total,
     callers: callers.map(({ caller, samples: own }) => ({ ...caller, ...loadOf(own, sort) })),
-    keys: table(keyGroups(targeted), sort),
+    keys: table(keyGroups(targeted), sort).filter((row) => row[sort] >= keyShareMin * total[sort]),
     ranges: table(prefixGroups(targeted, sort), sort),
     watches: table([...prefixGroups(watched, 'watches'), ...keyGroups(watched)], 'watches'),
   };
