@@ -34,6 +34,9 @@ export type Route =
   | { readonly view: 'queue'; readonly queue: QueueName; readonly state: JobState }
   | { readonly view: 'node'; readonly id: string }
   | { readonly view: 'key'; readonly key: Key; readonly delimiter: Key }
+  | { readonly view: 'load'; readonly prefix: Key; readonly caller: string }
+  | { readonly view: 'sizes'; readonly prefix: Key; readonly delimiter: Key }
+  | { readonly view: 'changes'; readonly name: Key; readonly delimiter: Key; readonly isPrefix: boolean }
   | { readonly view: 'new'; readonly folder: Key; readonly delimiter: Key };
 
 export function parseRoute(hash: string): Route {
@@ -55,6 +58,9 @@ export function parseRoute(hash: string): Route {
   if (view === 'queue') return queueRoute(key, options);
   if (view === 'key' && key !== '') return { view, key, delimiter };
   if (view === 'node' && key !== '') return { view, id: keyLabel(key) };
+  if (view === 'load') return { view, prefix: key, caller: options.get('caller') ?? '' };
+  if (view === 'sizes') return { view, prefix: key, delimiter };
+  if (view === 'changes') return { view, name: key, delimiter, isPrefix: key === '' || options.has('prefix') };
   if (view === 'new') return { view, folder: key, delimiter };
   if (view === 'queues' || view === 'operations' || view === 'leases' || view === 'access') return { view };
   return { view: view === '' ? 'overview' : 'unknown' };
@@ -82,18 +88,26 @@ export const folderHref = (prefix: Key, options: KeyOptions): string =>
   `#/keys/${percentEncode(prefix)}${queryOf(options)}`;
 export const newKeyHref = (folder: Key, delimiter: Key): string =>
   `#/new/${percentEncode(folder)}${queryOf({ delimiter })}`;
+export const sizesHref = (prefix: Key, delimiter: Key): string =>
+  `#/sizes/${percentEncode(prefix)}${queryOf({ delimiter })}`;
+export const changesHref = (name: Key, options: KeyOptions): string =>
+  `#/changes/${percentEncode(name)}${queryOf(options)}`;
+export const loadHref = (prefix: Key, caller = ''): string =>
+  `#/load/${percentEncode(prefix)}${caller && `?caller=${percentEncode(keyFromText(caller))}`}`;
 
 interface KeyOptions {
   readonly delimiter: Key;
+  readonly isPrefix?: boolean;
   readonly flat?: boolean;
   readonly table?: boolean;
   readonly cursor?: string | undefined;
 }
 
 /** Omits the defaults. */
-function queryOf({ delimiter, flat, table, cursor }: KeyOptions): string {
+function queryOf({ delimiter, isPrefix, flat, table, cursor }: KeyOptions): string {
   const options = [
     delimiter !== slash && `delimiter=${percentEncode(delimiter)}`,
+    isPrefix === true && 'prefix',
     flat === true && 'flat',
     table === true && 'table',
     cursor !== undefined && `cursor=${encodeURIComponent(cursor)}`,

@@ -6,6 +6,9 @@ import { ApiError, connectedNode } from './api/http.ts';
 import { ClusterContext, useCluster, useClusterState } from './cluster/cluster-state.ts';
 import { OutageBanner } from './cluster/health-parts.tsx';
 import { NodeLink } from './cluster/node-link.tsx';
+import { ChangesView } from './diagnosis/changes-view.tsx';
+import { LoadView } from './diagnosis/load-view.tsx';
+import { SizesView } from './diagnosis/sizes-view.tsx';
 import { discardDrafts } from './keys/drafts.ts';
 import { FolderView } from './keys/folder-view.tsx';
 import { KeyView, NewKeyView } from './keys/key-view.tsx';
@@ -17,7 +20,7 @@ import { OverviewView } from './overview/overview-view.tsx';
 import { QueueView } from './queues/queue-view.tsx';
 import { QueuesView } from './queues/queues-view.tsx';
 import { pathOf } from './queues/queues.ts';
-import { folderHref, parseRoute, type Route } from './route.ts';
+import { changesHref, folderHref, parseRoute, sizesHref, type Route } from './route.ts';
 import { useAccess, type Access } from './session/access.ts';
 import { setToken } from './session/token.ts';
 import { focusTitle } from './ui/dialog.tsx';
@@ -25,9 +28,12 @@ import { Button, Logo, PageHead, Status } from './ui/parts.tsx';
 
 const hasKeys = ({ read, write }: Access): boolean => read.length + write.length > 0;
 
+const adminKeyViews = ['sizes', 'changes'];
+
 const sections = [
   { title: 'Overview', href: '#/', views: ['overview', 'node'], isAllowed: () => true },
-  { title: 'Keys', href: '#/keys/', views: ['keys', 'key', 'new'], isAllowed: hasKeys },
+  { title: 'Load', href: '#/load', views: ['load'], isAllowed: (access: Access) => access.isAdmin },
+  { title: 'Keys', href: '#/keys/', views: ['keys', 'key', 'new', ...adminKeyViews], isAllowed: hasKeys },
   { title: 'Queues', href: '#/queues', views: ['queues', 'queue'], isAllowed: ({ read }: Access) => read.length > 0 },
   { title: 'Leases', href: '#/leases', views: ['leases'], isAllowed: hasKeys },
   { title: 'Operations', href: '#/operations', views: ['operations'], isAllowed: (access: Access) => access.isMonitor },
@@ -39,6 +45,7 @@ export function Shell({ self }: { readonly self: SelfBody }) {
   const state = useClusterState(access);
   const route = useRoute();
   const section = sections.find(({ views }) => views.includes(route.view));
+  const isRefused = section?.isAllowed(access) === false || (adminKeyViews.includes(route.view) && !access.isAdmin);
   const { health, cluster } = state;
   const name = subjectOf(route) ?? section?.title ?? 'Not found';
   const servedBy = connectedNode();
@@ -97,7 +104,7 @@ export function Shell({ self }: { readonly self: SelfBody }) {
       <main>
         <Banner />
         {section?.title !== 'Overview' && <OutageBanner />}
-        {section?.isAllowed(access) === false ? <PageHead title="Your token may not use this page" /> : viewOf(route)}
+        {isRefused ? <PageHead title="Your token may not use this page" /> : viewOf(route)}
       </main>
     </ClusterContext.Provider>
   );
@@ -127,6 +134,12 @@ function viewOf(route: Route) {
       return <KeyView key={route.key} name={route.key} delimiter={route.delimiter} />;
     case 'new':
       return <NewKeyView key={route.folder} folder={route.folder} delimiter={route.delimiter} />;
+    case 'load':
+      return <LoadView {...route} />;
+    case 'sizes':
+      return <SizesView key={sizesHref(route.prefix, route.delimiter)} {...route} />;
+    case 'changes':
+      return <ChangesView key={changesHref(route.name, route)} {...route} />;
     case 'queues':
       return <QueuesView />;
     case 'queue':

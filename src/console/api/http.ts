@@ -62,6 +62,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
   const { method = 'GET', json, timeoutMs = defaultTimeoutMs } = options;
   const token = currentToken();
   const headers = new Headers({
+    'Flotilla-Client': 'console',
     'Flotilla-Route': 'forward',
     ...(token !== undefined && { Authorization: `Bearer ${token}` }),
     ...(timeoutMs !== null && { 'Flotilla-Timeout-Ms': String(timeoutMs) }),

@@ -1,5 +1,5 @@
 import type { ResponseBody } from '../../api/schemas.ts';
-import { bytesOf, encodeUtf8, keyFromBase64, keyFromJson, keyFromText, keyPath, type Key } from '../keys/key.ts';
+import { bytesOf, encodeUtf8, keyFromJson, keyOrPrefixFromJson, keyPath, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
 import { ApiError, errorCode, nodeNow, request, requestJson } from './http.ts';
 import { scanPage } from './scan.ts';
@@ -143,9 +143,7 @@ export async function listKeys({ prefix, delimiter, flat, cursor }: ListQuery, s
   if (!flat) query.push(keyParameter('delimiter', delimiter));
   if (cursor !== undefined) query.push(`cursor=${encodeURIComponent(cursor)}`);
   const page = await scanPage(query.join('&'), pageRows, signal);
-  const folders = (page.prefixes ?? []).map(({ prefix: text, prefixBase64 = '' }) =>
-    text === undefined ? keyFromBase64(prefixBase64) : keyFromText(text),
-  );
+  const folders = (page.prefixes ?? []).map((folder) => keyOrPrefixFromJson(folder).key);
   const rows = [
     ...folders.map((key) => ({ key, version: undefined })),
     ...page.items.map((item) => ({ key: keyFromJson(item), version: item })),

@@ -12,3 +12,7 @@ export type PartitionLoad = History['partitions'][number];
 export type ClusterEvent = ResponseBody<'clusterEvents'>['events'][number];
 export type Plan = ResponseBody<'plan'>['plan'];
 export type Lease = ResponseBody<'lease'>;
+export type Top = ResponseBody<'clusterTop'>;
+export type Sizes = ResponseBody<'clusterSizes'>;
+export type Changes = ResponseBody<'clusterChanges'>;
+export type KeyChange = Changes['changes'][number];

@@ -3,7 +3,7 @@ import { keyParameter, listKeys, type Listing, type ListQuery } from '../api/key
 import type { Change } from '../api/live-query.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { formatBytes, formatCount, plural } from '../format.ts';
-import { folderHref, keyHref, newKeyHref } from '../route.ts';
+import { changesHref, folderHref, keyHref, newKeyHref, sizesHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
 import { Check, Empty, ErrorNote, Note, PageHead, Table } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
@@ -18,7 +18,7 @@ import { isUnavailable } from './use-entry.tsx';
 
 /** Lists the keys that start with `prefix`. Its part after the last delimiter is the filter within the folder. */
 export function FolderView({ prefix, delimiter, flat, table = false, cursor }: ListQuery & Partial<FolderQuery>) {
-  const { read, write } = useAccess();
+  const { isAdmin, read, write } = useAccess();
   const folder = folderOf(prefix, delimiter);
   const canCreate = write.some((grant) => folder.startsWith(grant) || grant.startsWith(folder));
   // Not under a filter, which hides keys that would be deleted. The count needs the read grant.
@@ -27,6 +27,16 @@ export function FolderView({ prefix, delimiter, flat, table = false, cursor }: L
   return (
     <>
       <PageHead title={<Breadcrumbs path={folder} delimiter={delimiter} isFolder />}>
+        {isAdmin && (
+          <>
+            <a class="button" href={sizesHref(prefix, delimiter)}>
+              Measure sizes
+            </a>
+            <a class="button" href={changesHref(prefix, { delimiter, isPrefix: true })}>
+              Changes
+            </a>
+          </>
+        )}
         {canDelete && <DeleteFolder key={folder} folder={folder} onDeleted={showParent} />}
         {canCreate && (
           <a class="button primary" href={newKeyHref(folder, delimiter)}>

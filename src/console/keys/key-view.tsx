@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { errorCode } from '../api/http.ts';
 import { writeEntry } from '../api/keys.ts';
 import { Loading } from '../cluster/health-parts.tsx';
-import { folderHref, keyHref } from '../route.ts';
+import { changesHref, folderHref, keyHref } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
 import { Button, Empty, ErrorNote, Field, Form, Note, PageHead, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
@@ -21,10 +21,16 @@ interface KeyViewProps {
 }
 
 export function KeyView({ name, delimiter }: KeyViewProps) {
-  const { read, write } = useAccess();
+  const { isAdmin, read, write } = useAccess();
   return (
     <>
-      <PageHead title={<Breadcrumbs path={name} delimiter={delimiter} />} />
+      <PageHead title={<Breadcrumbs path={name} delimiter={delimiter} />}>
+        {isAdmin && (
+          <a class="button" href={changesHref(name, { delimiter })}>
+            Changes
+          </a>
+        )}
+      </PageHead>
       {covers(read, name) ? (
         <ReadableKey name={name} delimiter={delimiter} />
       ) : covers(write, name) ? (

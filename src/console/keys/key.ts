@@ -44,6 +44,17 @@ export function keyFromJson({ key, keyBase64 = '' }: KeyFields): Key {
   return key === undefined ? keyFromBase64(keyBase64) : keyFromText(key);
 }
 
+interface KeyOrPrefixFields extends KeyFields {
+  readonly prefix?: string;
+  readonly prefixBase64?: string;
+}
+
+export function keyOrPrefixFromJson(fields: KeyOrPrefixFields): { readonly key: Key; readonly isPrefix: boolean } {
+  if (fields.prefix !== undefined) return { key: keyFromText(fields.prefix), isPrefix: true };
+  if (fields.prefixBase64 !== undefined) return { key: keyFromBase64(fields.prefixBase64), isPrefix: true };
+  return { key: keyFromJson(fields), isPrefix: false };
+}
+
 /** The default delimiter. */
 export const slash = '/' as Key;
 

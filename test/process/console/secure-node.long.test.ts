@@ -5,6 +5,7 @@ import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { browserMissing } from '../support/browser.ts';
 import { ConsoleTab } from '../support/console-tab.ts';
 import { accessCases } from './access.ts';
+import { diagnosisCases } from './diagnosis.ts';
 import { exactInputCases } from './exact-input.ts';
 import { queueCases } from './queues.ts';
 
@@ -23,4 +24,5 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   describe('access', () => accessCases(tab, shared));
   describe('exact input', () => exactInputCases(tab, shared));
   describe('queues and records', () => queueCases(tab, shared));
+  describe('diagnosis', () => diagnosisCases(tab, shared));
 });
