@@ -24,7 +24,7 @@ export async function buildConsole() {
       format: 'esm',
       minify: true,
       banner:
-        '/*! Includes Preact, uPlot, CodeMirror, Croner, noble-hashes and jsonc-parser. See LICENSES.txt in the package. */',
+        '/*! Includes Preact, uPlot, CodeMirror, Croner, jsdiff, noble-hashes and jsonc-parser. See LICENSES.txt in the package. */',
     },
     write: false,
     logLevel: 'warn',

@@ -131,6 +131,7 @@ const modules = {
     packages: [
       'preact',
       'uplot',
+      'diff',
       'jsonc-parser',
       '@lezer/highlight',
       ...['commands', 'lang-json', 'language', 'state', 'view'].map((name) => `@codemirror/${name}`),

@@ -1,13 +1,20 @@
 /** Shows how two values differ, line by line. */
+import { diffArrays } from 'diff';
 import { plural } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { formatJson } from '../keys/json-format.ts';
 import { keyFromText } from '../keys/key.ts';
 import { hexDump, valueText, type Bytes } from '../keys/value.ts';
 import { Scroll } from '../ui/parts.tsx';
-import { diffLines, type DiffRun } from './line-diff.ts';
+
+interface DiffRun {
+  readonly type: 'same' | 'removed' | 'added';
+  readonly lines: string[];
+}
 
 const comparedBytesMax = 1024 * 1024;
+/** Bounds the time of a comparison. Values that differ more are shown as replaced. */
+const editsMax = 1000;
 /** The lines that are shown at each end of a long run. */
 const edgeLines = { same: 3, removed: 40, added: 40 };
 /** A longer line is compared in parts, so that it cannot fill the page. */
@@ -36,6 +43,13 @@ export function ValueDiff({ before, after }: { readonly before: Bytes; readonly 
       </pre>
     </Scroll>
   );
+}
+
+function diffLines(before: string[], after: string[]): DiffRun[] | undefined {
+  return diffArrays(before, after, { maxEditLength: editsMax })?.map(({ added, removed, value }) => ({
+    type: added ? 'added' : removed ? 'removed' : 'same',
+    lines: value,
+  }));
 }
 
 function linesOf(bytes: Bytes): string[] {
