@@ -43,7 +43,10 @@ const top = object({
   total: object(load, width),
   callers: list(object(load, { ...callerGroupFields, ...width })),
   keys: keyLoads,
-  ranges: { ...keyLoads, description: 'Folders and scanned prefixes. Each includes the calls on all keys below it.' },
+  ranges: {
+    ...keyLoads,
+    description: 'Folders and scanned prefixes. Each but the empty one includes the calls on all keys below it.',
+  },
   watches: { ...keyLoads, description: 'The keys and prefixes with the most open watches.' },
   missing: { ...list(name), description: 'Members that are unreachable, still joining or of an earlier release.' },
 });

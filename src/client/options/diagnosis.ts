@@ -91,7 +91,7 @@ export interface TopReport {
   readonly total: ReportedLoad;
   readonly callers: readonly (ReportedCallers & ReportedLoad)[];
   readonly keys: readonly TopRow[];
-  /** Folders and scanned prefixes. Each includes the calls on all keys below it. */
+  /** Folders and scanned prefixes. Each but the empty one includes the calls on all keys below it. */
   readonly ranges: readonly TopRow[];
   /** The keys and prefixes with the most open watches. */
   readonly watches: readonly TopRow[];

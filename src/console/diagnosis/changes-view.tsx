@@ -149,6 +149,7 @@ function Change({ change, previous, isComplete }: ChangeProps) {
         <strong>{verbs[type]}</strong>
         <time dateTime={at} title={at}>
           {formatTime(at)}
+          {change.mayBeEarlier === true && ' or earlier'}
         </time>
         {type !== 'expire' && (
           <>

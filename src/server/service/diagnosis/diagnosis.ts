@@ -123,7 +123,7 @@ export class Diagnosis {
     const groups = groupBy(samples, ({ name }) => entryOf(Buffer.from(name, 'latin1'), request).name.toString('hex'));
     const byEntry = new Map(groups.map((group) => [group.name, group.samples]));
     const entries = sizes.entries.map((entry) => {
-      const own = byEntry.get(entry.name.toString('hex')) ?? [];
+      const own = byEntry.get(entry.name.toString('hex', 0, nameBytesMax)) ?? [];
       return { ...entry, written: sumOf(own, 'written'), writers: callerShares(own, 'written') };
     });
     return { ...sizes, entries };
