@@ -18,7 +18,7 @@ test('keys, values and token names stay text, and the cells before the last stay
   const change = { at: new Date(0), type: 'put', revision: 1, partition: 1, size: 9, caller } as const;
   const du = duLines({ keys: 3, bytes: 20, entries: [entry] });
   const changes = changeLines({ changes: [{ ...change, key: hostile, value: hostile }], more: false, horizons: [] });
-  const top = topLines(report, 1);
+  const top = topLines(report, { limit: 1, sort: 'cost' });
   expect([...du, ...changes, ...top].join('')).toMatch(/^[ -~]+$/);
   expect(du.map((line) => line.split(/ +/)[5])).toEqual(['NAME', '\\xff\\x1b/', '(others)', '(total)']);
   expect(du[2]).toMatch(/^11B +2 /);
@@ -26,9 +26,12 @@ test('keys, values and token names stay text, and the cells before the last stay
   expect(top[4]).toMatch(/^0.25 +1 +2.0KiB +0 +0 +txn\(50\) +0 +id +my .*@::1\/app$/);
 });
 
-test('the tables shrink to fit the screen, also if their lines wrap', () => {
-  expect(fittedLines(report, 10, { rows: 24, columns: 200 })).toEqual(topLines(report, 4));
-  expect(fittedLines(report, 10, { rows: 28, columns: 80 })).toEqual(topLines(report, 2));
+test('the tables lose rows and columns to fit the screen, but not the sorted column', () => {
+  const layout = { limit: 10, sort: 'written' } as const;
+  expect(fittedLines(report, layout, { rows: 24, columns: 200 })).toEqual(topLines(report, { ...layout, limit: 4 }));
+  const narrow = fittedLines(report, layout, { rows: 24, columns: 80 });
+  expect(narrow.filter((line) => line.length <= 80)).toHaveLength(23);
+  expect(narrow[6]).toMatch(/^WRITTEN\/S +MOSTLY +CALLER +KEY$/);
 });
 
 test('the end of the known changes is the latest of the partitions, for each cause', () => {

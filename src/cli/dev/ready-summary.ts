@@ -6,6 +6,9 @@ import { version } from '../../base/version.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import type { DevNode } from './dev.ts';
 
+/** Tells the polling of `flotilla dev` from an application's calls in `flotilla top`. */
+const named = { headers: { 'Flotilla-Client': 'flotilla-dev' } };
+
 export interface ReadySummaryOptions {
   readonly nodes: readonly DevNode[];
   readonly client: HttpClient;
@@ -76,13 +79,13 @@ function address(node: DevNode): string {
 
 /** Whether the user has enabled authentication. `flotilla dev` has no token, and can then see only the processes. */
 export async function requiresToken(client: HttpClient, url: string): Promise<boolean> {
-  const response = await client.request('GET', `${url}/v1/cluster`).catch(() => undefined);
+  const response = await client.request('GET', `${url}/v1/cluster`, named).catch(() => undefined);
   return response?.status === 401;
 }
 
 /** The leaders according to the node at `url`. Undefined if it does not respond. */
 export async function leadersAt(client: HttpClient, url: string): Promise<Leaders | undefined> {
-  const response = await client.request('GET', `${url}/v1/cluster/partitions`).catch(() => undefined);
+  const response = await client.request('GET', `${url}/v1/cluster/partitions`, named).catch(() => undefined);
   if (response?.status !== 200) return undefined;
   const partitions = response.json() as readonly { readonly id: number; readonly leader: string | null }[];
   return new Map(partitions.map(({ id, leader }) => [id, leader]));
@@ -104,7 +107,9 @@ export async function otherNodes({
   readonly nodes: readonly DevNode[];
   readonly asked: DevNode;
 }): Promise<readonly OtherNode[] | undefined> {
-  const response = await client.request('GET', `${asked.config.http.advertise}/v1/cluster`).catch(() => undefined);
+  const response = await client
+    .request('GET', `${asked.config.http.advertise}/v1/cluster`, named)
+    .catch(() => undefined);
   if (response?.status !== 200) return undefined;
   const members = (response.json() as { readonly nodes: readonly OtherNode[] }).nodes;
   const own = new Set<string>(nodes.map(({ config }) => config.nodeId));

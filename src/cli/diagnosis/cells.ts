@@ -8,8 +8,8 @@ export function callerCell(caller: ReportedCallers | undefined): string {
   if (caller === undefined) return '';
   const { tokenId, tokenName = tokenId, address, client, clients } = caller;
   const owner = [tokenName, address].filter((part) => part !== undefined).join('@');
-  if (clients !== undefined) return `${owner}(${clients}-clients)`;
-  return client === undefined ? owner : `${owner}/${client}`;
+  const name = client === undefined ? owner : `${owner}/${client}`;
+  return clients === undefined ? name : `${name}(${clients}-clients)`;
 }
 
 /** The caller with the largest share, and that share. */

@@ -22,6 +22,9 @@ export function runChanges(target: { key: string } | { prefix: string }, flags: 
     const report = await cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
     await printLines(flags, report, changeLines(report));
     if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);
+    if (flags.json !== true && 'key' in target && report.changes.length === 0) {
+      printNotice('for all keys that start with this name, pass --prefix');
+    }
     if (isPartial(report)) process.exitCode = exitCodes.unavailable;
   });
 }
@@ -31,7 +34,7 @@ export function runOldValue(key: string, revision: number, flags: ChangesFlags):
     const report = await cluster.changes({ key, revision, limit: 1, timeoutMs: flags.timeout });
     const [put] = report.changes;
     if (put === undefined || (put.value ?? put.valueBase64) === undefined) {
-      printNotice(`found no value of this key with revision ${revision}`);
+      printNotice(`found no value of the key ${JSON.stringify(key)} with revision ${revision}`);
       for (const { detail } of report.horizons) printNotice(detail);
       process.exitCode = isPartial(report) ? exitCodes.unavailable : exitCodes.notFound;
       return;

@@ -7,7 +7,7 @@ import type { ChangesFlags } from './changes-run.ts';
 import type { DuFlags } from './du-run.ts';
 import type { TopFlags } from './top-run.ts';
 
-/** A search may read every log. */
+/** `du` and `changes` read much, and are needed most when the cluster is slow. */
 const searchTimeoutS = 60;
 
 export function addDiagnosisCommands(program: Command): void {
@@ -22,7 +22,7 @@ export function addDiagnosisCommands(program: Command): void {
       const { runTop } = await import('./top-run.ts');
       await runTop(argumentOrPrefix(program, argument, flags), flags);
     });
-  prefixCommand(program, 'du')
+  prefixCommand(program, 'du', searchTimeoutS)
     .description('show the keys and bytes of each folder, largest first')
     .option('--delimiter <text>', 'the text that ends a folder', '/')
     .option('--limit <count>', 'the most folders', upTo(reportRows.max), reportRows.default)

@@ -5,10 +5,21 @@ import { table } from '../terminal/table.ts';
 import { bytesCell, callerCell, shareCells, targetCell } from './cells.ts';
 
 const loadHeading = ['COST/S', 'CALLS/S', 'READ/S', 'WRITTEN/S', 'REFUSED/S', 'MOSTLY'];
+const sortedColumns = { cost: 'COST/S', calls: 'CALLS/S', read: 'READ/S', written: 'WRITTEN/S', refusals: 'REFUSED/S' };
+/** A narrow screen loses these, first to last. */
+const optionalColumns = ['WRITTEN/S', 'READ/S', 'REFUSED/S', 'CALLS/S', 'SHARE', 'COST/S'];
 
-export function topLines({ lastMs, sampled, total, missing, ...tables }: TopReport, rowsMax: number): string[] {
-  const section = (heading: readonly string[], rows: readonly string[][]): string[] =>
-    rows.length === 0 ? [] : ['', ...table([heading, ...rows.slice(0, rowsMax)])];
+export interface TopLayout {
+  /** The most rows in each table. */
+  readonly limit: number;
+  readonly sort: keyof typeof sortedColumns;
+}
+
+export function topLines(report: TopReport, { limit, sort }: TopLayout, width = Infinity): string[] {
+  const { lastMs, sampled, total, missing, ...tables } = report;
+  const optional = optionalColumns.filter((column) => column !== sortedColumns[sort]);
+  const section = (heading: string[], rows: readonly string[][]): string[] =>
+    rows.length === 0 ? [] : ['', ...narrowed([heading, ...rows.slice(0, limit)], optional, width)];
   const rowOf = (row: TopRow): string[] => [...loadCells(row), ...shareCells(row.callers), nameCell(row)];
   const callers = tables.callers.map((row) => [
     ...loadCells(row),
@@ -30,11 +41,23 @@ export function topLines({ lastMs, sampled, total, missing, ...tables }: TopRepo
   ];
 }
 
-/** Shortens all tables until they fit. Long lines wrap, because their end has the key. */
-export function fittedLines(report: TopReport, rowsMax: number, screen: Record<'rows' | 'columns', number>): string[] {
-  const lines = topLines(report, rowsMax);
+/** Shortens all tables until they fit. A line that is still too long wraps, because its end has the key. */
+export function fittedLines(
+  report: TopReport,
+  layout: TopLayout,
+  screen: Record<'rows' | 'columns', number>,
+): string[] {
+  const lines = topLines(report, layout, screen.columns);
   const height = lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(line.length / screen.columns)), 0);
-  return height < screen.rows || rowsMax === 1 ? lines : fittedLines(report, rowsMax - 1, screen);
+  if (height < screen.rows || layout.limit === 1) return lines;
+  return fittedLines(report, { ...layout, limit: layout.limit - 1 }, screen);
+}
+
+function narrowed(rows: readonly string[][], [next, ...later]: readonly string[], width: number): string[] {
+  const lines = table(rows);
+  if (next === undefined || lines.every((line) => line.length <= width)) return lines;
+  const without = rows.map((row) => row.filter((_, column) => rows[0]?.[column] !== next));
+  return narrowed(without, later, width);
 }
 
 function loadCells(load: ReportedLoad): string[] {

@@ -5,10 +5,9 @@ import { exitCodeOf, exitCodes, printLines, withStore, type ClientFlags } from '
 import { escapeField } from '../terminal/escape.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { writeStdout } from '../terminal/write-failure.ts';
-import { fittedLines, topLines } from './top-lines.ts';
+import { fittedLines, topLines, type TopLayout } from './top-lines.ts';
 
-export interface TopFlags extends ClientFlags, Pick<TopOptions, 'last' | 'sort' | 'caller'> {
-  readonly limit: number;
+export interface TopFlags extends ClientFlags, TopLayout, Pick<TopOptions, 'last' | 'caller'> {
   readonly once?: boolean;
 }
 
@@ -17,19 +16,20 @@ const clearScreen = '\x1b[H\x1b[J';
 
 export function runTop(prefix: string | undefined, flags: TopFlags): Promise<void> {
   const { last, sort, caller, limit, once = false, json = false } = flags;
-  const options = { prefix, last, sort, caller, limit };
+  // A range may be pasted from the report, with its star.
+  const options = { prefix: prefix?.replace(/\*$/, ''), last, sort, caller, limit };
   return withStore(flags, async ({ cluster }) => {
     const first = await cluster.top(options);
     const refreshes = process.stdout.isTTY && process.env['TERM'] !== 'dumb' && !once && !json;
-    if (refreshes) await keepShowing(first, limit, (signal) => cluster.top({ ...options, signal }));
-    else await printLines(flags, first, topLines(first, limit));
+    if (refreshes) await keepShowing(first, flags, (signal) => cluster.top({ ...options, signal }));
+    else await printLines(flags, first, topLines(first, flags));
   });
 }
 
 /** It outlasts an outage, and leaves the last report on the screen, so that its keys and tokens can be copied. */
 async function keepShowing(
   first: TopReport,
-  limit: number,
+  layout: TopLayout,
   read: (signal: AbortSignal) => Promise<TopReport>,
 ): Promise<void> {
   const { signal } = new Interruption();
@@ -38,7 +38,7 @@ async function keepShowing(
   for (;;) {
     // Some terminals report a size of 0.
     const screen = { rows: (process.stdout.rows || 24) - problem.length, columns: process.stdout.columns || 80 };
-    await writeStdout(`${clearScreen}${[...fittedLines(report, limit, screen), ...problem].join('\n')}\n`);
+    await writeStdout(`${clearScreen}${[...fittedLines(report, layout, screen), ...problem].join('\n')}\n`);
     try {
       await delay(refreshMs, undefined, { signal });
       report = await read(signal);

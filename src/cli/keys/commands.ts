@@ -257,8 +257,8 @@ export function commandFirst(program: Command, words: readonly string[]): readon
   return [...names, ...options, ...rest];
 }
 
-export function prefixCommand(program: Command, name: string): Command {
-  return clientCommand(program, name)
+export function prefixCommand(program: Command, name: string, timeoutS?: number): Command {
+  return clientCommand(program, name, timeoutS)
     .argument('[prefix]', 'only keys with this prefix')
     .option('--prefix [prefix]', 'the same as the argument');
 }

@@ -75,6 +75,7 @@ const hints: Partial<Record<FlotillaError['code'], string>> = {
 /** Advice for programs, and its counterpart on the command line. */
 const rewordings = [
   ['GET /v1/watch/cursor', 'flotilla cursor'],
+  ['GET /v1/auth/tokens', '"flotilla token ls"'],
   ['GET /v1/auth/self', '"flotilla auth whoami"'],
   [' Send it as "Authorization: Bearer flt_…".', ''],
   ['use insecure', 'pass --insecure'],

@@ -15,6 +15,11 @@ export function ownerOf({ tokenId, address }: CallerId): string {
   return tokenId === '' ? address : tokenId;
 }
 
+/** The part of a client's name before a colon, where the client library names its script. Empty without a colon. */
+export function programOf({ client }: CallerId): string {
+  return client.slice(0, Math.max(0, client.indexOf(':')));
+}
+
 /** Differs between callers, because no part contains a space. */
 export function callerText({ tokenId, address, client }: CallerId): string {
   return `${tokenId} ${address} ${client}`;

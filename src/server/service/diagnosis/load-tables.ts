@@ -1,5 +1,5 @@
 /** Sums sampled calls by caller, by key and by prefix. */
-import { callerText, ownerOf, type CallerId } from './caller.ts';
+import { callerText, ownerOf, programOf, type CallerId } from './caller.ts';
 import type { Scaled } from './priority-sample.ts';
 import type { Measure, Usage } from './recent-calls.ts';
 
@@ -51,7 +51,7 @@ const dominantShare = 0.9;
 /** The others are minor, or the many subfolders of one cause would displace all other causes. */
 const majorSubfoldersMax = 3;
 const folderDepthMax = 8;
-/** Of an owner with more clients, only the heavy ones are listed by themselves. A fleet then adds up to one row. */
+/** Of an owner with more clients, only the heavy ones are listed by themselves. The others add up by program. */
 const separateClientsMax = 8;
 const callersPerTargetMax = 3;
 
@@ -122,17 +122,25 @@ function callerGroups(samples: Samples, measure: Measure): { caller: CallerGroup
     const clients = groupBy(owner.samples, ({ caller }) => callerText(caller)).map((client) => client.samples);
     const heavyFrom = clients.length > separateClientsMax ? sumOf(owner.samples, measure) / separateClientsMax : 0;
     const heavy = clients.filter((own) => sumOf(own, measure) >= heavyFrom);
-    const light = clients.filter((own) => sumOf(own, measure) < heavyFrom);
-    return [...heavy.map((own) => [own]), light].map((group) => ({ caller: commonTo(group), samples: group.flat() }));
+    const light = clients.filter((own) => sumOf(own, measure) < heavyFrom).flat();
+    const fleets = groupBy(light, ({ caller }) => programOf(caller)).map((fleet) => fleet.samples);
+    return [...heavy, ...fleets].map((own) => ({ caller: commonTo(own), samples: own }));
   });
 }
 
-function commonTo(clients: readonly Samples[]): CallerGroup {
-  const common = (part: keyof CallerId): string => {
-    const [first = '', ...others] = new Set(clients.map(([sample]) => sample?.item.caller[part]));
-    return others.length === 0 ? first : '';
+function commonTo(samples: Samples): CallerGroup {
+  const distinct = (partOf: (caller: CallerId) => string): Set<string> =>
+    new Set(samples.map(({ item }) => partOf(item.caller)));
+  const common = (partOf: (caller: CallerId) => string): string => {
+    const [first = '', second] = distinct(partOf);
+    return second === undefined ? first : '';
   };
-  return { tokenId: common('tokenId'), address: common('address'), client: common('client'), clients: clients.length };
+  return {
+    tokenId: common(({ tokenId }) => tokenId),
+    address: common(({ address }) => address),
+    client: common(({ client }) => client) || common(programOf),
+    clients: distinct(callerText).size,
+  };
 }
 
 function keyGroups(samples: Samples): TargetGroup[] {

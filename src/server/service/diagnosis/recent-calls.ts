@@ -5,7 +5,7 @@
 import { topLimits } from '../../../api/limits.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { callerText, type CallerId } from './caller.ts';
+import { callerText, programOf, type CallerId } from './caller.ts';
 import { PrioritySample, type Scaled } from './priority-sample.ts';
 
 export const measures = ['calls', 'read', 'written', 'cost', 'refusals', 'watches'] as const;
@@ -26,7 +26,7 @@ export interface UsageQuery {
   readonly lastMs: number;
   /** In latin1. */
   readonly prefix: string;
-  /** Token ids, addresses or clients, of which one must match. Empty for all callers. */
+  /** Token ids, addresses, clients or programs, of which one must match. Empty for all callers. */
   readonly callers: readonly string[];
   readonly writesOnly: boolean;
   /** Applies to the calls, and again to the watches. */
@@ -114,6 +114,7 @@ function withOwnName(usage: Usage<Uint8Array>): Usage {
 }
 
 function matches({ caller, name, written }: Usage, { prefix, callers, writesOnly }: UsageQuery): boolean {
-  const isCaller = (one: string): boolean => one === caller.tokenId || one === caller.address || one === caller.client;
+  const isCaller = (one: string): boolean =>
+    [caller.tokenId, caller.address, caller.client, programOf(caller)].includes(one);
   return name.startsWith(prefix) && (!writesOnly || written > 0) && (callers.length === 0 || callers.some(isCaller));
 }

@@ -18,7 +18,7 @@ const from = (client: string, tokenId = '') => ({ caller: { tokenId, address: '1
 
 function call(name: string, more: Partial<Usage> = {}): Usage<Uint8Array> {
   const amounts = { calls: 1, read: 0, written: 0, cost: 1, refusals: 0, watches: 0, transactionKeys: 0 };
-  return { ...from('app'), operation: 'get', target: 'key', ...amounts, ...more, name: Buffer.from(name) };
+  return { caller: from('app').caller, operation: 'get', target: 'key', ...amounts, ...more, name: Buffer.from(name) };
 }
 
 const select = (query = {}) =>
@@ -92,6 +92,15 @@ test('the light clients of a token add up to one row beside its heavy one', () =
     { tokenId: 'shop', address: '10.0.0.1', client: '', clients: 30, calls: 30 },
     { tokenId: 'shop', client: 'heavy', clients: 1, calls: 10 },
   ]);
+});
+
+test('light clients add up by program, and the name of a program selects its clients', () => {
+  for (let n = 0; n < 20; n += 1) calls.add('other', call('k', from(n === 0 ? 'cron:1:a' : `web:${n}:a`)));
+  expect(tables().callers).toMatchObject([
+    { client: 'web', clients: 19 },
+    { client: 'cron:1:a', clients: 1 },
+  ]);
+  expect(select({ callers: ['web'] })).toHaveLength(19);
 });
 
 test('idle watches count until they close', () => {
