@@ -37,6 +37,12 @@ const width = { transactionKeysMax: { ...count, description: 'The keys of the wi
 
 const keyLoads = list(object({ ...load, callers: callerShares }, { ...keyOrPrefix, ...width }));
 
+const missing = {
+  ...list(name),
+  description:
+    'Members whose callers are unknown, because they are unreachable, still joining or of an earlier release.',
+} as const;
+
 const top = object({
   lastMs: { ...count, description: 'The period that the rates cover.' },
   sampled: { ...flag, description: 'The figures are estimated from a sample of the calls.' },
@@ -48,7 +54,7 @@ const top = object({
     description: 'Folders and scanned prefixes. Each but the empty one includes the calls on all keys below it.',
   },
   watches: { ...keyLoads, description: 'The keys and prefixes with the most open watches.' },
-  missing: { ...list(name), description: 'Members that are unreachable, still joining or of an earlier release.' },
+  missing,
 });
 
 const size = {
@@ -59,6 +65,7 @@ const size = {
 const sizes = object(
   {
     ...size,
+    missing,
     entries: {
       ...list(
         object(
@@ -106,6 +113,7 @@ const changes = object({
   changes: { ...list(change), description: 'Newest first.' },
   more: { ...flag, description: 'The logs hold older changes, which the limit has cut off.' },
   horizons: { ...list(horizon), description: 'The partitions whose earlier changes are unknown, and why.' },
+  missing,
 });
 
 export const diagnosisSchemas = { clusterTop: top, clusterSizes: sizes, clusterChanges: changes };

@@ -16,13 +16,18 @@ const report = { lastMs: 10_000, sampled: false, total: load, missing: ['n3'], .
 test('keys, values and token names stay text, and the cells before the last stay words', () => {
   const entry = { prefixBase64: '/xsv', keys: 1, bytes: 9, writtenBytesPerSecond: 0, writers: [caller] };
   const change = { at: new Date(0), type: 'put', revision: 1, partition: 1, size: 9, caller } as const;
-  const du = duLines({ keys: 3, bytes: 20, entries: [entry] });
-  const changes = changeLines({ changes: [{ ...change, key: hostile, value: hostile }], more: false, horizons: [] });
+  const du = duLines({ keys: 3, bytes: 20, entries: [entry], missing: [] });
+  const changes = changeLines({
+    changes: [{ ...change, key: hostile, value: hostile }],
+    more: false,
+    missing: [],
+    horizons: [],
+  });
   const top = topLines(report, { limit: 1, sort: 'cost' });
   expect([...du, ...changes, ...top].join('')).toMatch(/^[ -~]+$/);
   expect(du.map((line) => line.split(/ +/)[5])).toEqual(['NAME', '\\xff\\x1b/', '(others)', '(total)']);
   expect(du[2]).toMatch(/^11B +2 /);
-  expect(top[1]).toContain('without n3');
+  expect(top[1]).toContain('without the callers of n3');
   expect(top[4]).toMatch(/^0.25 +1 +2.0KiB +0 +0 +txn\(50\) +0 +id +my .*@::1\/app$/);
 });
 
@@ -37,11 +42,11 @@ test('the tables lose rows and columns to fit the screen, but not the sorted col
 test('the end of the known changes is the latest of the partitions, for each cause', () => {
   const compacted = (ms: number) => ({ partition: 1, reason: 'compacted', detail: 'C.', since: new Date(ms) });
   const horizons = [compacted(1), { partition: 2, reason: 'unavailable', detail: 'U.' }, compacted(5)];
-  expect(reachNotices({ changes: [], more: false, horizons })).toEqual([
-    'changes may be missing. U.',
-    'changes until 1970-01-01T00:00:00.005Z may be missing. C. Other partitions with this cause: 1.',
+  expect(reachNotices({ changes: [], more: false, missing: [], horizons })).toEqual([
+    'changes may be missing in partition 2. U.',
+    'changes until 1970-01-01T00:00:00.005Z may be missing in partition 1. C. Other partitions with this cause: 1.',
   ]);
-  expect(reachNotices({ changes: [], more: false, horizons: [] })).toEqual(['there are no older changes']);
+  expect(reachNotices({ changes: [], more: false, missing: [], horizons: [] })).toEqual(['there are no older changes']);
 });
 
 test.each([

@@ -24,3 +24,9 @@ export function targetCell({ key, keyBase64, prefix, prefixBase64 }: ReportedTar
 export function bytesCell(bytes: number): string {
   return bytes === 0 ? '0' : formatBytes(Math.ceil(bytes)).replace(' ', '');
 }
+
+export function missingLines(missing: readonly string[]): string[] {
+  return missing.length === 0
+    ? []
+    : [`without the callers of ${escapeField(missing.join(', '))}: unreachable, or not upgraded`];
+}

@@ -4,7 +4,7 @@ import { valueOf } from '../../client/keys/values.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatBytes } from '../terminal/progress.ts';
 import { table } from '../terminal/table.ts';
-import { callerCell, targetCell } from './cells.ts';
+import { callerCell, missingLines, targetCell } from './cells.ts';
 
 export interface ChangesFlags extends ClientFlags {
   readonly limit: number;
@@ -21,6 +21,7 @@ export function runChanges(target: { key: string } | { prefix: string }, flags: 
     const until = flags.until === undefined ? undefined : new Date(flags.until);
     const report = await cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
     await printLines(flags, report, changeLines(report));
+    for (const notice of missingLines(report.missing)) printNotice(notice);
     if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);
     if (flags.json !== true && 'key' in target && report.changes.length === 0) {
       printNotice('for all keys that start with this name, pass --prefix');
@@ -64,7 +65,7 @@ export function reachNotices({ more, horizons }: KeyChangesReport): string[] {
     if (horizon !== first) return [];
     const when = horizon.since === undefined ? '' : ` until ${horizon.since.toISOString()}`;
     const alike = others.length === 0 ? '' : ` Other partitions with this cause: ${others.length}.`;
-    return `changes${when} may be missing. ${horizon.detail}${alike}`;
+    return `changes${when} may be missing in partition ${horizon.partition}. ${horizon.detail}${alike}`;
   });
   if (more) notices.push('there are older changes; raise --limit, or pass --until');
   return notices.length === 0 ? ['there are no older changes'] : notices;

@@ -1,9 +1,9 @@
 /** Runs `flotilla du`. */
 import type { SizesReport } from '../../client/connect.ts';
-import { printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { Progress } from '../terminal/progress.ts';
 import { table } from '../terminal/table.ts';
-import { bytesCell, shareCells, targetCell } from './cells.ts';
+import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
 
 export interface DuFlags extends ClientFlags {
   readonly delimiter: string;
@@ -20,7 +20,8 @@ export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void>
     };
     const { delimiter, limit } = flags;
     const report = await cluster.sizes({ prefix, delimiter, limit, onProgress }).finally(() => progress.clear());
-    return printLines(flags, report, duLines(report));
+    await printLines(flags, report, duLines(report));
+    for (const notice of missingLines(report.missing)) printNotice(notice);
   });
 }
 

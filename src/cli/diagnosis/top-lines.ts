@@ -1,8 +1,7 @@
 /** The text of `flotilla top`. */
 import type { ReportedLoad, TopReport, TopRow } from '../../client/connect.ts';
-import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';
-import { bytesCell, callerCell, shareCells, targetCell } from './cells.ts';
+import { bytesCell, callerCell, missingLines, shareCells, targetCell } from './cells.ts';
 
 const loadHeading = ['COST/S', 'CALLS/S', 'READ/S', 'WRITTEN/S', 'REFUSED/S', 'MOSTLY'];
 const sortedColumns = { cost: 'COST/S', calls: 'CALLS/S', read: 'READ/S', written: 'WRITTEN/S', refusals: 'REFUSED/S' };
@@ -33,7 +32,7 @@ export function topLines(report: TopReport, { limit, sort }: TopLayout, width = 
   return [
     `last ${lastMs / 1000} s${sampled ? ', sampled' : ''}: ${rate(total.callsPerSecond)} calls/s, ` +
       `cost ${rate(total.costPerSecond)}/s, ${rate(total.refusalsPerSecond)} refused/s, ${total.watches} open watches`,
-    ...(missing.length === 0 ? [] : [`without ${escapeField(missing.join(', '))}: unreachable, or not upgraded`]),
+    ...missingLines(missing),
     ...section([...loadHeading, 'WATCHES', 'TOKEN', 'CALLER'], callers),
     ...section([...loadHeading, 'CALLER', 'SHARE', 'KEY'], tables.keys.map(rowOf)),
     ...section([...loadHeading, 'CALLER', 'SHARE', 'RANGE'], tables.ranges.map(rowOf)),

@@ -23,13 +23,18 @@ export async function readSizes(
   { prefix, delimiter, limit = reportRows.default, onProgress }: Diagnosis.SizesOptions,
   limits: CallLimits,
 ): Promise<Diagnosis.SizesReport> {
-  let report: Diagnosis.SizesReport = { keys: 0, bytes: 0, entries: [] };
+  let report: Diagnosis.SizesReport = { keys: 0, bytes: 0, entries: [], missing: [] };
   let cursor: string | undefined;
   do {
     const query = { prefix, delimiter, limit, cursor };
     const part = (await readReport(caller, 'sizes', query, limits)) as ResponseBody<'clusterSizes'>;
     const entries = [...report.entries, ...part.entries].sort((one, other) => other.bytes - one.bytes);
-    report = { keys: report.keys + part.keys, bytes: report.bytes + part.bytes, entries: entries.slice(0, limit) };
+    report = {
+      keys: report.keys + part.keys,
+      bytes: report.bytes + part.bytes,
+      entries: entries.slice(0, limit),
+      missing: [...new Set([...report.missing, ...part.missing])],
+    };
     onProgress?.(report.keys);
     ({ cursor } = part);
   } while (cursor !== undefined);
@@ -46,6 +51,7 @@ export async function readChanges(
   return {
     changes: body.changes.map((change) => ({ ...change, at: new Date(change.at) })),
     more: body.more,
+    missing: body.missing,
     horizons: body.horizons.map(({ since, ...rest }) =>
       since === undefined ? rest : { ...rest, since: new Date(since) },
     ),

@@ -115,6 +115,8 @@ export interface SizesReport {
   readonly bytes: number;
   /** Largest first. */
   readonly entries: readonly SizeRow[];
+  /** The members whose callers are not included. */
+  readonly missing: readonly string[];
 }
 
 export interface KeyChange extends Pick<ReportedTarget, 'key' | 'keyBase64'> {
@@ -147,4 +149,6 @@ export interface KeyChangesReport {
   /** The logs hold older changes, which the limit has cut off. */
   readonly more: boolean;
   readonly horizons: readonly ChangeHorizon[];
+  /** The members whose callers are not included. */
+  readonly missing: readonly string[];
 }

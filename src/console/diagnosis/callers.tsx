@@ -1,9 +1,11 @@
 /** Names callers. Users choose the names of tokens and clients, so these are escaped like keys. */
 import type { Top } from '../api/types.ts';
+import { NodeLinks } from '../cluster/node-link.tsx';
 import { formatShare, plural } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromText, keyLabel, type Key } from '../keys/key.ts';
 import { loadHref } from '../route.ts';
+import { Note } from '../ui/parts.tsx';
 
 type CallerShare = Top['keys'][number]['callers'][number];
 
@@ -42,5 +44,14 @@ export function CallerShares({ callers }: { readonly callers: readonly CallerSha
         </li>
       ))}
     </ul>
+  );
+}
+
+export function MissingNodes({ missing }: Pick<Top, 'missing'>) {
+  if (missing.length === 0) return null;
+  return (
+    <Note tone="warn">
+      This report lacks the callers of <NodeLinks ids={missing} />: unreachable, still joining or of an earlier release.
+    </Note>
   );
 }

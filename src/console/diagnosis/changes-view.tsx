@@ -12,7 +12,7 @@ import { download } from '../ui/download.ts';
 import { Button, Empty, ErrorNote, Note, PageHead, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 import { useRead } from '../ui/use-read.ts';
-import { Caller } from './callers.tsx';
+import { Caller, MissingNodes } from './callers.tsx';
 import { ValueDiff } from './value-diff.tsx';
 
 interface ChangesViewProps {
@@ -29,7 +29,7 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
   const [limit, setLimit] = useState(firstChanges);
   const query = `${keyParameter(isPrefix ? 'prefix' : 'key', name)}&limit=${limit}`;
   const { data, error, busy, repeat } = useRead<Changes>((signal, show) => search(query, signal).then(show));
-  const { changes = [], more = false, horizons = [] } = data ?? {};
+  const { changes = [], more = false, horizons = [], missing = [] } = data ?? {};
   const isComplete = data !== undefined && !more && horizons.length === 0;
   const keys = useMemo(() => changes.map(keyFromJson), [data]);
 
@@ -56,6 +56,7 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
         }
       >
         <ErrorNote error={error} />
+        <MissingNodes missing={missing} />
         {data && changes.length === 0 && <Empty>No change was found.</Empty>}
         <ol>
           {changes.map((change, index) => {

@@ -1,7 +1,6 @@
 /** The busiest callers, keys and ranges of the whole cluster. */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Top } from '../api/types.ts';
-import { NodeLinks } from '../cluster/node-link.tsx';
 import { formatBytes, formatCount, formatDuration, formatNumber, plural } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyFromText, keyLabel, keyOrPrefixFromJson, slash, type Key } from '../keys/key.ts';
@@ -21,7 +20,7 @@ import {
   Table,
 } from '../ui/parts.tsx';
 import { usePoll } from '../ui/use-poll.ts';
-import { Caller, CallerShares } from './callers.tsx';
+import { Caller, CallerShares, MissingNodes } from './callers.tsx';
 
 /** An empty field matches everything. */
 interface LoadFilter {
@@ -108,12 +107,7 @@ function Report({ path }: { readonly path: string }) {
   return (
     <>
       {error && <Note tone="warn">These figures are outdated. {error.message}</Note>}
-      {top.missing.length > 0 && (
-        <Note tone="warn">
-          The figures omit the calls to <NodeLinks ids={top.missing} />: unreachable, still joining or of an earlier
-          release.
-        </Note>
-      )}
+      <MissingNodes missing={top.missing} />
       <Panel
         title="Total"
         summary={`Over the last ${formatDuration(top.lastMs)}${top.sampled ? ', estimated from a sample' : ''}. A small put costs 1.`}

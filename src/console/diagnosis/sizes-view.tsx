@@ -8,7 +8,7 @@ import { folderOf, keyAfter, keyOrPrefixFromJson } from '../keys/key.ts';
 import { folderHref, keyHref, sizesHref } from '../route.ts';
 import { Button, ErrorNote, Note, PageHead, Panel, Table } from '../ui/parts.tsx';
 import { useRead } from '../ui/use-read.ts';
-import { CallerShares } from './callers.tsx';
+import { CallerShares, MissingNodes } from './callers.tsx';
 
 type SizesQuery = Pick<ListQuery, 'prefix' | 'delimiter'>;
 
@@ -17,7 +17,9 @@ interface Measurement extends Omit<Sizes, 'cursor'> {
 }
 
 const entriesMax = 100;
-const unmeasured: Measurement = { keys: 0, bytes: 0, entries: [], isComplete: false };
+/** Sizes are needed most when the cluster is slow. */
+const pageTimeoutMs = 20_000;
+const unmeasured: Measurement = { keys: 0, bytes: 0, entries: [], missing: [], isComplete: false };
 const columns = [
   'Name',
   ['Size', 'number'],
@@ -30,7 +32,7 @@ const columns = [
 export function SizesView(query: SizesQuery) {
   const { prefix, delimiter } = query;
   const read = useRead<Measurement>((signal, show) => measure(query, signal, show));
-  const { keys, bytes, entries, isComplete } = read.data ?? unmeasured;
+  const { keys, bytes, entries, missing, isComplete } = read.data ?? unmeasured;
   const total = `${formatBytes(bytes)} in ${plural(keys, 'key')}`;
   const rest = (name: 'keys' | 'bytes', all: number): number =>
     entries.reduce((left, entry) => left - entry[name], all);
@@ -52,6 +54,7 @@ export function SizesView(query: SizesQuery) {
         }
       >
         <ErrorNote error={read.error} />
+        <MissingNodes missing={missing} />
         {!read.busy && !isComplete && (
           <Note tone="warn">The measurement is incomplete, so larger folders may be missing.</Note>
         )}
@@ -85,9 +88,13 @@ async function measure(
   let sum = unmeasured;
   show(sum);
   while (!sum.isComplete) {
-    const step = await requestJson<Sizes>(`/v1/cluster/sizes?${query.toString()}`, { signal });
+    const step = await requestJson<Sizes>(`/v1/cluster/sizes?${query.toString()}`, {
+      signal,
+      timeoutMs: pageTimeoutMs,
+    });
     sum = {
       keys: sum.keys + step.keys,
+      missing: [...new Set([...sum.missing, ...step.missing])],
       bytes: sum.bytes + step.bytes,
       entries: [...sum.entries, ...step.entries].sort((one, other) => other.bytes - one.bytes).slice(0, entriesMax),
       isComplete: step.cursor === undefined,

@@ -55,7 +55,7 @@ export function diagnosisCases(tab: ConsoleTab, shared: () => { cluster: SecureT
     const top = (await cluster.request('GET', '/v1/cluster/top')).json() as object;
     await tab.page.route(/cluster\/top/, (route) => route.fulfill({ json: { ...top, missing: ['n7'] } }));
     await signInAt('#/load');
-    await sees('The figures omit the calls to n7');
+    await sees('This report lacks the callers of n7');
   });
 
   it('measures folders, largest first, down to a key that is not UTF-8', async () => {
@@ -78,7 +78,7 @@ export function diagnosisCases(tab: ConsoleTab, shared: () => { cluster: SecureT
       await expect.poll(() => held.length).toBe(step + 1);
       const size = { keys: 1, bytes: 100 * (step + 1) };
       const entry = { ...size, prefix, writtenBytesPerSecond: 5, writers: [{ share: 1, client: 'a\nb' }] };
-      await held[step]!.fulfill({ json: { ...size, entries: [entry], cursor: `step${step}` } });
+      await held[step]!.fulfill({ json: { ...size, entries: [entry], missing: [], cursor: `step${step}` } });
     }
     await sees('Measuring… 300 B in 2 keys so far');
     expect(await names()).toEqual(['large/', 'small/']);

@@ -125,6 +125,9 @@ describe.each([false, true])('with tokens: %s', (secure) => {
   test('a report names the node that it lacks', async () => {
     await cluster.nodes[2]!.kill('SIGTERM');
     await expect.poll(async () => (await admin.cluster.top({ timeoutMs: 5000 })).missing).toEqual(['n3']);
+    for (const command of ['du log/1000', 'changes hits']) {
+      expect((await shell.attempt(`flotilla ${command}`)).stderr).toContain('without the callers of n3');
+    }
   });
 });
 

@@ -82,7 +82,7 @@ test('refusals count for their token, and log it once, without the key', async (
   await request('POST /v1/auth/enable', undefined, admin);
   await request(`PUT /v1/auth/limits/${id}`, { rate: 1 }, admin);
   await request('GET /v1/kv/secret', undefined, token);
-  const refusals = () => lines.filter(({ msg }) => msg === 'request refused');
+  const refusals = () => lines.filter(({ msg }) => msg === 'request refused at a limit');
   const caller = { tokenId: id, tokenName: 'shop', address: '127.0.0.1', client: 'app' };
 
   await request('POST /v1/batches', { batches: [{ ops: [put('secret'), put('secret')] }] }, token);

@@ -131,11 +131,13 @@ test('a time from before a restart of all replicas is marked as an upper bound',
   const marks = async () => (await search(nodes, 'k')).changes.map(({ mayBeEarlier }) => mayBeEarlier);
   await world.write(put('k', 'before'));
   expect(await marks()).toEqual([false]);
+  const untilMs = wallMs(nodes) + 100;
   await restartAll(nodes, 60_000);
   await nodes.run(2000);
   world.client = new Client(nodes);
   await world.write(put('k', 'after'));
   expect(await marks()).toEqual([false, true]);
+  expect(outline(await search(nodes, 'k', { untilMs }))).toEqual(['before']);
 });
 
 test('the history ends at a restore, also through a later split', async () => {

@@ -35,7 +35,13 @@ const getSizes = endpoint({ query: sizesParameters, timed: true }, async ({ diag
   if (sizes.type === 'failed') return outcomeFailure(sizes.outcome, 'read', '');
   const names = diagnosis.tokenNames();
   const entries = sizes.entries.map((entry) => sizeInJson(entry, names));
-  return json('clusterSizes', { keys: sizes.keys, bytes: sizes.bytes, entries, cursor: sizes.cursor });
+  return json('clusterSizes', {
+    keys: sizes.keys,
+    bytes: sizes.bytes,
+    entries,
+    cursor: sizes.cursor,
+    missing: sizes.missing,
+  });
 });
 
 const changesParameters = {
@@ -60,7 +66,7 @@ const listChanges = endpoint({ query: changesParameters, timed: true }, async ({
   const horizons = report.horizons.map(({ partition, reason, detail, sinceMs }) => {
     return { partition, reason, detail, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
   });
-  return json('clusterChanges', { changes, more: report.more, horizons });
+  return json('clusterChanges', { changes, more: report.more, horizons, missing: report.missing });
 });
 
 export const diagnosisRoutes = [

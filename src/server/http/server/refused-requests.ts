@@ -21,6 +21,6 @@ export class RefusedRequests {
     }
     if (this.#logged.has(owner) || this.#logged.size === ownersPerIntervalMax) return;
     this.#logged.add(owner);
-    this.#logger.warn(fields(), 'request refused');
+    this.#logger.warn(fields(), 'request refused at a limit');
   }
 }

@@ -53,14 +53,12 @@ export function* findChanges(
       mayBeUnopened ||= command?.type === 'split' && command.step === 'open';
       if (command?.type === 'restore' && command.step === 'import') return page('recovered');
 
-      const matches = atMs > untilMs ? [] : entry.changes.filter((change) => isWanted(change, request));
+      const mayBeEarlier = atMs < exactFromMs;
+      // Log time starts from wall time and only loses on it, so it is a lower bound.
+      const earliestMs = mayBeEarlier ? stamp.logTime : atMs;
+      const matches = earliestMs > untilMs ? [] : entry.changes.filter((change) => isWanted(change, request));
       if (matches.length > 0 && atMs < floorMs) return page('done');
-      const origin = {
-        atMs,
-        mayBeEarlier: atMs < exactFromMs,
-        partition: replica.partition,
-        withValues: request.withValues,
-      };
+      const origin = { atMs, mayBeEarlier, partition: replica.partition, withValues: request.withValues };
       for (const change of describe(matches.reverse().slice(skip), decoded, origin)) {
         bytes += bytesOf(change);
         if (bytes > bytesMax && changes.length > 0) return page('paused');

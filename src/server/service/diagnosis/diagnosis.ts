@@ -51,9 +51,13 @@ export interface TopRequest {
   readonly caller: string | undefined;
 }
 
-export interface TopReport extends LoadTables {
-  readonly sampled: boolean;
+interface FromPeers {
+  /** The members that did not report their callers. */
   readonly missing: readonly NodeId[];
+}
+
+export interface TopReport extends LoadTables, FromPeers {
+  readonly sampled: boolean;
 }
 
 export interface WrittenEntry extends SizeEntry {
@@ -64,6 +68,10 @@ export interface WrittenEntry extends SizeEntry {
 
 export interface AttributedChange extends LoggedChange {
   readonly caller: CallerId | undefined;
+}
+
+export interface AttributedChanges extends ChangesReport, FromPeers {
+  readonly changes: readonly AttributedChange[];
 }
 
 /** Bounds the time for which a report blocks the event loop. The members share it. */
@@ -112,35 +120,35 @@ export class Diagnosis {
     request: SizesRequest,
     context: RequestContext,
     memory: RequestMemory,
-  ): Promise<Sizes<WrittenEntry> | SizesFailure> {
+  ): Promise<(Sizes<WrittenEntry> & FromPeers) | SizesFailure> {
     const { access, kv } = this.#ports;
     const refused = access.check(context.principal, 'admin', 'cluster.read');
     const sizes = refused ?? (await readSizes(kv, request, this.#forReading(context), memory));
     if (sizes.type !== 'sizes') return sizes;
-    if (sizes.entries.length === 0) return { ...sizes, entries: [] };
+    if (sizes.entries.length === 0) return { ...sizes, entries: [], missing: [] };
     const writes = { lastMs: topLimits.lastMsMax, callers: [], writesOnly: true };
-    const { samples } = await this.#samples(request.prefix, writes, this.#peersMs(context));
+    const { samples, missing } = await this.#samples(request.prefix, writes, this.#peersMs(context));
     const groups = groupBy(samples, ({ name }) => entryOf(Buffer.from(name, 'latin1'), request).name.toString('hex'));
     const byEntry = new Map(groups.map((group) => [group.name, group.samples]));
     const entries = sizes.entries.map((entry) => {
       const own = byEntry.get(entry.name.toString('hex', 0, nameBytesMax)) ?? [];
       return { ...entry, written: sumOf(own, 'written'), writers: callerShares(own, 'written') };
     });
-    return { ...sizes, entries };
+    return { ...sizes, entries, missing };
   }
 
   /** Only the logs say what has changed. The nodes' tables add nothing but callers. */
   async changes(
     request: Omit<ChangesQuery, 'deadlineAt' | 'account'>,
     context: RequestContext,
-  ): Promise<(Omit<ChangesReport, 'changes'> & { readonly changes: readonly AttributedChange[] }) | Refusal> {
+  ): Promise<AttributedChanges | Refusal> {
     const { access, kv, keyChanges } = this.#ports;
     const refused = access.check(context.principal, 'admin', 'cluster.read');
     if (refused !== undefined) return refused;
     const deadlineAt = kv.clock.monotonicMs() + timeoutOf(kv, this.#forReading(context));
     const report = await keyChanges.read({ ...request, deadlineAt, account: context.account });
     const writes = report.changes.map(writeIdOf);
-    const { responses } = await this.#askPeers(writersRpc, writes, this.#peersMs(context));
+    const { responses, missing } = await this.#askPeers(writersRpc, writes, this.#peersMs(context));
     const byNode = [this.#tables.writers.find(writes), ...responses];
     const changes = report.changes.map((change, at) => {
       // An expiry has the revision of the write that met the expired key, whose caller did not cause it.
@@ -149,7 +157,7 @@ export class Diagnosis {
       const logged = tokenId === undefined ? undefined : { tokenId, address: '', client: '' };
       return { ...change, caller: byNode.find((callers) => callers[at])?.[at] ?? logged };
     });
-    return { ...report, changes };
+    return { ...report, changes, missing };
   }
 
   /** By id, for the callers of a report. */
