@@ -157,7 +157,8 @@ export class Diagnosis {
       const logged = tokenId === undefined ? undefined : { tokenId, address: '', client: '' };
       return { ...change, caller: byNode.find((callers) => callers[at])?.[at] ?? logged };
     });
-    return { ...report, changes, missing };
+    // The caller may have lost access, and a search takes long.
+    return access.check(context.principal, 'admin', 'cluster.read') ?? { ...report, changes, missing };
   }
 
   /** By id, for the callers of a report. */

@@ -57,7 +57,7 @@ export class RequestUsage {
   /** Notes the error code of the request or of an operation, and returns whether it is a refusal. */
   failed(code: string): boolean {
     if (!refusalCodes.has(code)) return false;
-    this.refusal = code;
+    this.refusal = code === 'out_of_memory' ? 'overloaded' : code;
     return true;
   }
 
