@@ -89,9 +89,9 @@ export class WriteAdmission {
     return this.isDiskQuick && this.#flush !== undefined && this.#isLong(this.#flushMsAtLeast(this.#flush.begunAt));
   }
 
-  /** The disk time that the writes in flight need. */
+  /** The disk time that the writes in flight need, at the speed that `reason` states. */
   get waitMs(): number {
-    return this.#inFlight * this.#msPerWrite();
+    return this.#inFlight * this.#statedMsPerWrite();
   }
 
   /** Whether the disk can take no further write. */
@@ -105,9 +105,9 @@ export class WriteAdmission {
   }
 
   reason(): string {
-    const ms = this.#msPerWrite();
+    const ms = this.#statedMsPerWrite();
     // A queued write can time out just after a stall has ended, before the disk was ever measured.
-    const pace = ms === 0 ? 'stalled' : `takes ${ms.toPrecision(2)} ms per write`;
+    const pace = ms === 0 ? 'stalled' : `takes ${ms} ms per write`;
     return `${this.#inFlight} writes are waiting for this node's disk, which ${pace}`;
   }
 
@@ -150,6 +150,11 @@ export class WriteAdmission {
 
   #isLong(ms: number): boolean {
     return ms > this.#options.limits.writeWaitMs * longFlushFraction;
+  }
+
+  /** A refusal's detail and its `Retry-After` both use this rounded figure, so that they agree. */
+  #statedMsPerWrite(): number {
+    return Number(this.#msPerWrite().toPrecision(2));
   }
 
   #msPerWrite(): number {

@@ -27,7 +27,7 @@ describe('while writes queue', () => {
     expect(admission.waitMs).toBe(100);
     take(50);
     expect(admission.isFull).toBe(true);
-    expect(admission.reason()).toBe("150 writes are waiting for this node's disk, which takes 1.0 ms per write");
+    expect(admission.reason()).toBe("150 writes are waiting for this node's disk, which takes 1 ms per write");
     admission.end();
     expect(admission.isFull).toBe(false);
   });
@@ -46,6 +46,18 @@ describe('while writes queue', () => {
     for (let batch = 0; batch < 4; batch += 1) flush({ ms: 10000, writes: 100 });
     expect(admission.inFlightMax).toBe(20);
     expect(admission.waitMs).toBe(20 * 100);
+  });
+
+  // The first two are within a rounding error of one second, where `Retry-After` changes.
+  test.each([
+    { measuredMs: 50.4, statedMs: 50, waitMs: 1000 },
+    { measuredMs: 49.6, statedMs: 50, waitMs: 1000 },
+    { measuredMs: 123, statedMs: 120, waitMs: 2400 },
+  ])('a refusal and its wait use the same plain figure for $measuredMs ms', ({ measuredMs, statedMs, waitMs }) => {
+    take(100);
+    for (let batch = 0; batch < 4; batch += 1) flush({ ms: 100 * measuredMs, writes: 100 });
+    expect(admission.reason()).toBe(`20 writes are waiting for this node's disk, which takes ${statedMs} ms per write`);
+    expect(admission.waitMs).toBe(waitMs);
   });
 
   test('one stalled flush has no effect, but several do', () => {
