@@ -23,6 +23,7 @@ const benches = {
   client: async () => (await import('./client.js')).client(args),
   everyday: async () => (await import('./everyday.js')).everyday(args),
   fleet: async () => (await import('./fleet.js')).fleet(args),
+  cold: async () => (await import('./cold.js')).cold(args),
   neighbours: async () => (await import('./neighbours.js')).neighbours(args),
   distance: async () => (await import('./distance.js')).distance(args),
   zones: async () => (await import('./zones.js')).zones(args),

@@ -69,10 +69,10 @@ export function serveJobs({ operations, setups }) {
 let current;
 
 /** Keeps one client for all jobs, as an application does, unless the addresses change. */
-async function clientFor({ library, urls, isDistant }) {
+async function clientFor({ library, urls, isDistant, checkout }) {
   if (current?.addresses !== urls.join()) {
     await current?.client.close();
-    current = { addresses: urls.join(), client: await libraries[library](urls, { isDistant }) };
+    current = { addresses: urls.join(), client: await libraries[library](urls, { isDistant, checkout }) };
   }
   return current.client;
 }

@@ -1,4 +1,4 @@
-/** The calls that `everyday`, `fleet`, `distance` and `neighbours` compare, in both client libraries. */
+/** The calls that `everyday`, `fleet`, `cold`, `distance` and `neighbours` compare, in both client libraries. */
 import assert from 'node:assert/strict';
 import { importBuilt } from './checkout.js';
 
@@ -24,6 +24,11 @@ export const libraries = {
       get: async (key) => (await store.get(key))?.value,
       getAtomic: async (keys) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.value),
       list: (prefix) => scanValues(store, prefix),
+      async listKeys(prefix) {
+        const keys = [];
+        for await (const { key } of store.scan({ prefix, keysOnly: true })) keys.push(key);
+        return keys;
+      },
       async openMirror(prefix) {
         const mirror = await store.mirror(prefix);
         const values = Array.from(mirror.values(), ({ value }) => value);
@@ -103,6 +108,7 @@ export const libraries = {
       get: (key) => client.get(key).buffer(),
       getAtomic: async (keys) => (await readTogether(keys)).map((entry) => entry?.value),
       list: async (prefix) => (await client.getAll().prefix(prefix).exec()).kvs.map(({ value }) => value),
+      listKeys: (prefix) => client.getAll().prefix(prefix).keys(),
       async openMirror(prefix) {
         // Without another watch, etcd3 would close its stream after each mirror, and reopen it.
         idleWatch ??= await client.watch().key('idle').create();

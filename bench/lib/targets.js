@@ -115,6 +115,8 @@ export async function startEtcd(network) {
       'etcd',
       [
         ...['--name', name, '--data-dir', join(directory, name), '--log-level', 'error', '--logger', 'zap'],
+        // The default of 128 is too low for the batches of `cold`.
+        ...['--max-txn-ops', '1000'],
         ...['--listen-client-urls', client.direct, '--advertise-client-urls', client.advertised],
         ...['--listen-peer-urls', peer.direct, '--initial-advertise-peer-urls', peer.advertised],
         ...[
