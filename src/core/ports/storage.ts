@@ -228,6 +228,8 @@ export interface TimeRange {
   readonly limit: number;
   /** See `ValueRange`. */
   readonly isBulk?: boolean;
+  /** The caller looks up the rows that it uses. The result may then include ones that have just changed. */
+  readonly mayBeObsolete?: boolean;
 }
 
 /** Keys with `from` <= key < `to` in byte order. Without `to`, there is no upper bound. */
@@ -246,7 +248,7 @@ export interface ValueRange extends KeyRange {
   readonly isLate?: () => boolean;
 }
 
-/** For a count, `counted` is the number of keys that precede `values`. It can exceed the limit. */
+/** A count may return keys as `counted` instead of in `values`, and then exceed `limit` and `expiredMax`. */
 export interface ValuePage extends RangePage {
   /** The expired keys among the scanned ones. */
   readonly expired: readonly ExpiringKey[];

@@ -22,7 +22,8 @@ const bulkBytes = 1024 * 1024;
 
 /** Omits no item that exists throughout the call, so a result shorter than the limit ends the range. */
 export async function readTimeOrder<Item>(order: TimeOrder<Item>, range: TimeRange): Promise<readonly Item[]> {
-  const { database, place, prefix, decode, isLive, positionOf } = order;
+  const { database, place, prefix, decode, positionOf } = order;
+  const isLive = range.mayBeObsolete === true ? () => true : order.isLive;
   const { after, through, limit } = range;
   // Captured before the scan. An item that becomes durable during it leaves the overlay, but is not in the scan.
   const staged = [...order.staged()].filter((item) => {

@@ -51,7 +51,9 @@ export class GroupTables {
     const found = unverified && decodeRow(table, key, unverified);
     if (found !== undefined && table.timeIndex?.timeOf(found) === expectedTime) return found;
     const value = this.#database.get(key);
-    return value === undefined ? undefined : decodeRow(table, key, value);
+    const row = value === undefined ? undefined : decodeRow(table, key, value);
+    this.#recent.read(table, name, row);
+    return row;
   }
 
   /** One table's rows as they are now, whatever is staged or written later. The caller must close it. */

@@ -1,5 +1,5 @@
 /**
- * The latest written rows of one group that their table marks as hot. Reading such a row from LevelDB would verify a
+ * The latest used rows of one group that their table marks as hot. Reading such a row from LevelDB would verify a
  * whole block for every log entry. So would finding that a row has just been deleted. Rows are kept as strings, which hold on to no shared buffer.
  */
 import { ByteReader } from '../../core/kv/byte-reader.ts';
@@ -31,6 +31,11 @@ export class RecentRows {
       if (this.#bytes <= bytesMax) break;
       this.#remove(oldest);
     }
+  }
+
+  /** Keeps a row that the database has just returned. A leader reads a row before the entry that changes it does. */
+  read<Row>(table: SystemTable<Row>, name: Uint8Array, row: Row | undefined): void {
+    if (row !== undefined && table.isHot?.(name) === true) this.written(table, name, table.encode(row));
   }
 
   clear(): void {

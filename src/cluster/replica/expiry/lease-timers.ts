@@ -10,7 +10,7 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
 import type { StateWrite } from '../../../core/kv/types.ts';
 import type { ReplicaOptions, ReplicaOutcome } from '../options.ts';
-import { isAttached, KeyPage, listRecords, pageKeysMax, walk, type LeaseTables } from '../read/lease-reads.ts';
+import { isAttached, KeyPage, recordAt, walk, type LeaseTables } from '../read/lease-reads.ts';
 
 export interface LeaseTimersOptions extends LeaseTables, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
   /** The most batches of records that one tick hands to the node. */
@@ -48,7 +48,8 @@ interface LeaderState {
   readonly owners: Usage;
   /** No timer is due earlier. */
   nextAt: number;
-  pruneAt: number;
+  /** Undefined until the first tick with a record. */
+  pruneAt: number | undefined;
 }
 
 export class LeaseTimers {
@@ -94,7 +95,7 @@ export class LeaseTimers {
       timers: new Map(),
       owners: new Usage(),
       nextAt: Infinity,
-      pruneAt: 0,
+      pruneAt: undefined,
     };
     this.#leading = leading;
     if (this.#options.state.leaseCount() > 0) this.#run(leading, () => this.#load(leading));
@@ -129,20 +130,18 @@ export class LeaseTimers {
     if (leading === undefined || leading.timers.size === 0) return;
     const now = this.#options.now();
     if (now >= leading.nextAt) this.#dispatchDue(leading, now);
+    // Pruning reads every attachment, which would compete with a new leader's other work on cold caches.
+    leading.pruneAt ??= now + auditIntervalMs;
     if (now < leading.pruneAt) return;
     leading.pruneAt = Infinity;
     this.#run(leading, () => this.#prune(leading, now));
   }
 
   async #load(leading: LeaderState): Promise<void> {
-    for (let after: number | undefined = 0; after !== undefined && this.#leading === leading;) {
-      const records: LeaseRecord[] = await listRecords(this.#options, { after, limit: pageKeysMax });
-      // An entry may have changed a record since it was listed.
-      for (const { id } of this.#leading === leading ? records : []) {
-        const record = this.#options.state.lease(id);
-        if (record !== undefined) this.#set(leading, record);
-      }
-      after = records[pageKeysMax - 1]?.revision;
+    for await (const entry of walk(this.#options, 'records', { from: 1, through: Infinity })) {
+      if (this.#leading !== leading) return;
+      const record = recordAt(this.#options.state, entry);
+      if (record !== undefined) this.#set(leading, record);
     }
   }
 
@@ -219,7 +218,8 @@ export class LeaseTimers {
     for await (const { name } of walk(this.#options, 'attachments', { from: 0, through: Infinity })) {
       if (this.#leading !== leading) return;
       // A locked key would hold up its whole page, so it is left for the next round.
-      if (!isAttached(state, name, now()) && !state.transactions().isLocked(name)) page.add(name);
+      const isObsolete = !isAttached(state, name, now()) && state.attachment(name) !== undefined;
+      if (isObsolete && !state.transactions().isLocked(name)) page.add(name);
       if (page.isFull) await flush();
     }
     if (page.keys.length > 0 && this.#leading === leading) await flush();

@@ -38,11 +38,17 @@ export async function listRecords(
   { after, limit }: { readonly after: number; readonly limit: number },
 ): Promise<LeaseRecord[]> {
   const records: LeaseRecord[] = [];
-  for await (const { name } of walk(tables, 'records', { from: after + 1, through: Infinity, pageSize: limit })) {
-    const record = tables.state.lease(readLeaseId(new ByteReader(asBuffer(name))));
+  for await (const entry of walk(tables, 'records', { from: after + 1, through: Infinity, pageSize: limit })) {
+    const record = recordAt(tables.state, entry);
     if (record !== undefined && records.push(record) === limit) break;
   }
   return records;
+}
+
+/** The current record of an index entry, unless that is obsolete. */
+export function recordAt(state: StateReader, { at, name }: TimePosition): LeaseRecord | undefined {
+  const record = state.lease(readLeaseId(new ByteReader(asBuffer(name))));
+  return record?.revision === at ? record : undefined;
 }
 
 /**
@@ -81,8 +87,8 @@ async function* attachedTo(tables: LeaseTables, leases: readonly LeaseRecord[]):
     through = revisions.findLast((revision) => revision - from <= sharedScanRevisionsMax) as number;
     let skipped = 0;
     for await (const { at, name } of walk(tables, 'attachments', { from, through })) {
-      if (wanted.has(at)) yield name;
-      else skipped += 1;
+      skipped = wanted.has(at) ? 0 : skipped + 1;
+      if (skipped === 0 && tables.state.attachment(name)?.recordRevision === at) yield name;
       if (skipped <= skippedKeysMax) continue;
       through = at;
       break;
@@ -115,7 +121,7 @@ export class KeyPage {
   }
 }
 
-/** Yields the index entries within a range of revisions, including every row that exists throughout. */
+/** Yields the index entries within a range of revisions: those of all rows that exist throughout, and obsolete ones. */
 export async function* walk(
   { partition, storage }: LeaseTables,
   table: 'records' | 'attachments',
@@ -127,6 +133,7 @@ export async function* walk(
       after,
       through,
       limit: pageSize,
+      mayBeObsolete: true,
     });
     yield* page;
     after = page[pageSize - 1];
