@@ -304,29 +304,28 @@ export class EntryEffects {
   }
 
   #touch(key: Uint8Array): Touched {
-    const known = this.#find(key);
-    if (known !== undefined) return known;
-    const touched = this.#load(key);
-    this.#touched = appended(this.#touched, touched);
-    this.#byName?.set(nameOf(key), touched);
-    return touched;
-  }
-
-  #find(key: Uint8Array): Touched | undefined {
-    const touched = this.#touched;
-    if (touched.length > linearSearchMax) {
-      this.#byName ??= new Map(touched.map((one) => [nameOf(one.key), one]));
-      return this.#byName.get(nameOf(key));
+    const all = this.#touched;
+    if (all.length <= linearSearchMax) {
+      for (const one of all) if (isSame(one.key, key)) return one;
+      return this.#load(key);
     }
-    for (const one of touched) if (isSame(one.key, key)) return one;
-    return undefined;
+    // An operation accesses its key several times in a row.
+    const latest = all[all.length - 1] as Touched;
+    if (latest.key === key) return latest;
+    const byName = (this.#byName ??= new Map(all.map((one) => [nameOf(one.key), one])));
+    const name = nameOf(key);
+    let touched = byName.get(name);
+    if (touched === undefined) byName.set(name, (touched = this.#load(key)));
+    return touched;
   }
 
   /** An expired key is removed before any command sees it. */
   #load(key: Uint8Array): Touched {
     const original = this.#reader.header(key);
     const expired = original !== undefined && isExpired(original, this.logTime);
-    return { key, original, expired, current: expired ? undefined : 'original', lease: undefined };
+    const touched: Touched = { key, original, expired, current: expired ? undefined : 'original', lease: undefined };
+    this.#touched = appended(this.#touched, touched);
+    return touched;
   }
 }
 
