@@ -100,6 +100,10 @@ export interface ScanRange {
   readonly bulkBytes?: number | undefined;
   /** The caller does not need the values, which may be returned empty. */
   readonly keysOnly?: boolean;
+  /** With `keysOnly`: the size of the values of the keys that the caller has taken, which are no garbage. */
+  readonly omittedBytes?: () => number;
+  /** A hint that the keys are probably UTF-8, which makes them cheaper to read. Any others are still returned whole. */
+  readonly hasTextKeys?: boolean;
   /** A client is listing the range, so it is worth a compaction if deleted records make the scan slow. */
   readonly isListing?: boolean;
 }

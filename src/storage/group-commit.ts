@@ -29,6 +29,7 @@ import type { Databases, DatabaseName } from './database.ts';
 import { noDeadReplicas, type DestructionWrite } from './destruction.ts';
 import { Group } from './group.ts';
 import { EntriesInBatch } from './log/group-log.ts';
+import { CountsBudget } from './state/counts-budget.ts';
 import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
 import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
@@ -107,6 +108,7 @@ interface RecoveredStorage {
  */
 export class GroupCommit implements OfflineStorage {
   readonly prefetcher: StatePrefetcher;
+  readonly headers: HeaderCache;
   readonly #options: GroupCommitOptions;
   readonly #log: CommitQueue<QueuedLogWrite>;
   readonly #state: StateQueue;
@@ -133,18 +135,27 @@ export class GroupCommit implements OfflineStorage {
     this.prefetcher = new StatePrefetcher(options.prefetch, (id, read) =>
       this.#groups.get(id)?.state.uncachedKey(read),
     );
+    const onFailure = (error: unknown): void => this.#fail(error);
+    this.headers = new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]);
+    this.#cacheWarmer = new HeaderCacheWarmer({
+      headers: this.headers,
+      allKeys: () => this.#groups.values().flatMap(({ dead, state }) => (dead.remains ? [] : state.keys)),
+      pauseMs: config.headerReadPauseMs,
+      after: options.after,
+      onFailure,
+    });
     this.#shared = {
       prefetcher: this.prefetcher,
-      headers: new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]),
+      headers: this.headers,
+      upkeep: this.#cacheWarmer,
       values: new ValueCache(config.valueCacheBytes),
       // Together, a quarter of the value cache.
       keys: new KeyIndexBudget((config.valueCacheBytes * 7) / 32),
-      counts: new KeyIndexBudget(config.valueCacheBytes / 32),
+      counts: new CountsBudget(config.valueCacheBytes / 32),
       stateHeaders: new StateHeaders(recovered.stateHeaders),
       onBulkDelete: (partition) => options.onBulkDelete?.('state', partition),
     };
     const { batchBytesMax } = config;
-    const onFailure = (error: unknown): void => this.#fail(error);
     this.#log = new CommitQueue({
       database: databases.log,
       sequence: new BatchSequence({ config, incarnation, recovered: recovered.logSequence }),
@@ -179,11 +190,6 @@ export class GroupCommit implements OfflineStorage {
       onFailure,
       onBatch: meter && ((batch) => meter.batchBegun('state', batch)),
     });
-    this.#cacheWarmer = new HeaderCacheWarmer({
-      pauseMs: config.headerReadPauseMs,
-      after: options.after,
-      onFailure,
-    });
     const { snapshotResumeMs = 0 } = options;
     const deferSweep = snapshotResumeMs > 0 ? (sweep: () => void) => options.after(snapshotResumeMs, sweep) : undefined;
     for (const stored of recovered.groups) {
@@ -191,7 +197,7 @@ export class GroupCommit implements OfflineStorage {
       this.#groups.set(stored.partition, group);
       if (stored.tombstone === undefined) {
         group.staging.recover(stored, deferSweep);
-        if (group.state.hasHeader) this.#cacheWarmer.add(group.state);
+        if (group.state.hasHeader) this.#cacheWarmer.add(group.state.keys);
       } else
         this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#pushDestruction)).catch(
           () => undefined,
@@ -204,7 +210,10 @@ export class GroupCommit implements OfflineStorage {
   }
 
   createGroup(partition: PartitionId, replicaId: ReplicaId): void {
-    this.#group(partition).create(replicaId);
+    const group = this.#group(partition);
+    group.create(replicaId);
+    // The caches do not know that the state of a removed replica is empty.
+    if (group.state.hasHeader) this.#cacheWarmer.add(group.state.keys);
   }
 
   dead(partition: PartitionId): DeadReplicas {
@@ -287,7 +296,7 @@ export class GroupCommit implements OfflineStorage {
     if (write.install === undefined) return;
     this.#barriers.release(write.partition);
     group.staging.install(write.install);
-    this.#cacheWarmer.add(group.state);
+    this.#cacheWarmer.add(group.state.keys);
   }
 
   stageState(

@@ -150,7 +150,8 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       state.saveSpace(isLow);
     };
     const capacity: LevelStorage['capacity'] = () => ({
-      cachedKeysMax: cachedKeysMax(config.headerCacheBytes),
+      // After an overflow, keys that would fit again stay uncached until the cache is refilled.
+      cachedKeysMax: Math.min(cachedKeysMax(config.headerCacheBytes), storage.headers.keysIfOverflowed ?? Infinity),
       tables: state.database.tableCount(),
       openTablesMax: descriptors.openMax,
     });

@@ -37,7 +37,7 @@ export async function observeQueues(store: Store, { partitions }: StoreStatus): 
   }
 }
 
-/** Counting the waiting jobs reads them all, so only a queue without workers is asked for its status. */
+/** Counting the waiting jobs may read them all, so only a queue without workers is asked for its status. */
 async function observeQueue(store: Store, found: FoundQueue): Promise<ObservedQueue> {
   const queue = queueOf(store, found);
   const deadPrefix = new QueueKeys(found.name).prefix('dead');

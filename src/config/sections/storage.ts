@@ -118,7 +118,7 @@ export const storage = section(description, {
     // At this pace, 5 million keys take two minutes.
     default: 1,
     range: [0, 10_000],
-    description: 'Pause per 64 keys while the header cache warms up. With 0, only writes fill it.',
+    description: 'Pause per 64 keys in the background scans for the header cache and the counts. 0 disables them.',
   }),
   valueCacheBytes: bytes({
     default: 32 * MiB,

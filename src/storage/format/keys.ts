@@ -106,6 +106,11 @@ export function valueKey(partition: PartitionId, area: Area, key: Uint8Array): B
   return bytes;
 }
 
+/** The inverse of `valueKey`. Undefined for any other record of an area. */
+export function userKeyOf(key: Buffer): Buffer | undefined {
+  return key[keyPrefixBytes] === valueSpace ? key.subarray(areaPrefixBytes) : undefined;
+}
+
 /** Sorts after every value and before the records of any later family. It is never the key of a record. */
 export function valuesEnd(partition: PartitionId, area: Area): Buffer {
   return areaKey(partition, area, Buffer.of(valueSpace + 1));

@@ -17,8 +17,9 @@ import {
   type ScanRange,
 } from '../database.ts';
 import { afterAllKeys } from '../format/keys.ts';
-import { openFailure } from './level-errors.ts';
+import { asCorruption, openFailure } from './level-errors.ts';
 import { LevelFiles } from './level-files.ts';
+import { highWaterMarkBytes, scanChunks, type Snapshot } from './level-scan.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LiveTable } from './manifest.ts';
 import { RangeCompactions } from './range-compactions.ts';
@@ -260,12 +261,6 @@ function mayBeCorruption(error: unknown): boolean {
   return error instanceof Error && error.message.startsWith('IO error:');
 }
 
-/** Converts corruption that LevelDB itself detects: a block or log file that it cannot parse. */
-function asCorruption(error: unknown): unknown {
-  const isCorrupt = error instanceof Error && 'code' in error && error.code === 'LEVEL_CORRUPTION';
-  return isCorrupt ? new StorageCorruption(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
-}
-
 function openSnapshot(opened: Opened, open: Set<Snapshot>): DatabaseSnapshot {
   const snapshot = opened.level.snapshot();
   open.add(snapshot);
@@ -275,71 +270,6 @@ function openSnapshot(opened: Opened, open: Set<Snapshot>): DatabaseSnapshot {
     close: () => snapshot.close().finally(() => open.delete(snapshot)),
   };
 }
-
-/** A scan's read-ahead. Each read costs a round trip to a worker thread. */
-const highWaterMarkBytes = 256 * 1024;
-const readAtOnceMax = 64;
-
-function scanChunks(
-  level: ClassicLevel<Buffer, Buffer>,
-  range: ScanRange,
-  snapshot?: Snapshot,
-): AsyncIterable<readonly DatabaseRecord[]> {
-  const { from, to, reverse = false, limit = -1, keysOnly = false, atOnce = readAtOnceMax, bulkBytes } = range;
-  const bounds = {
-    gte: from,
-    lte: to,
-    reverse,
-    limit,
-    fillCache: false,
-    highWaterMarkBytes: bulkBytes ?? highWaterMarkBytes,
-    ...(snapshot ? { snapshot } : {}),
-  };
-  const max = bulkBytes === undefined ? readAtOnceMax : atOnce;
-  const steps = { first: Math.min(atOnce, limit === -1 ? max : limit, max), max };
-  return keysOnly ? withoutValues(inSteps(level.keys(bounds), steps)) : inSteps(level.iterator(bounds), steps);
-}
-
-/**
- * Like the iterator's own batching, except that its first read would fetch a single entry.
- *
- * Until the next full garbage collection, a closed iterator retains space for its largest read and a copy of each entry
- * that it read last. Steps are therefore short, and a final read of one entry releases the copies. Without this,
- * scanning a million keys in pages retained 100 MiB.
- */
-async function* inSteps<Item>(
-  iterator: Steps<Item>,
-  { first, max }: { readonly first: number; readonly max: number },
-): AsyncGenerator<readonly Item[]> {
-  let step = first;
-  let more = true;
-  try {
-    while (more) {
-      const items = await iterator.nextv(step);
-      more = items.length > 0;
-      if (more) yield items;
-      step = Math.min(2 * step, max);
-    }
-  } catch (error) {
-    throw asCorruption(error);
-  } finally {
-    // The result is not needed, and an error must not prevent the close.
-    if (more && step > 1) await iterator.nextv(1).catch(() => undefined);
-    await iterator.close();
-  }
-}
-
-interface Steps<Item> {
-  nextv(size: number): Promise<Item[]>;
-  close(): Promise<void>;
-}
-
-async function* withoutValues(chunks: AsyncIterable<readonly Buffer[]>): AsyncGenerator<readonly DatabaseRecord[]> {
-  for await (const keys of chunks) yield keys.map((key) => [key, noValue] as const);
-}
-
-const noValue = Buffer.alloc(0);
-type Snapshot = ReturnType<ClassicLevel<Buffer, Buffer>['snapshot']>;
 
 /**
  * A chained batch. Its native code copies each record on `put`, so all records can be encoded in the same buffer. With

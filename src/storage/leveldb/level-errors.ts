@@ -23,3 +23,9 @@ export function openFailure(directory: string, error: unknown): StorageCorruptio
 const locksUnsupported = /(No locks available|not implemented|not supported)$/i;
 /** The manifest that CURRENT names, or a table that the manifest names. */
 const missingFile = /(MANIFEST-\d+|\.ldb|\.sst): No such file or directory$/;
+
+/** Converts corruption that LevelDB itself detects: a block or log file that it cannot parse. */
+export function asCorruption(error: unknown): unknown {
+  const isCorrupt = error instanceof Error && 'code' in error && error.code === 'LEVEL_CORRUPTION';
+  return isCorrupt ? new StorageCorruption(`LevelDB: ${error.message}`, undefined, { cause: error }) : error;
+}

@@ -116,7 +116,7 @@ export class TombstoneCompactor {
   }
 
   async *#observeScan(
-    { from, to, reverse = false, limit = Infinity }: ScanRange,
+    { from, to, reverse = false, limit = Infinity, omittedBytes }: ScanRange,
     chunks: AsyncIterable<readonly DatabaseRecord[]>,
   ): AsyncGenerator<readonly DatabaseRecord[]> {
     const { nowMs } = this.#options;
@@ -132,6 +132,7 @@ export class TombstoneCompactor {
       }
       if (records < limit) last = undefined;
     } finally {
+      bytes += omittedBytes?.() ?? 0;
       const covered = reverse ? { from: last ?? from, to } : { from, to: last ?? to };
       this.#nominate({ ...covered, reverse, records, bytes, tookMs: nowMs() - startedAt });
     }

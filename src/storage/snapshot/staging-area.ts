@@ -327,6 +327,7 @@ export class StagingArea {
           return 0;
         },
       });
+      this.#state.swept(keys);
       if (keys.length > 0) this.#onSwept();
       if (this.#phase.type === 'emptying') this.#onProgress?.();
     }

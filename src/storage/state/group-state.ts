@@ -42,6 +42,7 @@ import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from '..
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { loadTransactions } from '../system-tables/transactions.ts';
+import type { GroupKeys } from './group-keys.ts';
 import { GroupValues, isValueWrite, valueWriteBytes, type StagedValues, type ValueCaches } from './group-values.ts';
 import { ChangeRecordStore } from './change-records.ts';
 import { Shrinkage } from './shrinkage.ts';
@@ -210,8 +211,14 @@ export class GroupState implements StateReader {
     return this.#values.expiringKeys(range);
   }
 
-  readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {
-    return this.#values.readHeaders(shouldContinue);
+  /** A snapshot replaces the result. */
+  get keys(): GroupKeys {
+    return this.#values.keys;
+  }
+
+  /** Call with the keys of the records that were deleted from the inactive area. */
+  swept(storedKeys: readonly Buffer[]): void {
+    this.#values.swept(storedKeys);
   }
 
   remembered(name: RequestName, expectedAt?: number): IdempotencyRecord | undefined {

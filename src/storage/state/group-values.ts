@@ -6,11 +6,12 @@ import type { TimeRange, ValuePage, ValueRange } from '../../core/ports/storage.
 import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
 import { decodeExpiryEntry, encodeExpiryEntry } from '../format/expiry-record.ts';
-import { areaPrefixBytes, expiryPrefix, timedKey, valueKey, valuesEnd, type Area, type Place } from '../format/keys.ts';
+import { expiryPrefix, timedKey, userKeyOf, valueKey, type Area, type Place } from '../format/keys.ts';
 import { putRecord } from '../format/sealing.ts';
 import { decodeValue, encodeValue, valueRecordBytes } from '../format/value-record.ts';
-import type { HeaderCache, CachedHeader } from './header-cache.ts';
-import { KeyCounts } from './key-counts.ts';
+import type { CountsBudget } from './counts-budget.ts';
+import { GroupKeys, type KeyUpkeep } from './group-keys.ts';
+import { headerOf, type HeaderCache, type CachedHeader } from './header-cache.ts';
 import { KeyIndex, type KeyIndexBudget } from './key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
 import type { StatePrefetcher } from './prefetcher.ts';
@@ -26,7 +27,8 @@ export interface ValueCaches {
   readonly headers: HeaderCache;
   readonly values: ValueCache;
   readonly keys: KeyIndexBudget;
-  readonly counts: KeyIndexBudget;
+  readonly counts: CountsBudget;
+  readonly upkeep: KeyUpkeep;
   readonly prefetcher: StatePrefetcher;
 }
 
@@ -52,16 +54,16 @@ export class GroupValues {
   readonly #partition: PartitionId;
   readonly #headers: HeaderCache;
   readonly #values: ValueCache;
-  readonly #indexBudget: KeyIndexBudget;
-  readonly #countsBudget: KeyIndexBudget;
+  readonly #caches: ValueCaches;
   readonly #prefetcher: StatePrefetcher;
   /** Undefined until the first range read. */
   #index: KeyIndex | undefined;
-  /** Undefined until the first count. */
-  #counts: KeyCounts | undefined;
+  #keys: GroupKeys;
   #area: Area;
   /** Identifies the live state in the caches. */
   #cacheGroup: number;
+  /** Identifies the state that the latest snapshot has replaced. */
+  #replacedCacheGroup: number | undefined;
   /** Undefined while nothing is staged, which is true of most groups and saves them a lookup. */
   #overlay: Overlay<ValueRecord> | undefined;
   /** The newest change that wrote a key already in the overlay. No change staged since then is overwritten. */
@@ -73,11 +75,15 @@ export class GroupValues {
     this.#partition = partition;
     this.#headers = caches.headers;
     this.#values = caches.values;
-    this.#indexBudget = caches.keys;
-    this.#countsBudget = caches.counts;
+    this.#caches = caches;
     this.#prefetcher = caches.prefetcher;
     this.#area = area;
     this.#cacheGroup = caches.headers.newGroup(isEmpty);
+    this.#keys = this.#newKeys(isEmpty);
+  }
+
+  get keys(): GroupKeys {
+    return this.#keys;
   }
 
   get(key: Uint8Array): ValueRecord | undefined {
@@ -88,7 +94,7 @@ export class GroupValues {
     const staged = this.#overlay?.get(overlayKey(key));
     if (staged !== undefined) return staged.record;
     const found = known === undefined ? this.#stored(key) : this.#storedAs(key, header);
-    if (known === undefined) this.#headers.put(this.#cacheGroup, key, headerOf(found));
+    if (known === undefined) this.#headers.put(this.#cacheGroup, key, cachedHeaderOf(found));
     if (found !== undefined) this.#values.put(this.#cacheGroup, key, found);
     return found;
   }
@@ -102,8 +108,7 @@ export class GroupValues {
   header(key: Uint8Array): RecordHeader | undefined {
     let known = this.#headers.get(this.#cacheGroup, key);
     if (known === undefined) {
-      const staged = this.#overlay?.get(overlayKey(key));
-      known = headerOf(staged === undefined ? this.#stored(key) : staged.record);
+      known = this.#uncachedHeader(key);
       this.#headers.put(this.#cacheGroup, key, known);
     }
     return known === 'absent' ? undefined : known;
@@ -129,18 +134,19 @@ export class GroupValues {
   range(range: ValueRange): Promise<ValuePage> {
     // The counts include the keys that a split has moved, until they are deleted.
     const isCount = range.countOnly === true && range.hashMax === undefined && !range.reverse && !range.folding;
-    if (!isCount) return this.#page(range);
-    return (this.#counts ??= new KeyCounts(this.#countsBudget)).count(range, (part) => this.#page(part));
+    return isCount ? this.#keys.counts.count(range) : this.#page(range);
   }
 
   #page(range: ValueRange): Promise<ValuePage> {
     const [database, partition, area] = [this.#database, this.#partition, this.#area];
-    const index = (this.#index ??= new KeyIndex(this.#indexBudget));
+    const index = (this.#index ??= new KeyIndex(this.#caches.keys));
     const isCold = (key: Uint8Array): boolean => this.#prefetcher.isCold(partition, { key, needsValue: true });
     // Safety: the cache serves a record only to its own group and revision, so one that arrives late is never used.
     const group = this.#cacheGroup;
     const cache = (key: Uint8Array, record: ValueRecord): void => this.#values.put(group, key, record);
-    return readValues({ database, partition, area, index, isCold, cache, overlay: this.#overlay, reader: this }, range);
+    const keys = this.#keys;
+    const overlay = this.#overlay;
+    return readValues({ database, partition, area, index, keys, isCold, cache, overlay, reader: this }, range);
   }
 
   /** A copy of the overlay. */
@@ -161,34 +167,19 @@ export class GroupValues {
     return readTimeOrder(order, range);
   }
 
-  /**
-   * Loads the headers of all stored keys into the cache, as far as they fit. Awaits `shouldContinue` between chunks,
-   * and stops if it resolves to false or a snapshot has replaced the state.
-   */
-  async readHeaders(shouldContinue: () => Promise<boolean>): Promise<void> {
-    const [partition, area, group] = [this.#partition, this.#area, this.#cacheGroup];
-    const range = { from: valueKey(partition, area, noBytes), to: valuesEnd(partition, area) };
-    for await (const chunk of this.#database.scanChunks(range)) {
-      if (this.#cacheGroup !== group) return;
-      for (const [key, value] of chunk) {
-        const known = headerOf(decodeValue(key, value));
-        if (!this.#headers.learn(group, key.subarray(areaPrefixBytes), known)) return;
-      }
-      if (!(await shouldContinue())) return;
-    }
-    this.#headers.markComplete(group);
-  }
-
   /** Makes the write visible to reads, and returns its overlay key. */
   stage(ordinal: number, write: ValueWrite): string {
     const record = write.type === 'put' ? write.record : undefined;
     const name = overlayKey(write.key);
-    if (this.#counts !== undefined) this.#countWrite(this.#counts, name, write.key, record);
+    const after = record && headerOf(record);
+    // The state machine has just read the key's header, so that is usually cached.
+    let before = this.#headers.put(this.#cacheGroup, write.key, after ?? 'absent');
+    if (before === undefined && this.#keys.needsPrevious(name)) before = this.#uncachedHeader(write.key);
+    this.#keys.write(name, before === 'absent' ? undefined : before, after);
     const overlay = (this.#overlay ??= new Map());
     const keysBefore = overlay.size;
     overlay.set(name, { ordinal, record });
     if (overlay.size === keysBefore) this.#overwritingOrdinal = ordinal;
-    this.#headers.put(this.#cacheGroup, write.key, headerOf(record));
     this.#index?.write(name, record !== undefined);
     return name;
   }
@@ -231,17 +222,40 @@ export class GroupValues {
   /** Switches to the values of a snapshot. */
   install(area: Area): void {
     this.#overlay = undefined;
+    this.#replacedCacheGroup = this.#cacheGroup;
     this.#cacheGroup = this.#headers.newGroup(false);
     this.#index?.close();
     this.#index = undefined;
-    this.#counts?.close();
-    this.#counts = undefined;
     this.#area = area;
+    this.#keys.close();
+    this.#keys = this.#newKeys(false);
   }
 
-  /** Call before the write is visible. The state machine has just read the key's header, so that is cached. */
-  #countWrite(counts: KeyCounts, name: string, key: Uint8Array, record: ValueRecord | undefined): void {
-    counts.write(name, record, () => this.header(key) !== undefined);
+  /** Frees the cached headers of records that were deleted from the inactive area. */
+  swept(storedKeys: readonly Buffer[]): void {
+    if (this.#replacedCacheGroup === undefined) return;
+    for (const key of storedKeys.map(userKeyOf)) {
+      if (key !== undefined) this.#headers.forget(this.#replacedCacheGroup, key);
+    }
+  }
+
+  #newKeys(isEmpty: boolean): GroupKeys {
+    return new GroupKeys({
+      database: this.#database,
+      partition: this.#partition,
+      area: this.#area,
+      headers: this.#headers,
+      cacheGroup: this.#cacheGroup,
+      overlay: () => this.#overlay,
+      budget: this.#caches.counts,
+      upkeep: this.#caches.upkeep,
+      isEmpty,
+    });
+  }
+
+  #uncachedHeader(key: Uint8Array): CachedHeader {
+    const staged = this.#overlay?.get(overlayKey(key));
+    return cachedHeaderOf(staged === undefined ? this.#stored(key) : staged.record);
   }
 
   #stored(key: Uint8Array): ValueRecord | undefined {
@@ -307,10 +321,8 @@ function encodeWrite(
   );
 }
 
-function headerOf(record: ValueRecord | undefined): CachedHeader {
-  if (record === undefined) return 'absent';
-  const { value, revision, incarnation, expiresAt } = record;
-  return { valueBytes: value.length, revision, incarnation, expiresAt };
+function cachedHeaderOf(record: ValueRecord | undefined): CachedHeader {
+  return record === undefined ? 'absent' : headerOf(record);
 }
 
 function describe(header: Pick<RecordHeader, 'revision' | 'expiresAt'> | undefined): string {

@@ -9,11 +9,14 @@
  * randomized load balancing", 1996; R. Pagh and F. Rodler, "Cuckoo hashing", 2001). The table starts small and doubles
  * in place.
  *
+ * Only live keys count towards that load. An entry says that a key is absent only where a miss would not prove it, and
+ * such entries are dropped as soon as their bucket is full.
+ *
  * Safety: two keys are confused only if all 96 bits match. With 5 million keys that affects one lookup in 10^22, and a
  * client cannot choose colliding keys without the secret.
  */
 import { revisionOf } from '../../core/kv/revision.ts';
-import type { RecordHeader } from '../../core/kv/types.ts';
+import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
 import { KeyedHash, type HashSecret } from './keyed-hash.ts';
 
 /** A key's header, or `absent` if it has no record. */
@@ -40,6 +43,12 @@ const bucketsMin = 16;
 const growsAt = 0.9;
 /** Buckets split per insert while the table doubles, so that no write waits for the whole resize. */
 const splitsPerInsert = 4;
+/** A cache that has overflowed is filled again once it holds only this share of the keys that it held then. */
+const refillsAt = 0.9;
+
+export function headerOf({ value, revision, incarnation, expiresAt }: ValueRecord): RecordHeader {
+  return { valueBytes: value.length, revision, incarnation, expiresAt };
+}
 
 /** About how many keys a cache of this size holds before it evicts any. */
 export function cachedKeysMax(bytesMax: number): number {
@@ -47,6 +56,10 @@ export function cachedKeysMax(bytesMax: number): number {
 }
 
 export class HeaderCache {
+  /** The lookups that the cache could not answer. */
+  misses = 0;
+  /** Called when a delete finds `isRefillDue` true. */
+  onRefillDue: (() => void) | undefined;
   readonly #hash: KeyedHash;
   readonly #bucketsMax: number;
   /** Allocated at full size. The kernel commits only the pages that are written. */
@@ -57,7 +70,10 @@ export class HeaderCache {
   /** While the table doubles, the buckets from this one on have been split. */
   #unsplit: number;
   readonly #splitBuffer = new Uint32Array(bucketWords);
+  /** Without the entries of absent keys. */
   #keys = 0;
+  /** The keys held at the latest eviction or refused `learn`. 0 if there was none since the last refill. */
+  #keysAtOverflow = 0;
   #nextVictim = 0;
   readonly #generations: number[] = [];
   /** By group: whether every one of its keys has been inserted. */
@@ -76,6 +92,33 @@ export class HeaderCache {
     this.#hasEvicted = new Uint8Array(this.#bucketsMax);
   }
 
+  get isEnabled(): boolean {
+    return this.#bucketsMax > 0;
+  }
+
+  /** The number of cached keys if the cache has had to leave out others at its full size. */
+  get keysIfOverflowed(): number | undefined {
+    return this.#keysAtOverflow > 0 && this.#buckets === this.#bucketsMax ? this.#keys : undefined;
+  }
+
+  get isRefillDue(): boolean {
+    return this.#keys < refillsAt * this.#keysAtOverflow;
+  }
+
+  /** Whether nearly every lookup of the group's keys will hit. */
+  holdsAll(group: number): boolean {
+    return this.isEnabled && this.#isComplete[group] === true && this.keysIfOverflowed === undefined;
+  }
+
+  /** Forgets the evictions, and with them that any group is complete. The caller must then scan all groups again. */
+  maybeBeginRefill(): boolean {
+    if (!this.isRefillDue) return false;
+    this.#keysAtOverflow = 0;
+    this.#hasEvicted.fill(0);
+    this.#isComplete.fill(false);
+    return true;
+  }
+
   /**
    * Returns a cache id for a group's state. A state that replaces it gets a new id, which invalidates the old entries.
    *
@@ -89,8 +132,14 @@ export class HeaderCache {
   get(group: number, key: Uint8Array): CachedHeader | undefined {
     if (this.#bucketsMax === 0) return undefined;
     this.#hash.compute(group, key);
-    const at = this.#find();
-    if (at < 0) return this.#isComplete[group] === true && !this.#mayHaveEvicted() ? 'absent' : undefined;
+    const known = this.#read(group, this.#find());
+    if (known === undefined) this.misses += 1;
+    return known;
+  }
+
+  /** `at` is the result of `#find`. */
+  #read(group: number, at: number): CachedHeader | undefined {
+    if (at < 0) return this.#missProvesAbsence(group) ? 'absent' : undefined;
     const size = this.#word(at + Word.size);
     if (size >>> 24 === unknown) return undefined;
     const high = this.#word(at + Word.high);
@@ -105,27 +154,38 @@ export class HeaderCache {
     };
   }
 
-  put(group: number, key: Uint8Array, known: CachedHeader): void {
+  /** Returns what `get` would have returned before. */
+  put(group: number, key: Uint8Array, known: CachedHeader): CachedHeader | undefined {
+    if (this.#bucketsMax === 0) return undefined;
+    this.#hash.compute(group, key);
+    const found = this.#find();
+    const before = this.#read(group, found);
+    if (known !== 'absent' || !this.#missProvesAbsence(group)) this.#write(found < 0 ? this.#add() : found, known);
+    else if (found >= 0) this.#remove(found);
+    if (known !== 'absent') this.#maybeGrow();
+    else if (this.isRefillDue) this.onRefillDue?.();
+    return before;
+  }
+
+  /** Frees the entry of a key whose state has been replaced. */
+  forget(group: number, key: Uint8Array): void {
     if (this.#bucketsMax === 0) return;
     this.#hash.compute(group, key);
     const found = this.#find();
-    this.#write(found < 0 ? this.#add() : found, known);
-    if (found < 0) this.#maybeGrow();
+    if (found >= 0) this.#remove(found);
+    if (this.isRefillDue) this.onRefillDue?.();
   }
 
-  /**
-   * Inserts a header found by a scan, unless the key is cached or may have been evicted. Never evicts, and returns
-   * false if there is no space.
-   *
-   * Safety: the scan must start after `newGroup`. Every later write has called `put`, so a key that is neither cached
-   * nor evicted has not changed since the scan read it.
-   */
-  learn(group: number, key: Uint8Array, known: CachedHeader): boolean {
+  /** Inserts a key's current header, which a scan has found. Never evicts, and returns false if there is no space. */
+  learn(group: number, key: Uint8Array, known: RecordHeader): boolean {
     if (this.#bucketsMax === 0) return false;
     this.#hash.compute(group, key);
-    if (this.#find() >= 0 || this.#mayHaveEvicted()) return true;
+    if (this.#find() >= 0) return true;
     const at = this.#addWithoutEviction();
-    if (at < 0) return false;
+    if (at < 0) {
+      this.#keysAtOverflow = this.#keys;
+      return false;
+    }
     this.#write(at, known);
     this.#maybeGrow();
     return true;
@@ -138,6 +198,7 @@ export class HeaderCache {
 
   #write(at: number, known: CachedHeader): void {
     const words = this.#words;
+    this.#keys += Number(known !== 'absent') - Number(!this.#isAbsent(at));
     if (known === 'absent') {
       words.fill(0, at + Word.revision, at + restWords);
       return;
@@ -185,9 +246,37 @@ export class HeaderCache {
     return -1;
   }
 
-  #mayHaveEvicted(): boolean {
+  /** For the key that was hashed last. */
+  #missProvesAbsence(group: number): boolean {
+    if (this.#isComplete[group] !== true) return false;
     const { second, third } = this.#hash;
-    return this.#hasEvicted[this.#bucketOf(third)] !== 0 || this.#hasEvicted[this.#bucketOf(second)] !== 0;
+    return this.#hasEvicted[this.#bucketOf(third)] === 0 && this.#hasEvicted[this.#bucketOf(second)] === 0;
+  }
+
+  #isAbsent(at: number): boolean {
+    return (this.#word(at + Word.revision) | this.#word(at + Word.high) | this.#word(at + Word.size)) === 0;
+  }
+
+  /** The bucket's last entry takes its place. */
+  #remove(at: number): void {
+    const words = this.#words;
+    const bucket = Math.floor(at / bucketWords);
+    const slot = (at - entryOffset(bucket, 0)) / restWords;
+    const last = this.#filled(bucket) - 1;
+    if (!this.#isAbsent(at)) this.#keys -= 1;
+    for (let word = 0; word < restWords; word += 1) words[at + word] = this.#word(entryOffset(bucket, last) + word);
+    words[bucket * bucketWords + slot] = this.#word(bucket * bucketWords + last);
+    words[bucket * bucketWords + last] = 0;
+  }
+
+  /** Like `#filled`, but a full bucket first drops the entries of absent keys. That is no eviction. */
+  #filledAfterPurge(bucket: number): number {
+    const filled = this.#filled(bucket);
+    if (filled < bucketKeys) return filled;
+    for (let slot = bucketKeys - 1; slot >= 0; slot -= 1) {
+      if (this.#isAbsent(entryOffset(bucket, slot))) this.#remove(entryOffset(bucket, slot));
+    }
+    return this.#filled(bucket);
   }
 
   /** Allocates an entry for the key that was hashed last, evicting another if necessary. */
@@ -196,6 +285,8 @@ export class HeaderCache {
     if (at >= 0) return at;
     const bucket = this.#emptierBucket();
     this.#hasEvicted[bucket] = 1;
+    this.#keysAtOverflow = this.#keys;
+    this.#keys -= 1;
     this.#nextVictim = (this.#nextVictim + 1) % bucketKeys;
     return this.#occupy(bucket, this.#nextVictim);
   }
@@ -205,23 +296,22 @@ export class HeaderCache {
     const bucket = this.#emptierBucket();
     const filled = this.#filled(bucket);
     const slot = filled < bucketKeys ? filled : this.#moveOne(bucket);
-    if (slot < 0) return -1;
-    this.#keys += 1;
-    return this.#occupy(bucket, slot);
+    return slot < 0 ? -1 : this.#occupy(bucket, slot);
   }
 
   #emptierBucket(): number {
     const [one, other] = [this.#bucketOf(this.#hash.third), this.#bucketOf(this.#hash.second)];
-    return this.#filled(one) <= this.#filled(other) ? one : other;
+    return this.#filledAfterPurge(one) <= this.#filledAfterPurge(other) ? one : other;
   }
 
-  /** Stores the last hash in a slot, and returns the offset of its entry. */
+  /** Stores the last hash in a slot, as an absent key, and returns the offset of its entry. */
   #occupy(bucket: number, slot: number): number {
     const { first, second, third } = this.#hash;
     this.#words[bucket * bucketWords + slot] = first || 1;
     const at = entryOffset(bucket, slot);
     this.#words[at + Word.second] = second;
     this.#words[at + Word.third] = third;
+    for (let word: number = Word.revision; word < restWords; word += 1) this.#words[at + word] = 0;
     return at;
   }
 
@@ -239,18 +329,19 @@ export class HeaderCache {
       const at = entryOffset(bucket, slot);
       const one = this.#bucketOf(this.#word(at + Word.third));
       const other = one === bucket ? this.#bucketOf(this.#word(at + Word.second)) : one;
-      if (this.#filled(other) === bucketKeys) continue;
-      this.#copy(other, this.#word(bucket * bucketWords + slot), this.#words.subarray(at, at + restWords));
+      if (this.#filledAfterPurge(other) === bucketKeys) continue;
+      this.#copy(other, this.#word(bucket * bucketWords + slot), this.#words, at);
       return slot;
     }
     return -1;
   }
 
-  /** Copies an entry into the next free slot of `bucket`. */
-  #copy(bucket: number, first: number, rest: Uint32Array): void {
+  /** Copies the entry at `at` of `source` into the next free slot of `bucket`. */
+  #copy(bucket: number, first: number, source: Uint32Array, at: number): void {
     const slot = this.#filled(bucket);
     this.#words[bucket * bucketWords + slot] = first;
-    this.#words.set(rest, entryOffset(bucket, slot));
+    const to = entryOffset(bucket, slot);
+    for (let word = 0; word < restWords; word += 1) this.#words[to + word] = source[at + word] as number;
   }
 
   /** Buckets divide the range of a word evenly and in order, so bucket n splits into 2n and 2n + 1. */
@@ -288,11 +379,7 @@ export class HeaderCache {
       const to = this.#bucketOf(old[at + Word.third] as number);
       // Either the third or the second hash word selected this bucket.
       const isHere = to >> 1 === bucket;
-      this.#copy(
-        isHere ? to : this.#bucketOf(old[at + Word.second] as number),
-        first,
-        old.subarray(at, at + restWords),
-      );
+      this.#copy(isHere ? to : this.#bucketOf(old[at + Word.second] as number), first, old, at);
     }
   }
 

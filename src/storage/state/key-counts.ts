@@ -1,191 +1,157 @@
 /**
- * The number of keys in the ranges that clients count, so that a repeated count reads only what it must.
+ * Counts the keys of a range. It adds up the spans that lie within the range and have no expired key, and reads the
+ * parts between them, which usually are its two ends. What it has read becomes new spans, so a repeated count reads
+ * nothing.
  *
- * The counts are disjoint spans of the key space. Unlike a span of the key index, one holds no keys, and so takes less
- * than a byte per key. A count adds up the spans that lie within its range and have no expired key. It reads the parts
- * between them, and what it has read becomes new spans.
- *
- * Safety: a span always equals the applied state. It is made from a page that shows one moment, amended with every
- * write since that moment, and then updated by every write. A state that replaces the group's gets new counts.
+ * Safety: a step adds up its spans and asks its surveys in one turn, so it shows the state at one moment.
  */
-import type { RecordHeader } from '../../core/kv/types.ts';
+import { isExpired, type ExpiringKey, type RecordHeader } from '../../core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
-import { lowest } from '../binary-search.ts';
-import { afterAllNames, type KeyIndexBudget } from './key-index.ts';
-import { keyOfOverlay, overlayKey } from './overlay.ts';
+import type { CountsBudget } from './counts-budget.ts';
+import {
+  isEmptySpan,
+  needsDividing,
+  spanWeightMax,
+  weightOf,
+  type CountedSpan,
+  type CountedSpans,
+} from './counted-spans.ts';
+import type { HeaderScans } from './header-scans.ts';
+import { KeySurvey, type SurveyedKeys, type SurveyRequest } from './key-survey.ts';
+import { keyOfOverlay, type NameBounds } from './overlay.ts';
+import { namesOf } from './named-ranges.ts';
 
-/** The keys with from <= key < to, as overlay keys. */
-interface Bounds {
-  readonly from: string;
-  readonly to: string;
+export interface KeyCountsOptions {
+  readonly spans: CountedSpans;
+  readonly scans: HeaderScans;
+  readonly budget: CountsBudget;
+  /** Called when a span needs dividing. */
+  readonly onCoarse: () => void;
 }
 
-interface CountedSpan extends Bounds {
-  keys: number;
-  /** No key expires before this log time. A write can only lower it. */
-  expiresAtMin: number;
-  bytes: number;
+/** A part of a step that must be read. */
+interface CountGap extends NameBounds {
+  /** The keys in the spans between the previous gap and this one. */
+  readonly keysBefore: number;
 }
 
-/** What a write changes in the span of its key. */
-interface CountChange {
-  readonly name: string;
-  readonly keys: number;
-  readonly expiresAt: number;
-}
+/** One for each end of a range. */
+const gapsPerStep = 2;
+/** A step ends only before a span with more keys, so that a short range is counted at one moment. */
+const shortRangeKeys = 128;
 
-/** A page that is being read, and the writes that it does not show. */
-interface PendingPage extends Bounds {
-  readonly changes: CountChange[];
-}
-
-/** The most that a count reads again for a bound inside a span, or for an expired key. Writes can enlarge a span. */
-const spanKeysMax = 256;
-/** The heap taken by a span without its bounds. */
-const spanHeapBytes = 192;
-/** Once the budget is used up, new spans evict others that may be as useful, so only one page in this many is kept. */
-const pagesPerKeptWhenFull = 64;
-
-/** One group's counts. */
+/** One state's counts. */
 export class KeyCounts {
-  readonly #budget: KeyIndexBudget;
-  /** Disjoint and ascending. */
-  readonly #spans: CountedSpan[] = [];
-  readonly #pending = new Set<PendingPage>();
-  #pages = 0;
-  #closed = false;
+  readonly #options: KeyCountsOptions;
+  readonly #surveys = new Set<KeySurvey>();
 
-  constructor(budget: KeyIndexBudget) {
-    this.#budget = budget;
+  constructor(options: KeyCountsOptions) {
+    this.#options = options;
   }
 
-  /**
-   * Counts the start of an ascending range: first its whole spans, as `counted`, and then one page up to the next span.
-   * `read` must capture the state before it returns, so that both show the same moment.
-   */
-  async count(range: ValueRange, read: (part: ValueRange) => Promise<ValuePage>): Promise<ValuePage> {
-    const whole = { from: overlayKey(range.from), to: range.to === undefined ? afterAllNames : overlayKey(range.to) };
-    const { counted, from } = this.#addUp(whole, range.expiredBy);
-    if (from >= whole.to) return { values: [], expired: [], moreAfter: undefined, counted };
-    const to = this.#endOfGap({ from, to: whole.to }, range);
-    const pending: PendingPage = { from, to, changes: [] };
-    this.#pending.add(pending);
-    try {
-      const page = await read({ ...range, from: keyOfOverlay(from), to: to < whole.to ? keyOfOverlay(to) : range.to });
-      this.#maybeKeep(pending, page);
-      const moreAfter = page.moreAfter ?? (to < whole.to ? keyOfOverlay(to.slice(0, -1)) : undefined);
-      return { ...page, moreAfter, counted };
-    } finally {
-      this.#pending.delete(pending);
-    }
-  }
-
-  /** Call for every put and delete. `existed` is asked only for a key that is counted. */
-  write(name: string, record: Pick<RecordHeader, 'expiresAt'> | undefined, existed: () => boolean): void {
-    let change: CountChange | undefined;
-    const changeOf = (): CountChange =>
-      (change ??= { name, keys: Number(record !== undefined) - Number(existed()), expiresAt: expiryOf(record) });
-    const span = this.#spans[this.#firstEndingAfter(name)];
-    if (span !== undefined && contains(span, name)) apply(span, changeOf());
-    for (const pending of this.#pending) if (contains(pending, name)) pending.changes.push(changeOf());
-  }
-
-  /** Returns the memory to the budget. */
-  close(): void {
-    this.#closed = true;
-    for (const span of this.#spans.toReversed()) this.#budget.evict(span);
-  }
-
-  /** The keys in the spans at the start of the range, and where those end. */
-  #addUp(range: Bounds, expiredBy: number): { readonly counted: number; readonly from: string } {
+  /** Counts the start of an ascending range. */
+  async count(range: ValueRange): Promise<ValuePage> {
+    const whole = namesOf(range);
+    const { gaps, keysAfter, to } = this.#planStep(whole, range);
+    const surveyed = await Promise.all(gaps.map((gap) => this.#surveyFor(gap, range).keys()));
+    const expired: ExpiringKey[] = [];
     let counted = 0;
-    let { from } = range;
-    const used: CountedSpan[] = [];
-    for (let at = this.#firstEndingAfter(from); ; at += 1) {
-      const span = this.#spans[at];
-      if (span?.from !== from || !isUsable(span, range, expiredBy)) break;
-      counted += span.keys;
-      from = span.to;
-      used.push(span);
+    const endingAt = (end: string): ValuePage => {
+      const moreAfter = end < whole.to ? keyOfOverlay(end.slice(0, -1)) : undefined;
+      return { values: [], expired, moreAfter, counted };
+    };
+    for (const [at, gap] of gaps.entries()) {
+      const part = surveyed[at] as SurveyedKeys;
+      counted += gap.keysBefore;
+      for (const { name, header } of part.keys) {
+        if (name < gap.from) continue;
+        if (isExpired(header, range.expiredBy)) expired.push({ key: keyOfOverlay(name), ...header });
+        else counted += 1;
+      }
+      if (part.to < gap.to) return endingAt(part.to);
     }
-    this.#maybeJoin(used);
-    return { counted, from };
+    counted += keysAfter;
+    return endingAt(to);
   }
 
-  /** Joins a pair of small neighbours. Deletes leave them behind, and so does a bound that moves with time. */
-  #maybeJoin(spans: readonly CountedSpan[]): void {
-    const at = spans.findIndex((span, one) => span.keys + (spans[one + 1]?.keys ?? Infinity) <= spanKeysMax);
-    const first = spans[at];
-    const second = spans[at + 1];
-    if (first === undefined || second === undefined) return;
-    const expiresAtMin = Math.min(first.expiresAtMin, second.expiresAtMin);
-    this.#replaceWith({ from: first.from, to: second.to, keys: first.keys + second.keys, expiresAtMin, bytes: 0 });
+  /** Call for every put and delete. */
+  write(name: string, before: RecordHeader | undefined, after: RecordHeader | undefined): void {
+    if (this.#options.spans.write(name, before, after)) this.#options.onCoarse();
+    if (this.#surveys.size > 0) for (const survey of this.#surveys) survey.write(name, after);
   }
 
-  /**
-   * The start of the next span that is worth another step. A count continues after a key, so it must be a successor.
-   * Safety: a short range that fits into one page is still counted in one step, and so at one moment.
-   */
-  #endOfGap(range: Bounds, { expiredBy, limit }: ValueRange): string {
-    for (let at = this.#firstEndingAfter(range.from); ; at += 1) {
-      const span = this.#spans[at];
-      if (span === undefined || span.from >= range.to) return range.to;
-      if (span.from <= range.from || span.keys <= Math.min(limit, spanKeysMax / 2)) continue;
-      if (span.from.endsWith('\0') && isUsable(span, range, expiredBy)) return span.from;
+  /** Reads the start of a range into new spans. `onCurrent` gets the keys as they are during its call. */
+  survey(request: SurveyRequest, onCurrent?: (current: SurveyedKeys) => void): KeySurvey {
+    const { spans, scans, budget, onCoarse } = this.#options;
+    const survey = new KeySurvey(scans, request, (current) => {
+      this.#surveys.delete(survey);
+      if (current === undefined) return;
+      if (budget.isEnabled) spans.replace(current, current.keys);
+      onCurrent?.(current);
+      const next = spans.all[spans.positionOf(current.to)];
+      if (next !== undefined && needsDividing(next)) onCoarse();
+    });
+    this.#surveys.add(survey);
+    return survey;
+  }
+
+  /** The step ends with the range, or at a bound that directly follows a key, because a cursor names that key. */
+  #planStep(range: NameBounds, { expiredBy, limit }: ValueRange): { gaps: CountGap[]; keysAfter: number; to: string } {
+    const { spans } = this.#options;
+    const gaps: CountGap[] = [];
+    let keys = 0;
+    let gapFrom: string | undefined;
+    let gapKeys = 0;
+    for (let at = spans.positionOf(range.from); range.from < range.to; at += 1) {
+      const span = spans.all[at];
+      if (span === undefined || span.from >= range.to) break;
+      const isKnown = isUsable(span, range, expiredBy);
+      if (gapFrom === undefined) {
+        if (isKnown) keys += span.keys;
+        else gapFrom = span.from < range.from ? range.from : span.from;
+        gapKeys = span.keys;
+        continue;
+      }
+      // A gap that one survey cannot finish ends the step, and a survey after it would be wasted.
+      const isLast = gaps.length + 1 === gapsPerStep || gapKeys > Math.max(limit, 2 * spanWeightMax);
+      const mayEnd = span.from.endsWith('\0') && span.keys > Math.min(limit, shortRangeKeys);
+      if (!isKnown || (isLast && !mayEnd)) {
+        gapKeys += span.keys;
+        continue;
+      }
+      gaps.push({ from: gapFrom, to: span.from, keysBefore: keys });
+      if (isLast) return { gaps, keysAfter: 0, to: span.from };
+      keys = span.keys;
+      gapFrom = undefined;
     }
+    if (gapFrom === undefined) return { gaps, keysAfter: keys, to: range.to };
+    return { gaps: [...gaps, { from: gapFrom, to: range.to, keysBefore: keys }], keysAfter: 0, to: range.to };
   }
 
-  /** A page with expired keys is not kept, because the next count could not use their spans. */
-  #maybeKeep(pending: PendingPage, { values, expired, moreAfter }: ValuePage): void {
-    this.#pages += 1;
-    if (this.#closed || expired.length > 0) return;
-    if (this.#budget.isFull && this.#pages % pagesPerKeptWhenFull !== 0) return;
-    const end = moreAfter === undefined ? pending.to : nameAfter(moreAfter);
-    for (let at = 0, { from } = pending; from < end; at += spanKeysMax) {
-      const part = values.slice(at, at + spanKeysMax);
-      const last = at + spanKeysMax < values.length ? part.at(-1) : undefined;
-      const to = last === undefined ? end : nameAfter(last.key);
-      const expiresAtMin = Math.min(...part.map(({ record }) => expiryOf(record)));
-      const span = { from, to, keys: part.length, expiresAtMin, bytes: 0 };
-      for (const change of pending.changes) if (contains(span, change.name)) apply(span, change);
-      this.#replaceWith(span);
-      from = to;
+  #surveyFor(gap: NameBounds, range: ValueRange): KeySurvey {
+    const { spans, budget } = this.#options;
+    const request = this.#requestFor(gap, range);
+    for (const survey of this.#surveys) {
+      const { from, to, isWhole } = survey.request;
+      if (from === request.from && to === request.to && isWhole === request.isWhole) return survey;
     }
+    return this.survey(request, ({ from, to, keys }) => {
+      // The next count of this range needs a span that starts with it.
+      const own = keys.filter(({ name }) => name >= gap.from);
+      if (from < gap.from) spans.replace({ from: gap.from, to }, own);
+      budget.chargeCuts(spans, gap);
+    });
   }
 
-  /** Adds a span in place of those that it overlaps. */
-  #replaceWith(span: CountedSpan): void {
-    const { from, to } = span;
-    const spans = this.#spans;
-    const at = this.#firstEndingAfter(from);
-    for (let old = spans[at]; old !== undefined && old.from < to; old = spans[at]) this.#budget.evict(old);
-    spans.splice(at, 0, span);
-    this.#budget.add(span, () => spans.splice(this.#firstEndingAfter(from), 1));
-    this.#budget.resize(span, spanHeapBytes + from.length + to.length);
-  }
-
-  #firstEndingAfter(name: string): number {
-    return lowest(0, this.#spans.length, (at) => (this.#spans[at] as CountedSpan).to > name);
+  #requestFor({ from, to }: NameBounds, { limit, isLate }: ValueRange): SurveyRequest {
+    const span = this.#options.spans.spanOf(from);
+    const isSmall = span.isExact && weightOf(span) <= spanWeightMax;
+    // A read from the middle of a span would leave the number of keys on either side unknown.
+    if (isSmall && span.from < from && to < span.to) return { from: span.from, to, limit: span.keys, isWhole: true };
+    return { from, to, limit: isSmall ? Math.max(limit, 2 * spanWeightMax) : limit, ...(isLate && { isLate }) };
   }
 }
 
-function isUsable(span: CountedSpan, range: Bounds, expiredBy: number): boolean {
-  return span.to <= range.to && span.expiresAtMin > expiredBy;
-}
-
-function contains({ from, to }: Bounds, name: string): boolean {
-  return from <= name && name < to;
-}
-
-function apply(span: CountedSpan, { keys, expiresAt }: CountChange): void {
-  span.keys += keys;
-  span.expiresAtMin = Math.min(span.expiresAtMin, expiresAt);
-}
-
-function expiryOf(record: Pick<RecordHeader, 'expiresAt'> | undefined): number {
-  return record === undefined || record.expiresAt === 0 ? Infinity : record.expiresAt;
-}
-
-function nameAfter(key: Uint8Array): string {
-  return `${overlayKey(key)}\0`;
+function isUsable(span: CountedSpan, { from, to }: NameBounds, expiredBy: number): boolean {
+  return isEmptySpan(span) || (span.isExact && span.from >= from && span.to <= to && span.expiresAtMin > expiredBy);
 }

@@ -9,11 +9,9 @@
  * scan may have missed, and then updated by every write. A state that replaces the group's gets a new index.
  */
 import { lowest } from '../binary-search.ts';
+import type { NameBounds } from './overlay.ts';
 
-/** The keys with from <= key < to, as overlay keys. */
-export interface NameRange {
-  readonly from: string;
-  readonly to: string;
+export interface NameRange extends NameBounds {
   readonly reverse: boolean;
 }
 
@@ -49,6 +47,8 @@ const spanHeapBytes = 192;
 const nameHeapBytes = 32;
 /** Once the budget is used up, a load evicts a span that may be as useful, so loads become rare. */
 const missesPerLoad = { withRoom: 2, whenFull: 64 } as const;
+/** Only a region that was missed shortly before is loaded. Listings all over a large store would gain nothing. */
+const missedRegionsMax = 64;
 
 const none: FirstKey = { type: 'none' };
 
@@ -59,6 +59,8 @@ export class KeyIndex {
   readonly #spans: Span[] = [];
   /** During a load: whether each key that its scan may show out of date exists now. */
   #changed: Map<string, boolean> | undefined;
+  /** Oldest first. */
+  readonly #missedRegions: string[] = [];
   #misses = 0;
   #closed = false;
 
@@ -111,11 +113,14 @@ export class KeyIndex {
     else this.#budget.resize(span, exists ? bytesOf(name) : -bytesOf(name));
   }
 
-  /** Counts a read that met a gap, and returns whether to call `load` for it, in this turn. */
-  missed(): boolean {
+  /** Counts a read that met a gap, and returns whether to call `load` in this turn. Nearby keys share a `region`. */
+  missed(region: string): boolean {
     if (this.#changed !== undefined || this.#budget.bytesMax === 0) return false;
     this.#misses += 1;
-    return this.#misses >= (this.#budget.isFull ? missesPerLoad.whenFull : missesPerLoad.withRoom);
+    const missesMin = this.#budget.isFull ? missesPerLoad.whenFull : missesPerLoad.withRoom;
+    if (this.#missedRegions.includes(region)) return this.#misses >= missesMin;
+    if (this.#missedRegions.push(region) > missedRegionsMax) this.#missedRegions.shift();
+    return false;
   }
 
   /**
@@ -160,7 +165,7 @@ interface Budgeted {
   bytes: number;
 }
 
-/** The memory that the indexes of all groups share, or their counts. The span that was loaded first is evicted first. */
+/** The memory that the indexes of all groups share. The span that was loaded first is evicted first. */
 export class KeyIndexBudget {
   /** 0 disables the indexes. */
   readonly bytesMax: number;

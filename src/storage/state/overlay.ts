@@ -10,6 +10,12 @@ export interface Staged<Record> {
   readonly record: Record | undefined;
 }
 
+/** The keys with from <= key < to, as overlay keys. */
+export interface NameBounds {
+  readonly from: string;
+  readonly to: string;
+}
+
 /** Latin-1 has one character per byte, so different keys give different strings. */
 export function overlayKey(key: Uint8Array): string {
   return asBuffer(key).toString('latin1');

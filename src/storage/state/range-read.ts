@@ -5,7 +5,13 @@
 import { viewOf } from '../../base/bytes.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
-import { isExpired, type ExpiringKey, type KeyValue, type ValueRecord } from '../../core/kv/types.ts';
+import {
+  isExpired,
+  type ExpiringKey,
+  type KeyValue,
+  type RecordHeader,
+  type ValueRecord,
+} from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
 import type { DatabaseReader, DatabaseRecord, ScanRange } from '../database.ts';
@@ -22,10 +28,13 @@ export interface RangeSource {
   readonly area: Area;
   /** Captured at the same time, in any order, with each key at most once. */
   readonly staged: Iterable<StagedValue>;
+  /** The header that a stored key had at that time. With it, the scan reads no values. */
+  readonly headerOf?: (key: Buffer) => RecordHeader;
 }
 
 /** `page` may already hold the values before `range`. */
 export async function readRange(source: RangeSource, range: ValueRange, page = new Page(range)): Promise<ValuePage> {
+  const { headerOf } = source;
   const staged = stagedWithin(source.staged, range);
   let next = 0;
   // Usually enough for the page. Reading further ahead would be wasted work.
@@ -33,7 +42,9 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
   // Stored records are larger than what the page counts of them.
   const size =
     range.isBulk === true ? { atOnce, bulkBytes: Math.ceil(1.25 * range.bytesMax), isListing: false } : { atOnce };
-  const chunks = range.folding === undefined ? storedWithin(source, range, size) : skipFolders(source, range, page);
+  const omits = headerOf && { keysOnly: true, omittedBytes: () => page.unusedBytes };
+  const chunks =
+    range.folding === undefined ? storedWithin(source, range, { ...size, ...omits }) : skipFolders(source, range, page);
   let last: Buffer | undefined;
   for await (const chunk of chunks) {
     for (const [storedKey, value] of chunk) {
@@ -48,8 +59,11 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
         if (order === 0) isShadowed = true;
         if (!page.add(key, record)) return page.partial();
       }
-      if (!isShadowed && !page.add(stored, decodeValue(storedKey, value))) return page.partial();
-      if (isShadowed && !page.charge(value.length)) return page.partial(stored);
+      if (isShadowed) {
+        if (!page.charge(value.length)) return page.partial(stored);
+      } else if (headerOf !== undefined) {
+        if (!page.addHeader(stored, headerOf(stored))) return page.partial();
+      } else if (!page.add(stored, decodeValue(storedKey, value))) return page.partial();
       last = stored;
     }
     if (last !== undefined && range.isLate?.() === true) return page.partial(last);
@@ -64,10 +78,10 @@ export async function readRange(source: RangeSource, range: ValueRange, page = n
 function storedWithin(
   source: RangeSource,
   range: ValueRange,
-  size: Pick<ScanRange, 'atOnce' | 'limit' | 'bulkBytes' | 'isListing'>,
+  size: Omit<ScanRange, 'from' | 'to'>,
 ): AsyncIterable<readonly DatabaseRecord[]> {
   const [from, to] = scanEnds(source, range);
-  return source.database.scanChunks({ from, to, reverse: range.reverse, isListing: true, ...size });
+  return source.database.scanChunks({ from, to, reverse: range.reverse, isListing: true, hasTextKeys: true, ...size });
 }
 
 /**
@@ -125,8 +139,8 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
 
 /** Each folder can cost a seek, so this bounds the duration of one read. */
 const pageFoldersMax = 100;
-/** Bounds the values that one read loads but does not return: those of listed, expired and just overwritten keys. */
-const unusedBytesMax = 4 * 1024 * 1024;
+/** Bounds the values that one read passes but does not return: those of listed, expired and just overwritten keys. */
+const unusedBytesMaxDefault = 4 * 1024 * 1024;
 
 export class Page {
   /** The folder of the last value, whose other keys are left out. */
@@ -136,6 +150,7 @@ export class Page {
   /** Receives the whole record of each value that the page takes. */
   onValue: ((key: Buffer, record: ValueRecord) => void) | undefined;
   readonly #range: ValueRange;
+  readonly #unusedBytesMax: number;
   readonly #values: KeyValue[] = [];
   readonly #expired: ExpiringKey[] = [];
   #bytes = 0;
@@ -143,29 +158,39 @@ export class Page {
   #unusedBytes = 0;
   #last: Buffer | undefined;
 
-  constructor(range: ValueRange) {
+  constructor(range: ValueRange, unusedBytesMax = unusedBytesMaxDefault) {
     this.#range = range;
+    this.#unusedBytesMax = unusedBytesMax;
+  }
+
+  get unusedBytes(): number {
+    return this.#unusedBytes;
+  }
+
+  /** Like `add`, for a page without values. */
+  addHeader(key: Buffer, { valueBytes, revision, incarnation, expiresAt }: RecordHeader): boolean {
+    return this.add(key, { value: noBytes, contentType: '', revision, incarnation, expiresAt }, valueBytes);
   }
 
   /** Returns false, without adding the record, if the page is full. The first value always fits. */
-  add(key: Buffer, record: ValueRecord | undefined): boolean {
+  add(key: Buffer, record: ValueRecord | undefined, valueBytes = record?.value.length ?? 0): boolean {
     if (record === undefined) return true;
     if (isInFolder(key, this.folder)) {
       this.skipped += 1;
-      this.charge(record.value.length);
+      this.charge(valueBytes);
       return true;
     }
-    if (this.#unusedBytes > unusedBytesMax) return false;
+    if (this.#unusedBytes > this.#unusedBytesMax) return false;
     if ((this.#expired.at(-1)?.expiresAt ?? 0) > (this.#range.endsAtExpiryAfter ?? Infinity)) return false;
     const { hashMax } = this.#range;
     if (hashMax !== undefined && keyHash(key) > hashMax) {
-      this.charge(key.length + record.value.length);
+      this.charge(key.length + valueBytes);
       this.#last = key;
       return true;
     }
     const taken = isExpired(record, this.#range.expiredBy)
-      ? this.#addExpired(key, record)
-      : this.#addValue(key, record);
+      ? this.#addExpired(key, record, valueBytes)
+      : this.#addValue(key, record, valueBytes);
     if (taken) this.#last = key;
     return taken;
   }
@@ -173,26 +198,26 @@ export class Page {
   /** Counts a value that was read and is not returned. Returns whether the page may read on. */
   charge(bytes: number): boolean {
     this.#unusedBytes += bytes;
-    return this.#unusedBytes <= unusedBytesMax;
+    return this.#unusedBytes <= this.#unusedBytesMax;
   }
 
-  #addExpired(key: Buffer, { value, revision, incarnation, expiresAt }: ValueRecord): boolean {
+  #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord, valueBytes: number): boolean {
     if (this.#expired.length >= this.#range.expiredMax) return false;
     this.#expired.push({ key, revision, incarnation, expiresAt });
-    this.charge(value.length);
+    this.charge(valueBytes);
     return true;
   }
 
-  #addValue(key: Buffer, record: ValueRecord): boolean {
+  #addValue(key: Buffer, record: ValueRecord, valueBytes: number): boolean {
     const { limit, bytesMax, folding, sizesOnly = false } = this.#range;
     const folder = folderOf(key, folding);
     const keysOnly = this.#range.keysOnly || sizesOnly || folder !== undefined;
-    const bytes = key.length + (keysOnly ? 0 : record.value.length);
+    const bytes = key.length + (keysOnly ? 0 : valueBytes);
     if (this.#values.length > 0 && (this.#values.length >= limit || this.#bytes + bytes > bytesMax)) return false;
     if (folder !== undefined && ++this.#folders > pageFoldersMax) return false;
-    if (keysOnly) this.charge(record.value.length);
-    const listed = { key, record: keysOnly ? withoutValue(record, this.#range) : record };
-    this.#values.push(sizesOnly ? { ...listed, valueBytes: record.value.length } : listed);
+    if (keysOnly) this.charge(valueBytes);
+    const shown = keysOnly ? withoutValue(record, this.#range) : record;
+    this.#values.push(sizesOnly ? { key, record: shown, valueBytes } : { key, record: shown });
     this.onValue?.(key, record);
     this.#bytes += bytes;
     this.folder = folder;

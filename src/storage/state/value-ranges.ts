@@ -2,18 +2,21 @@
 import { afterFolder, afterKey, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import type { StateReader, ValueRecord } from '../../core/kv/types.ts';
 import type { ValuePage, ValueRange } from '../../core/ports/storage.ts';
-import type { DatabaseReader, StateDatabase } from '../database.ts';
+import type { StateDatabase } from '../database.ts';
 import { areaPrefixBytes, valueKey, valuesEnd, type Place } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
+import type { GroupKeys } from './group-keys.ts';
 import { afterAllNames, loadKeysMax, type KeyIndex, type NameRange, type StoredName } from './key-index.ts';
-import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
-import { Page, readRange, type StagedValue } from './range-read.ts';
+import { keyOfOverlay, type Overlay } from './overlay.ts';
+import { namesOf, stagedWithin } from './named-ranges.ts';
+import { Page, readRange } from './range-read.ts';
 
 /** A group's values as of this turn of the event loop. */
 export interface LiveValues extends Place {
   readonly database: StateDatabase;
   readonly overlay: Overlay<ValueRecord> | undefined;
   readonly index: KeyIndex;
+  readonly keys: GroupKeys;
   readonly reader: Pick<StateReader, 'get' | 'header'> & {
     cached(key: Uint8Array): ValueRecord | undefined;
     cachedHeader(key: Uint8Array): ValueRecord | undefined;
@@ -39,16 +42,18 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
   const { index, reader } = live;
   const page = new Page(range);
   if (range.isBulk === true) return scanRest(live, range, page, undefined);
-  // Only a listing with metadata shows content types.
   const needsValues = !range.keysOnly || range.markLeased === true;
-  // A long count keeps its own results, and would only evict the keys that listings need.
+  // A long count would only evict the keys that listings need.
   const mayLoad = range.countOnly !== true || range.limit <= loadKeysMax;
   let [gets, bytes] = [0, 0];
   for (let rest = range; !isEmptyRange(rest);) {
     const names = namesOf(rest);
     const first = index.first(names);
     if (first.type === 'none') break;
-    if (first.type === 'unknown') return scanRest(live, rest, page, mayLoad && index.missed() ? first.gap : undefined);
+    if (first.type === 'unknown') {
+      const region = live.keys.spans.spanOf(names.from).from;
+      return scanRest(live, rest, page, mayLoad && index.missed(region) ? first.gap : undefined);
+    }
     let last: Buffer | undefined;
     for (const name of index.runFrom(first.name, names, range.limit + 1)) {
       const key = keyOfOverlay(name);
@@ -79,57 +84,53 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
 
 /** The read waits for the load of `gap`, so that the load's errors are reported and a closing storage waits for it. */
 async function scanRest(
-  { database, partition, area, overlay, index }: LiveValues,
+  live: LiveValues,
   rest: ValueRange,
   page: Page,
   gap: NameRange | undefined,
 ): Promise<ValuePage> {
+  if (gap === undefined) return scan(live, rest, page);
+  const staged = new Map([...(live.overlay ?? [])].map(([name, { record }]) => [name, record !== undefined]));
+  const [read, load] = await Promise.allSettled([
+    scan(live, rest, page),
+    live.index.load(gap, staged, (range) => storedNames(live, range)),
+  ]);
+  if (read.status === 'rejected') throw read.reason;
+  if (load.status === 'rejected') throw load.reason;
+  return read.value;
+}
+
+async function scan(live: LiveValues, range: ValueRange, page: Page): Promise<ValuePage> {
+  const { database, partition, area, overlay, keys } = live;
+  // Only a listing with metadata shows content types, and only whole records may reach the value cache.
+  const needsRecords = range.markLeased === true || page.onValue !== undefined;
+  if ((range.keysOnly || range.sizesOnly) && !needsRecords && !range.folding) return keys.scans.read(range, page);
   // A single scan is a snapshot by itself.
-  const snapshot = rest.folding && database.snapshot();
+  const snapshot = range.folding && database.snapshot();
   try {
-    const source = { database: snapshot ?? database, partition, area, staged: stagedWithin(overlay, namesOf(rest)) };
-    if (gap === undefined) return await readRange(source, rest, page);
-    const staged = new Map([...(overlay ?? [])].map(([name, { record }]) => [name, record !== undefined]));
-    const [read, load] = await Promise.allSettled([
-      readRange(source, rest, page),
-      index.load(gap, staged, (range) => storedNames(database, source, range)),
-    ]);
-    if (read.status === 'rejected') throw read.reason;
-    if (load.status === 'rejected') throw load.reason;
-    return read.value;
+    const source = { database: snapshot ?? database, partition, area, staged: stagedWithin(overlay, namesOf(range)) };
+    return await readRange(source, range, page);
   } finally {
     await snapshot?.close();
   }
 }
 
-/** Compares the names first, because under heavy writes the overlay is far larger than a page. */
-function stagedWithin(overlay: Overlay<ValueRecord> | undefined, { from, to }: NameRange): StagedValue[] {
-  const within: StagedValue[] = [];
-  overlay?.forEach(({ record }, name) => {
-    if (name >= from && name < to) within.push([keyOfOverlay(name), record]);
-  });
-  return within;
-}
-
 async function* storedNames(
-  database: DatabaseReader,
-  { partition, area }: Place,
+  { database, partition, area, keys }: LiveValues,
   { from, to, reverse }: NameRange,
 ): AsyncGenerator<readonly StoredName[]> {
   const keyOf = (name: string): Buffer => valueKey(partition, area, keyOfOverlay(name));
   const end = to === afterAllNames ? valuesEnd(partition, area) : keyOf(to);
+  const keysOnly = keys.scans.maySkipValues({ from, to, reverse }, loadKeysMax);
   // A scan includes its upper bound, but a range does not.
-  const range = { from: keyOf(from), to: end, reverse, limit: loadKeysMax + 1, isListing: true };
+  const limit = loadKeysMax + 1;
+  const range = { from: keyOf(from), to: end, reverse, limit, atOnce: limit, keysOnly, hasTextKeys: true };
   for await (const chunk of database.scanChunks(range)) {
     yield chunk
       .map(([key, value]): StoredName => [
         key.toString('latin1', areaPrefixBytes),
-        decodeValue(key, value).value.length,
+        keysOnly ? 0 : decodeValue(key, value).value.length,
       ])
       .filter(([name]) => name < to);
   }
-}
-
-function namesOf({ from, to, reverse }: ValueRange): NameRange {
-  return { from: overlayKey(from), to: to === undefined ? afterAllNames : overlayKey(to), reverse };
 }

@@ -1,11 +1,12 @@
 /** Counts on whole nodes. */
+import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { CountOutcome } from '../../../src/server/service/scan/count.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
-import { put } from '../../core/kv/partition.ts';
+import { del, put } from '../../core/kv/partition.ts';
 import { numbered as numberedKeys, SplitWorld } from './split-world.ts';
 import { Client, increments } from './transaction-world.ts';
 import { Nodes, type NodesOptions } from './world.ts';
@@ -48,11 +49,17 @@ async function start(settings: NodesOptions['settings'] = {}) {
   return { nodes, client, write, count, countInParts, observe };
 }
 
+/** Without spans, every count reads its keys. */
+const uncached = { valueCacheBytes: 0 };
+
 const sum = (numbers: readonly number[]): number => numbers.reduce((one, other) => one + other, 0);
 
 describe('a count', () => {
   test('takes bounded steps, in which the leaders send no keys', async () => {
-    const { write, count, observe } = await start({ limits: { scanPieceKeysMax: 10, scanPiecesAtOnce: 4 } });
+    const { write, count, observe } = await start({
+      storage: uncached,
+      limits: { scanPieceKeysMax: 10, scanPiecesAtOnce: 4 },
+    });
     await write([...numbered('k/', 300), ...numbered('j', 5), ...numbered('k0', 5)]);
     const pages = observe();
     expect(await count('k/')).toEqual({ type: 'counted', count: 300, cursor: undefined });
@@ -61,7 +68,7 @@ describe('a count', () => {
   });
 
   test('reads the first few steps of all partitions together', async () => {
-    const { client, write, count } = await start({ limits: { scanPieceKeysMax: 20 } });
+    const { client, write, count } = await start({ storage: uncached, limits: { scanPieceKeysMax: 20 } });
     await write(numbered('k/', 300));
     const rounds = vi.spyOn(client.node.servicePorts()!.backend, 'readShared');
     expect(await count('k/')).toMatchObject({ count: 300 });
@@ -78,7 +85,7 @@ describe('a count', () => {
 
   test('omits expired keys, and continues among many of them', async () => {
     const state = { sweepItemsMax: 2, sweepItemsUnhurried: 1, sweepPercent: 1 };
-    const { nodes, write, countInParts } = await start({ state });
+    const { nodes, write, countInParts } = await start({ state, storage: uncached, limits: { scanPieceKeysMax: 2 } });
     await write([...numbered('k/', 20), ...numbered('k/1x', 400, { ttlMs: 2000 })]);
     await nodes.run(2100);
     const parts = await countInParts('k/', 150);
@@ -142,4 +149,73 @@ test('repeated counts equal a scan through expiry, locks, a snapshot and a split
   await expect(world.count(undefined, 500)).rejects.toThrow('conflict');
   release();
   await expectKeys(693);
+});
+
+test.each([1, 2])('counts of any range equal a model through writes and faults (seed %i)', async (seed) => {
+  const raft = { logKeepEntries: 4, logKeepBytes: 1024, compactEntriesMin: 4 };
+  const storage = { headerCacheBytes: 1 << 20, valueCacheBytes: 1 << 17 };
+  const world = await SplitWorld.start({ names: ['n1', 'n2', 'n3'], settings: { raft, storage } });
+  const { nodes, client } = world;
+  const names = numberedKeys('k/', 3000);
+  const positions = fc.sample(fc.noBias(fc.nat(names.length - 1)), { seed, numRuns: 1000 });
+  const model = new Set<string>();
+  const some = (count: number): string[] => names.slice(positions.pop()).slice(0, count);
+  const insert = async (keys: string[]): Promise<void> => {
+    await world.fill(keys);
+    for (const key of keys) model.add(key);
+  };
+  const expectModel = async (after: string): Promise<void> => {
+    const ranges = [3000, 900, 20].map(some).map((keys) => [keys[0]!, `${keys.at(-1)}/`] as const);
+    for (const [from, to] of [...ranges, ['k/', 'k0'] as const]) {
+      const request = {
+        range: { from: Buffer.from(from), to: Buffer.from(to) },
+        cursor: undefined,
+        mayBeAbandoned: () => false,
+      };
+      const count = [...model].filter((key) => key >= from && key < to).length;
+      expect(await client.done(client.kv.count(request, clientContext(5000))), after).toMatchObject({ count });
+    }
+  };
+  const events = {
+    async expiry() {
+      const keys = some(300);
+      await world.batch(keys.map((key) => put(key, 'v', { ttlMs: 1500 })));
+      await nodes.run(1501);
+      for (const key of keys) model.delete(key);
+    },
+    async transaction() {
+      const keys = some(20);
+      await client.done(client.txn({ then: keys.map((key) => (model.has(key) ? del(key) : put(key, 'v'))) }));
+      for (const key of keys) if (!model.delete(key)) model.add(key);
+    },
+    async restart() {
+      await nodes.restart('n3');
+      await insert(some(50));
+      await nodes.lead('n3');
+    },
+    async snapshot() {
+      await nodes.lead('n1');
+      const { lastIndex } = nodes.replica('n2').status();
+      nodes.node('n2').kill();
+      await nodes.run(3000);
+      for (const key of some(40)) await insert([`${key}.`]);
+      await nodes.until(() => nodes.replica('n1').status().firstIndex > lastIndex + 1, 120_000);
+      await nodes.restart('n2');
+      await nodes.until(() => nodes.replica('n2').status().appliedIndex >= nodes.replica('n1').status().appliedIndex);
+      await nodes.lead('n2');
+    },
+    split: () => world.split(),
+  };
+  for (let round = 0; round < 2; round += 1) {
+    for (const [name, event] of Object.entries(events)) {
+      await insert(some(900));
+      await event();
+      await expectModel(name);
+      const deleted = some(200);
+      await world.batch(deleted.map((key) => del(key)));
+      for (const key of deleted) model.delete(key);
+      await nodes.run(2500);
+      await expectModel(`${name} and the background passes`);
+    }
+  }
 });

@@ -47,7 +47,17 @@ export interface NodesOptions {
   readonly distanceMs?: (from: NodeId, to: NodeId) => number;
   readonly settings?: {
     readonly [
-      Part in 'raft' | 'state' | 'snapshots' | 'placement' | 'scrub' | 'limits' | 'auth' | 'watch' | 'transport'
+      Part in
+        | 'raft'
+        | 'state'
+        | 'snapshots'
+        | 'placement'
+        | 'scrub'
+        | 'limits'
+        | 'auth'
+        | 'watch'
+        | 'transport'
+        | 'storage'
     ]?: Partial<Config[Part]>;
   };
 }
@@ -111,7 +121,7 @@ export class Nodes {
       http: listener,
       peer: listener,
       bootstrap,
-      storage: { ...defaults.storage, ...caches },
+      storage: { ...defaults.storage, ...caches, ...settings.storage },
       raft: { ...defaults.raft, ...settings.raft },
       limits: { ...defaults.limits, ...settings.limits },
       transport: { ...defaults.transport, ...settings.transport },

@@ -29,7 +29,7 @@ test('a bulk scan takes its records in one read, within its size', async () => {
     for await (const chunk of database.scanChunks(range)) sizes.push(chunk.length);
     return sizes;
   };
-  expect(await reads()).toHaveLength(16);
+  expect(await reads()).toEqual([256, 256, 256, 232]);
   expect(await reads(2_000_000)).toEqual([1000]);
   expect(await reads(300_000)).toHaveLength(4);
 });

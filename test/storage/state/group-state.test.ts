@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../src/storage/database.ts';
 import { GroupState } from '../../../src/storage/state/group-state.ts';
+import { CountsBudget } from '../../../src/storage/state/counts-budget.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { emptyGroup } from '../../../src/storage/recovery.ts';
 import { StatePrefetcher } from '../../../src/storage/state/prefetcher.ts';
@@ -22,7 +23,8 @@ test.each([
     headers: new HeaderCache(0, [1, 2]),
     values: new ValueCache(0),
     keys: new KeyIndexBudget(0),
-    counts: new KeyIndexBudget(0),
+    counts: new CountsBudget(0),
+    upkeep: { insertedKeys: 0, requestDividing: () => undefined },
     prefetcher: new StatePrefetcher(undefined, () => undefined),
     stateHeaders: new StateHeaders(new Map()),
   };

@@ -1,6 +1,7 @@
 /** The header cache is warmed after a start, during writes, and then returns current headers without a read. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { valueKey } from '../../../src/storage/format/keys.ts';
+import { GroupKeys } from '../../../src/storage/state/group-keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import {
   append,
@@ -63,10 +64,10 @@ async function restarted(pauses: PausesByHand): Promise<MemoryStorage> {
 }
 
 /** The cached revisions of all names, read while the database is emptied. */
-function known(storage: MemoryStorage): (number | undefined)[] {
+function known(storage: MemoryStorage, asked = names): (number | undefined)[] {
   const kept = new Map(storage.records.state);
   storage.records.state.clear();
-  const revisions = names.map((name) => storage.state(p1).header(bytes(name))?.revision);
+  const revisions = asked.map((name) => storage.state(p1).header(bytes(name))?.revision);
   for (const [key, value] of kept) storage.records.state.set(key, value);
   return revisions;
 }
@@ -133,7 +134,7 @@ test('a corrupt record ends the scan, and is reported to the reader that needs i
   stored[stored.length - 6] = 1;
   while (await pauses.end()) continue;
   expect(() => storage.state(p1).header(bytes('key 4'))).toThrow('value of key "key 4" is corrupt');
-  expect(known(storage)).toEqual(names.map((_, number) => (number < 4 ? 1 : undefined)));
+  expect(storage.state(p1).header(bytes('key 9'))?.revision).toBe(1);
   await storage.close();
 });
 
@@ -161,5 +162,77 @@ test('if not all headers fit, the cached ones are correct', async () => {
   const state = storage.state(p1);
   expect(many.map((name) => present(state.header(bytes(name))).revision)).toEqual(many.map((_, number) => number + 1));
   expect(state.header(bytes('other'))).toBeUndefined();
+  await storage.close();
+});
+
+const numbered = (count: number): string[] => Array.from({ length: count }, (_, number) => `name ${number}`);
+
+/** A new storage with these keys. By default, its cache holds about 570. */
+async function written(pauses: PausesByHand, keys: string[], headerCacheBytes = 16 * 1024): Promise<MemoryStorage> {
+  const storage = await openMemoryStorage({
+    automatic: true,
+    after: pauses.after,
+    config: { ...config, headerCacheBytes },
+  });
+  await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 9, 1) }));
+  storage.stageState(
+    p1,
+    keys.map((name) => put(name, 'old')),
+    machineState(1),
+  );
+  await settled(storage);
+  return storage;
+}
+
+test('a cache that has overflowed is filled again once the keys fit', async () => {
+  const pauses = new PausesByHand();
+  const many = numbered(2000);
+  const storage = await written(pauses, many);
+  while (await pauses.end()) continue;
+  storage.stageState(
+    p1,
+    many.slice(400).map((name) => del(name)),
+    machineState(2),
+  );
+  await settled(storage);
+  while (await pauses.end()) continue;
+  expect(new Set(known(storage, many.slice(0, 400)))).toEqual(new Set([1]));
+  await storage.close();
+});
+
+test('the headers of a replaced state make room for those of its successor', async () => {
+  const many = numbered(450);
+  const source = await openMemoryStorage({ automatic: true, config });
+  await append(source, logWrite(p1, { hardState: hardState(2), entries: entries(1, 12, 2) }));
+  const counts = { keys: many.length, bytes: many.join('').length + many.length };
+  source.stageState(
+    p1,
+    many.map((name) => put(name, 'v', 5)),
+    { ...machineState(12, 2), ...counts },
+  );
+  await settled(source);
+  const transfer = await transferFrom(source, p1);
+  const pauses = new PausesByHand();
+  const storage = await written(pauses, many);
+  await stage(storage, p1, transfer);
+  await append(storage, installOf(p1, transfer));
+  await settled(storage);
+  while (await pauses.end()) continue;
+  expect(new Set(known(storage, many))).toEqual(new Set([5]));
+  await storage.close();
+});
+
+test('spans are divided only after a bulk load, and then no timer remains', async () => {
+  const divide = vi.spyOn(GroupKeys.prototype, 'divide');
+  onTestFinished(() => divide.mockRestore());
+  const pauses = new PausesByHand();
+  const storage = await written(pauses, numbered(2048), 1 << 20);
+  await pauses.end();
+  expect(divide).not.toHaveBeenCalled();
+  while (await pauses.end()) continue;
+  expect((divide.mock.contexts[0] as GroupKeys).spans.all.map(({ keys }) => keys)).toEqual([
+    ...Array<number>(6).fill(256),
+    512,
+  ]);
   await storage.close();
 });

@@ -126,9 +126,9 @@ test('under eviction and growth, a hit is the last put and an absent key was nev
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(1000);
 });
 
-test('a key evicted before the table grew is not learnt, because it may have been written', () => {
+test('a key evicted before the table grew does not count as absent', () => {
   const cache = cacheOf(64);
-  const group = cache.newGroup(false);
+  const group = cache.newGroup(true);
   const hash = new KeyedHash(secret);
   // With 16 buckets, all these keys select the same two.
   const crowded = Array.from({ length: 10_000 }, (_, number) => bytes(`key ${number}`)).filter((key) => {
@@ -140,7 +140,6 @@ test('a key evicted before the table grew is not learnt, because it may have bee
   expect(gone.length).toBeGreaterThan(0);
   crowd(cache, group, 500);
   for (const key of gone) {
-    expect(cache.learn(group, key, header(1))).toBe(true);
     expect(cache.get(group, key)).toBeUndefined();
   }
 });
@@ -159,14 +158,15 @@ test('learning during writes never returns a stale header and never evicts', () 
     const group = cache.newGroup(false);
     const model = new Map<number, CachedHeader>();
     const key = (name: number): Buffer => bytes(`key ${name}`);
-    // Every second key was stored earlier. The scan inserts those one at a time, between writes.
+    // Every second key was stored earlier. The scan inserts their current headers one at a time, between writes.
     let hadRoom = true;
     for (const [turn, { name, known }] of all.entries()) {
       cache.put(group, key(name), known);
       model.set(name, known);
       if (turn > 75 || !hadRoom) continue;
-      const others = [...model.keys()].filter((one) => cache.get(group, key(one)) !== undefined);
-      hadRoom = cache.learn(group, key(2 * turn), header(1));
+      const others = [...model.keys()].filter((one) => typeof cache.get(group, key(one)) === 'object');
+      const current = model.get(2 * turn) ?? header(1);
+      if (current !== 'absent') hadRoom = cache.learn(group, key(2 * turn), current);
       if (model.has(2 * turn)) seen.newer += 1;
       else if (hadRoom) model.set(2 * turn, header(1));
       seen[hadRoom ? 'learnt' : 'refused'] += 1;
@@ -224,4 +224,18 @@ test('rewriting one key evicts nothing', () => {
   cache.put(group, bytes('other'), header(1));
   for (let i = 1; i < 1000; i += 1) cache.put(group, bytes('hot'), header(i));
   expect(cache.get(group, bytes('other'))).toEqual(header(1));
+});
+
+test.each([true, false])('short-lived and missing names evict no live key (complete: %s)', (isComplete) => {
+  const cache = cacheOf(256);
+  const group = cache.newGroup(isComplete);
+  crowd(cache, group, 3000);
+  for (let i = 0; i < 50_000; i += 1) {
+    cache.put(group, bytes(`job-${i}`), header(1));
+    cache.put(group, bytes(`job-${i - 200}`), 'absent');
+    cache.put(group, bytes(`missing-${i}`), 'absent');
+  }
+  for (let i = 0; i < 3000; i += 1) expect(revisionOf(cache.get(group, bytes(`other-${i}`)))).toBe(i + 1);
+  expect(cache.get(group, bytes('new'))).toBe(isComplete ? 'absent' : undefined);
+  expect(cache.keysIfOverflowed).toBeUndefined();
 });

@@ -5,6 +5,7 @@ import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import type { StateDatabase } from '../../../src/storage/database.ts';
 import type { Area } from '../../../src/storage/format/keys.ts';
 import { MemoryDatabase } from '../../../src/testing/sim/memory-storage.ts';
+import { CountsBudget } from '../../../src/storage/state/counts-budget.ts';
 import { GroupValues, type StagedValues, type ValueWrite } from '../../../src/storage/state/group-values.ts';
 import { HeaderCache } from '../../../src/storage/state/header-cache.ts';
 import { KeyIndexBudget } from '../../../src/storage/state/key-index.ts';
@@ -36,23 +37,42 @@ export class Group {
   readonly scanned = vi.spyOn(this.database, 'scanChunks');
   readonly snapshots = vi.spyOn(this.database, 'snapshot');
   readonly budget: KeyIndexBudget;
-  readonly countsBudget: KeyIndexBudget;
+  readonly headers: HeaderCache;
+  readonly upkeep = { insertedKeys: 0, requestDividing: () => void (this.isCoarse = true) };
+  isCoarse = false;
+  /** What the scans of the database have returned. */
+  readonly fetched = { keys: 0, values: 0 };
   readonly values: GroupValues;
   #area: Area = 0;
   #staged: StagedValues[] = [];
   #ordinal = 0;
 
-  constructor({ indexBytes = 1 << 20, countBytes = 1 << 20, headerBytes = 1 << 16, valueBytes = 0 } = {}) {
+  constructor({
+    isEmpty = true,
+    indexBytes = 1 << 20,
+    countBytes = 1 << 20,
+    headerBytes = 1 << 16,
+    valueBytes = 0,
+  } = {}) {
     this.budget = new KeyIndexBudget(indexBytes);
-    this.countsBudget = new KeyIndexBudget(countBytes);
+    this.headers = new HeaderCache(headerBytes, [1, 2]);
     const caches = {
-      headers: new HeaderCache(headerBytes, [1, 2]),
+      headers: this.headers,
       values: new ValueCache(valueBytes),
       keys: this.budget,
-      counts: this.countsBudget,
+      counts: new CountsBudget(countBytes),
+      upkeep: this.upkeep,
       prefetcher,
     };
-    this.values = new GroupValues(this.database, { partition: p1, area: 0 }, caches, true);
+    this.values = new GroupValues(this.database, { partition: p1, area: 0 }, caches, isEmpty);
+    const { database, fetched } = this;
+    this.scanned.mockImplementation(async function* (range) {
+      for await (const chunk of MemoryDatabase.prototype.scanChunks.call(database, range)) {
+        fetched.keys += chunk.length;
+        if (range.keysOnly !== true) fetched.values += chunk.length;
+        yield range.keysOnly === true ? chunk.map(([key]) => [key, Buffer.alloc(0)] as const) : chunk;
+      }
+    });
   }
 
   put(keys: readonly string[], { value = 'v', expiresAt = 0 } = {}): void {
@@ -82,7 +102,8 @@ export class Group {
       headers: new HeaderCache(0, [1, 2]),
       values: new ValueCache(0),
       keys: new KeyIndexBudget(0),
-      counts: new KeyIndexBudget(0),
+      counts: new CountsBudget(0),
+      upkeep: this.upkeep,
       prefetcher,
     };
     const other = new GroupValues(this.database, { partition: p1, area }, caches, false);
@@ -97,6 +118,11 @@ export class Group {
     await batch.write();
     this.values.install(area);
     [this.#area, this.#staged] = [area, []];
+  }
+
+  /** Runs a background pass without pauses. */
+  pass(name: 'warm' | 'divide'): Promise<void> {
+    return this.values.keys[name](() => Promise.resolve(256));
   }
 
   read(range: Partial<ValueRange> = {}): Promise<ValuePage> {

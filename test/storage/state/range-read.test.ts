@@ -82,7 +82,7 @@ describe('a range', () => {
   test('that is only counted ends once it has read a few large values', async () => {
     const large = ['1', '2', '3', '4'].map((key) => put(key, 'v'.repeat(3 << 20)));
     storage.stageState(p1, large, stateOf({}, 3));
-    const range = { ...all, keysOnly: true, countOnly: true };
+    const range = { ...all, from: bytes('0'), keysOnly: true, countOnly: true };
     expect((await storage.values(p1, range)).moreAfter).toEqual(bytes('2'));
   });
 

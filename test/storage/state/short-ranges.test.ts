@@ -67,17 +67,19 @@ test.each(['staged', 'durable'])('lease marks are those of the start of the read
   expect([await during, await marked()]).toEqual([['b/3'], ['b/4']]);
 });
 
-test('a read opens one iterator, in the step that captures the staged values, and no snapshot', async () => {
+test('a read opens one iterator, in the step that captures the staged values, and closes its snapshot', async () => {
   const [iterators, snapshots] = (['iterator', 'snapshot'] as const).map((name) =>
     vi.spyOn(ClassicLevel.prototype, name),
   );
   storage.stageState(p1, [put('b/3', 'v', 2)], machineState(2));
   const listing = list();
   expect(iterators).toHaveBeenCalledTimes(1);
+  expect(snapshots).toHaveBeenCalledTimes(1);
+  const closed = vi.spyOn(snapshots!.mock.results[0]!.value, 'close');
   storage.stageState(p1, [del('b/1 <one>'), del('b/3'), put('b/4', 'v', 3)], machineState(3));
   await settled(storage);
   expect(await listing).toEqual([...listed, 'b/3']);
-  expect(snapshots).not.toHaveBeenCalled();
+  expect(closed).toHaveBeenCalled();
 });
 
 test('a read fails instead of omitting a key that corruption hides', async () => {

@@ -101,7 +101,7 @@ describe('round trips of scans and watches', () => {
       const request = { range: prefixQuery(Buffer.from(name)), cursor: undefined, mayBeAbandoned: () => false };
       return async () => expect(await kv.count(request, context)).toEqual({ type: 'counted', count: 1000 });
     });
-    expect(trips).toEqual({ one: [2, 2], twelve: [2, 1] });
+    expect(trips).toEqual({ one: [1, 1], twelve: [1, 1] });
   });
 
   it('the start of a watch of a key', async () => {
