@@ -1,7 +1,7 @@
 /** The header cache is warmed after a start, during writes, and then returns current headers without a read. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { valueKey } from '../../../src/storage/format/keys.ts';
-import { GroupKeys } from '../../../src/storage/state/group-keys.ts';
+import type { GroupState } from '../../../src/storage/state/group-state.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import {
   append,
@@ -223,16 +223,14 @@ test('the headers of a replaced state make room for those of its successor', asy
 });
 
 test('spans are divided only after a bulk load, and then no timer remains', async () => {
-  const divide = vi.spyOn(GroupKeys.prototype, 'divide');
-  onTestFinished(() => divide.mockRestore());
   const pauses = new PausesByHand();
   const storage = await written(pauses, numbered(2048), 1 << 20);
+  const { spans } = (storage.state(p1) as GroupState).keys;
+  // The first round ends without a page, and the second has yet to read one.
   await pauses.end();
-  expect(divide).not.toHaveBeenCalled();
+  await pauses.end();
+  expect(spans.all).toHaveLength(1);
   while (await pauses.end()) continue;
-  expect((divide.mock.contexts[0] as GroupKeys).spans.all.map(({ keys }) => keys)).toEqual([
-    ...Array<number>(6).fill(256),
-    512,
-  ]);
+  expect(spans.all.map(({ keys }) => keys)).toEqual([...Array<number>(6).fill(256), 512]);
   await storage.close();
 });
