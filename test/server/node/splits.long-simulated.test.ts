@@ -194,7 +194,9 @@ describe('across a split', () => {
   });
 
   test('a count in parts sees each key once, although its partition is split between them', async () => {
-    const world = await filled({ partitions: 2, settings: { limits: { scanPieceKeysMax: 3 } } });
+    // With spans, each partition would be counted in one step.
+    const settings = { limits: { scanPieceKeysMax: 3 }, storage: { valueCacheBytes: 0 } };
+    const world = await filled({ partitions: 2, settings });
     const cursors: string[] = [];
     let total = 0;
     for (let cursor: string | undefined = '0'; cursor !== undefined;) {
