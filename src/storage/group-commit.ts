@@ -16,7 +16,10 @@ import type {
   StateBarrier,
   StateView,
   StoredConfiguration,
+  LeaseRows,
   LeaseTableName,
+  RowPage,
+  RowRange,
   TimePosition,
   TimeRange,
   ValuePage,
@@ -272,6 +275,14 @@ export class GroupCommit implements OfflineStorage {
 
   leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]> {
     return this.#trackRead(this.#group(partition).state.leaseIndex(table, range));
+  }
+
+  leaseRows<Name extends LeaseTableName>(
+    partition: PartitionId,
+    table: Name,
+    range: RowRange,
+  ): Promise<RowPage<LeaseRows[Name]>> {
+    return this.#trackRead(this.#group(partition).state.leaseRows(table, range));
   }
 
   /** Tracks a read so that `close` waits for it, and reports the corruption that it finds. */

@@ -219,7 +219,26 @@ export interface TimePosition {
   readonly name: Uint8Array;
 }
 
-export type LeaseTableName = 'records' | 'attachments';
+/** The row of each lease table. */
+export interface LeaseRows {
+  readonly records: NonNullable<ReturnType<StateReader['lease']>>;
+  readonly attachments: NonNullable<ReturnType<StateReader['attachment']>>;
+}
+
+export type LeaseTableName = keyof LeaseRows;
+
+/** The first `limit` stored rows whose names are at least `from`. */
+export interface RowRange {
+  readonly from: Uint8Array;
+  readonly limit: number;
+}
+
+/** All rows from the start of a range up to `next`, in any order. One that was written during the read may be outdated. */
+export interface RowPage<Row> {
+  readonly rows: readonly { readonly name: Uint8Array; readonly row: Row }[];
+  /** Where the next page starts. Undefined at the end of the table. */
+  readonly next: Uint8Array | undefined;
+}
 
 export interface TimeRange {
   readonly after: TimePosition | undefined;
@@ -317,6 +336,12 @@ export interface Storage {
   rememberedResults(partition: PartitionId, range: TimeRange): Promise<readonly RememberedAt[]>;
   /** Like `expiringKeys`, for the rows of a lease table. The lease record's revision takes the place of the time. */
   leaseIndex(partition: PartitionId, table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]>;
+  /** Scans a lease table itself. Unlike a lookup of each row, that does not block the event loop on the disk. */
+  leaseRows<Name extends LeaseTableName>(
+    partition: PartitionId,
+    table: Name,
+    range: RowRange,
+  ): Promise<RowPage<LeaseRows[Name]>>;
   /**
    * Stages applied changes, which are read from memory until they are durable. `configuration` is set if the entry was
    * a configuration. `kept` is the entry's change record for watches, which is stored for as long as the entry.

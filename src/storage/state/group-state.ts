@@ -20,7 +20,10 @@ import { encodeLeaseId, type Attachment, type LeaseId, type LeaseRecord } from '
 import { TransactionTable } from '../../core/kv/transaction-table.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type {
+  LeaseRows,
   LeaseTableName,
+  RowPage,
+  RowRange,
   StoredConfiguration,
   TimePosition,
   TimeRange,
@@ -38,7 +41,7 @@ import { encodeRowWrite, GroupTables } from '../system-tables/group-tables.ts';
 import { idempotencyTable, sessionHorizonName, sessionHorizonTable } from '../system-tables/idempotency.ts';
 import { rangeRowName, rangeTable } from '../system-tables/range.ts';
 import { restoreRowName, restoreTable } from '../system-tables/restore.ts';
-import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from '../system-tables/leases.ts';
+import { attachmentTable, leaseCountName, leaseCountTable, leaseTable, leaseTables } from '../system-tables/leases.ts';
 import { rowWriteBytes, type RowWrite } from '../system-tables/system-table.ts';
 import { rowWriteOf } from '../system-tables/table-list.ts';
 import { loadTransactions } from '../system-tables/transactions.ts';
@@ -251,6 +254,10 @@ export class GroupState implements StateReader {
 
   leaseIndex(table: LeaseTableName, range: TimeRange): Promise<readonly TimePosition[]> {
     return table === 'records' ? this.#tables.byTime(leaseTable, range) : this.#tables.byTime(attachmentTable, range);
+  }
+
+  leaseRows<Name extends LeaseTableName>(table: Name, range: RowRange): Promise<RowPage<LeaseRows[Name]>> {
+    return this.#tables.byName(leaseTables[table], range);
   }
 
   /** See `ChangeRecordStore.get`. */

@@ -1,9 +1,10 @@
-import type { Scratch } from '../../base/bytes.ts';
-import type { TimePosition, TimeRange } from '../../core/ports/storage.ts';
+import { prefixEnd, successor, type Scratch } from '../../base/bytes.ts';
+import type { RowPage, RowRange, TimePosition, TimeRange } from '../../core/ports/storage.ts';
 import type { DatabaseBatch, StateDatabase } from '../database.ts';
-import { namedKey, timedKey, type Place } from '../format/keys.ts';
+import { namedKey, namedKeyBytes, timedKey, type Place } from '../format/keys.ts';
 import type { AreaCounts } from '../format/record-family.ts';
 import { putRecord } from '../format/sealing.ts';
+import { afterAllNames } from '../state/key-index.ts';
 import { keyOfOverlay, overlayKey, type Overlay, type Staged } from '../state/overlay.ts';
 import { readTimeOrder, type TimeOrder } from '../state/time-order.ts';
 import { RecentRows } from './recent-rows.ts';
@@ -21,6 +22,8 @@ export interface TableSnapshot<Row> {
   get(name: Uint8Array): Row | undefined;
   close(): Promise<void>;
 }
+
+const noName = Buffer.alloc(0);
 
 /** One group's rows in all system tables: the durable ones, overlaid with the staged ones. */
 export class GroupTables {
@@ -90,6 +93,30 @@ export class GroupTables {
         ),
     };
     return readTimeOrder(order, range);
+  }
+
+  async byName<Row>(table: SystemTable<Row>, { from, limit }: RowRange): Promise<RowPage<Row>> {
+    // Captured before the scan. A row that becomes durable during it leaves the overlay, but is not in the scan.
+    const staged = [...(this.#overlayOf(table) ?? [])];
+    const nameAt = namedKeyBytes(table.prefix, noName);
+    const range = {
+      from: namedKey(this.#place, table.prefix, from),
+      to: namedKey(this.#place, prefixEnd(table.prefix) as Buffer, noName),
+    };
+    const found = new Map<string, Row | undefined>();
+    let last: Buffer = noName;
+    for await (const chunk of this.#database.scanChunks({ limit, atOnce: limit, ...range })) {
+      for (const [key, value] of chunk) {
+        last = key.subarray(nameAt);
+        found.set(overlayKey(last), decodeRow(table, key, value));
+      }
+    }
+    const next = found.size < limit ? undefined : successor(last);
+    const firstName = overlayKey(from);
+    const endName = next === undefined ? afterAllNames : overlayKey(next);
+    for (const [name, { record }] of staged) if (name >= firstName && name < endName) found.set(name, record);
+    const rows = [...found].flatMap(([name, row]) => (row === undefined ? [] : { name: keyOfOverlay(name), row }));
+    return { rows, next };
   }
 
   /** A copy of the overlays. */

@@ -8,6 +8,7 @@ import {
   type Attachment,
   type LeaseRecord,
 } from '../../core/kv/leases.ts';
+import type { LeaseRows, LeaseTableName } from '../../core/ports/storage.ts';
 import type { SystemTable } from './system-table.ts';
 
 /** Leases and stubs, named by the encoded id. A renewal leaves the index unchanged. */
@@ -31,6 +32,11 @@ export const attachmentTable: SystemTable<Attachment> = {
   encode: ({ lease, recordRevision, revision }) =>
     writeLeaseId(new ByteWriter(), lease).u64(recordRevision).u64(revision).finish(),
   decode: (fields) => ({ lease: readLeaseId(fields), recordRevision: fields.u64(), revision: fields.u64() }),
+};
+
+export const leaseTables: { readonly [Name in LeaseTableName]: SystemTable<LeaseRows[Name]> } = {
+  records: leaseTable,
+  attachments: attachmentTable,
 };
 
 /** Has at most one row, a u32: the number of rows in `leaseTable`. */

@@ -109,6 +109,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     values: (partition, range) => storage.values(partition, range),
     rememberedResults: (partition, range) => storage.rememberedResults(partition, range),
     leaseIndex: (partition, table, range) => storage.leaseIndex(partition, table, range),
+    leaseRows: (partition, table, range) => storage.leaseRows(partition, table, range),
     appendLog: (write, onDurable) => storage.appendLog(write, onDurable),
     stageState: (partition, writes, machineState, configuration, kept) =>
       storage.stageState(partition, writes, machineState, configuration, kept),

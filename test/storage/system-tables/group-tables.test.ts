@@ -2,6 +2,7 @@
 import fs from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
+import type { RowPage } from '../../../src/core/ports/storage.ts';
 import { areaEnd, areaKey } from '../../../src/storage/format/keys.ts';
 import { nothingCounted } from '../../../src/storage/format/record-family.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
@@ -73,6 +74,26 @@ test('a replaced or deleted row takes its index entry with it, and shows its new
     stored.push(key.toString('hex', 5));
   }
   expect(stored).toEqual(['040061', '040063', '0401000000000000001e63', '0401000000000000002861']);
+});
+
+test.each([1, 2, 3, 9])('pages of %i rows show each row once, whether it is staged or durable', async (limit) => {
+  const { tables, stage } = await openTables();
+  await stage(1, ...['b', 'c', 'd', 'f'].map((name) => putRow(deadlines, bytes(name), 1)))();
+  const added = ['a', 'e', 'g'].map((name) => putRow(deadlines, bytes(name), 2));
+  const flush = stage(2, ...added, putRow(deadlines, bytes('d'), 3, 1), deleteRow(deadlines, bytes('c'), 1));
+  const readAll = async (): Promise<string[]> => {
+    const found: string[] = [];
+    for (let from: Uint8Array | undefined = bytes(''); from !== undefined;) {
+      const { rows, next }: RowPage<number> = await tables.byName(deadlines, { from, limit });
+      found.push(...rows.map(({ name, row }) => `${Buffer.from(name).toString()}${row}`));
+      from = next;
+    }
+    return found.sort();
+  };
+  const expected = ['a2', 'b1', 'd3', 'e2', 'f1', 'g2'];
+  expect(await readAll()).toEqual(expected);
+  const [during] = await Promise.all([readAll(), flush()]);
+  expect([during, await readAll()]).toEqual([expected, expected]);
 });
 
 test.each([false, true])('a scan of all values does not reach a table after them (reverse: %s)', async (reverse) => {

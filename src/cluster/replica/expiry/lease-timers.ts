@@ -8,11 +8,14 @@
 import { Usage } from '../../../base/quotas.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
-import type { StateWrite } from '../../../core/kv/types.ts';
+import { isExpired, type StateWrite } from '../../../core/kv/types.ts';
+import type { LeaseRows, LeaseTableName, RowPage, Storage } from '../../../core/ports/storage.ts';
 import type { ReplicaOptions, ReplicaOutcome } from '../options.ts';
-import { isAttached, KeyPage, recordAt, walk, type LeaseTables } from '../read/lease-reads.ts';
+import { isAttached, KeyPage, type LeaseTables } from '../read/lease-reads.ts';
 
-export interface LeaseTimersOptions extends LeaseTables, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
+export interface LeaseTimersOptions
+  extends Omit<LeaseTables, 'storage'>, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
+  readonly storage: Pick<Storage, 'leaseRows'>;
   /** The most batches of records that one tick hands to the node. */
   readonly limitFactor: number;
   /** Log time in ms. */
@@ -31,6 +34,7 @@ const auditIntervalMs = 30_000;
 /** After pruning, the pause is this many times as long as the run. */
 const pruneRestFactor = 50;
 const batchRecordsMax = 256;
+const pageRows = 256;
 
 interface Timer {
   record: LeaseRecord;
@@ -46,6 +50,8 @@ interface LeaderState {
   readonly timers: Map<string, Timer>;
   /** The timers by the owner of their record. */
   readonly owners: Usage;
+  /** While the records are loaded: the ids of those that entries have removed meanwhile. */
+  removed: Set<string> | undefined;
   /** No timer is due earlier. */
   nextAt: number;
   /** Undefined until the first tick with a record. */
@@ -94,6 +100,7 @@ export class LeaseTimers {
       since: undefined,
       timers: new Map(),
       owners: new Usage(),
+      removed: undefined,
       nextAt: Infinity,
       pruneAt: undefined,
     };
@@ -138,10 +145,22 @@ export class LeaseTimers {
   }
 
   async #load(leading: LeaderState): Promise<void> {
-    for await (const entry of walk(this.#options, 'records', { from: 1, through: Infinity })) {
+    const removed = (leading.removed = new Set());
+    for await (const { row } of this.#rowsOf('records')) {
       if (this.#leading !== leading) return;
-      const record = recordAt(this.#options.state, entry);
-      if (record !== undefined) this.#set(leading, record);
+      // A row that an entry has changed may be outdated, and `applied` has seen the newer one.
+      const name = formatLeaseId(row.id);
+      if (!leading.timers.has(name) && !removed.has(name)) this.#set(leading, row);
+    }
+    leading.removed = undefined;
+  }
+
+  async *#rowsOf<Name extends LeaseTableName>(table: Name): AsyncGenerator<RowPage<LeaseRows[Name]>['rows'][number]> {
+    const { storage, partition } = this.#options;
+    for (let from: Uint8Array | undefined = Buffer.alloc(0); from !== undefined;) {
+      const page: RowPage<LeaseRows[Name]> = await storage.leaseRows(partition, table, { from, limit: pageRows });
+      yield* page.rows;
+      from = page.next;
     }
   }
 
@@ -156,7 +175,8 @@ export class LeaseTimers {
     this.#schedule(leading, timer);
   }
 
-  #remove({ timers, owners }: LeaderState, name: string): void {
+  #remove({ timers, owners, removed }: LeaderState, name: string): void {
+    removed?.add(name);
     const timer = timers.get(name);
     if (timer !== undefined) owners.add(timer.record.owner, -1);
     timers.delete(name);
@@ -215,8 +235,10 @@ export class LeaseTimers {
       page = new KeyPage();
       await new Promise((resolve) => propose(body, resolve));
     };
-    for await (const { name } of walk(this.#options, 'attachments', { from: 0, through: Infinity })) {
+    for await (const { name, row } of this.#rowsOf('attachments')) {
       if (this.#leading !== leading) return;
+      const header = state.header(name);
+      if (header?.revision === row.revision && !isExpired(header, now())) continue;
       // A locked key would hold up its whole page, so it is left for the next round.
       const isObsolete = !isAttached(state, name, now()) && state.attachment(name) !== undefined;
       if (isObsolete && !state.transactions().isLocked(name)) page.add(name);

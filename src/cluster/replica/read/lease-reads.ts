@@ -46,7 +46,7 @@ export async function listRecords(
 }
 
 /** The current record of an index entry, unless that is obsolete. */
-export function recordAt(state: StateReader, { at, name }: TimePosition): LeaseRecord | undefined {
+function recordAt(state: StateReader, { at, name }: TimePosition): LeaseRecord | undefined {
   const record = state.lease(readLeaseId(new ByteReader(asBuffer(name))));
   return record?.revision === at ? record : undefined;
 }
@@ -122,7 +122,7 @@ export class KeyPage {
 }
 
 /** Yields the index entries within a range of revisions: those of all rows that exist throughout, and obsolete ones. */
-export async function* walk(
+async function* walk(
   { partition, storage }: LeaseTables,
   table: 'records' | 'attachments',
   { from, through, pageSize = 256 }: { readonly from: number; readonly through: number; readonly pageSize?: number },

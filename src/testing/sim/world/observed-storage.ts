@@ -114,6 +114,10 @@ export function observedStorage(
       scheduler.maySettlePromises();
       return storage.leaseIndex(partition, table, range);
     },
+    leaseRows: (partition, table, range) => {
+      scheduler.maySettlePromises();
+      return storage.leaseRows(partition, table, range);
+    },
     appendLog: (write, onDurable) => {
       const key = keyOf(write.partition);
       if (write.compactThrough !== undefined)
