@@ -4,22 +4,33 @@ import type { ServicePorts } from '../backend.ts';
 import { isRefusal } from '../refusal.ts';
 import { cleanUp, closeStubs } from './cleanup.ts';
 import { byPartition, LeasePartitions } from './partitions.ts';
+import { ReapingWindow } from './reaping-window.ts';
 
 export class LeaseReaper {
   expired = 0;
   /** If set, another reaper is at work until then, and repeating its reads would only slow it. */
   yieldsUntil: Promise<void> | undefined;
   readonly #ports: ServicePorts;
+  /** Expiries have their own, so that they do not wait for retried cleanups or the checks of stubs. */
+  readonly #windows: Readonly<Record<'expiries' | 'others', ReapingWindow>>;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
+    this.#windows = { expiries: new ReapingWindow(ports.clock), others: new ReapingWindow(ports.clock) };
   }
 
   /** Failures are ignored, because the leader hands out unfinished records again. */
   async reap(partition: number, records: readonly LeaseRecord[]): Promise<void> {
     if (this.yieldsUntil !== undefined) return this.yieldsUntil;
+    const hasOverdue = records.some((record) => !isStub(record) && record.state !== 'ended');
+    await this.#windows[hasOverdue ? 'expiries' : 'others'].run(records.length, () => this.#reap(partition, records));
+  }
+
+  async #reap(partition: number, records: readonly LeaseRecord[]): Promise<void> {
     const { clock, limits } = this.#ports;
     const partitions = new LeasePartitions(this.#ports, clock.monotonicMs() + limits.requestTimeoutMsDefault);
+    // The leadership may have moved while the records waited. The new leader finds them by itself.
+    if (!partitions.leads(partition)) return;
     const leases = records.filter((record) => !isStub(record));
     const ended = leases.filter(({ state }) => state === 'ended');
     const overdue = leases.filter(({ state }) => state !== 'ended');
