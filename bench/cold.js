@@ -115,7 +115,13 @@ async function startSide(name, { keys, partitions, baseline }) {
     name,
     pids: target.pids,
     cluster: target.cluster,
-    ask: async (job) => helper.ask({ library, urls: await urls(), checkout, keys, ...job }),
+    async ask(job) {
+      try {
+        return await helper.ask({ library, urls: await urls(), checkout, keys, ...job });
+      } catch (cause) {
+        throw new Error(`${name} failed in ${job.operation ?? job.job}`, { cause });
+      }
+    },
     async stop() {
       await helper.stop();
       await target.close();

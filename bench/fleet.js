@@ -18,8 +18,7 @@
  *   bulk       80% gets and 20% sets, on 60,000 keys of 4,000 bytes
  *   queue      metrics() of a queue with 100,000 waiting jobs, which etcd3 does not have
  *
- * The method is that of `everyday`. The clients of a row share one process. The leaders remember a count, so without a
- * warm-up `count` and `queue` measure mostly their first call, which reads every key. Exits with 1 if a call fails, or
+ * The method is that of `everyday`. The clients of a row share one process. Exits with 1 if a call fails, or
  * if a ratio with one partition is below the goal that is printed beside it.
  */
 import { Bars, writeReport } from './lib/report.js';

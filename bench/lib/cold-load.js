@@ -30,7 +30,12 @@ const calls = {
   get: async (client, { part, keys }) => checkValues([await client.get(keyOf(part, keys))], 1),
   insert: (client, { part, keys }) => client.set(`new/${keyOf(part, keys)}`, anyOf(values)),
   overwrite: (client, { part, keys }) => client.set(keyOf(part, keys), anyOf(values)),
-  deleteFolder: async (client, { part, size }) => assert.equal(await client.deletePrefix(`cold/${part}/`), size),
+  async deleteFolder(client, { part, size, library }) {
+    const deleted = await client.deletePrefix(`cold/${part}/`);
+    // etcd may give up on the request before it has applied it. etcd3 then repeats it, and that finds no keys.
+    if (library === 'etcd3' && deleted === 0) console.error('etcd3 repeated a prefix delete');
+    else assert.equal(deleted, size);
+  },
   async revoke(client, { part, size }) {
     const burst = leases.slice(part * size, (part + 1) * size);
     await Promise.all(burst.map((id, at) => revokers[at % revokingClients].endLease(id)));
@@ -51,11 +56,11 @@ serveJobs({
         await client.setLeased(`leased/${Math.floor(at / size)}/${at}`, anyOf(values), leases[at]);
       });
     },
-    async callEach(client, { operation, parts, size, keys, callers, seconds }) {
+    async callEach(client, { library, operation, parts, size, keys, callers, seconds }) {
       const { succeeded, ...run } = await closedLoop({
         callers,
         seconds,
-        call: () => calls[operation](client, { part: parts.pop(), size, keys }),
+        call: () => calls[operation](client, { part: parts.pop(), size, keys, library }),
         isDone: () => parts.length === 0,
       });
       return { calls: succeeded, seconds: run.seconds, cpuMicros: run.cpuMicros };

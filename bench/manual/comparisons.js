@@ -26,6 +26,23 @@ export function byLayout({ medians }) {
   );
 }
 
+export function cold({ medians }) {
+  // The slowest calls take several seconds.
+  const rate = ({ perSecond }) => (perSecond < 1 ? perSecond.toFixed(2) : perSecond);
+  const rows = medians.map(({ title, callers, byTarget: { etcd3, flotilla } }) => [
+    capitalized(title),
+    callers,
+    rate(etcd3),
+    rate(flotilla),
+    ratio(flotilla.ratio),
+  ]);
+  const mean = ratio(geometricMean(medians.map(({ byTarget }) => byTarget.flotilla.ratio)));
+  return table(
+    ['Calls per second', 'Callers', '`etcd3`', layouts.auto, 'Ratio'],
+    [...rows, ['Geometric mean', '', '', '', `**${mean}**`]],
+  );
+}
+
 export function manyCallers({ medians }) {
   const stores = {
     auto: 'One partition',
@@ -53,8 +70,8 @@ export function plainHttp({ ratios }) {
   return table(['Request', 'Store', 'Requests/s', 'p50 ms', 'p99 ms', 'CPU µs', 'Peak MiB'], rows, 2);
 }
 
-/** The README's table: four common calls, the first count, and the worst of the other calls in each of its two layouts. */
-export function headline({ everyday, fleet, client }) {
+/** The README's table: four common calls, the first count, a cold listing, and the worst other call in each layout. */
+export function headline({ everyday, fleet, client, cold: coldResult }) {
   const compared = [...everyday.medians, ...fleet.medians].filter(isComparable);
   const worstIn = (layout) =>
     compared.reduce((worst, one) => (one.byTarget[layout].ratio < worst.byTarget[layout].ratio ? one : worst));
@@ -63,16 +80,23 @@ export function headline({ everyday, fleet, client }) {
   const rows = [...new Set([concurrentSets(client), ...common, worstIn('auto'), worstIn('spread'), firstCount])];
   return table(
     ['Calls per second', 'Callers', '`etcd3`', layouts.auto, layouts.spread],
-    rows
+    [...rows, coldListing(coldResult)]
       .toSorted((one, other) => other.byTarget.auto.ratio - one.byTarget.auto.ratio)
       .map(({ title, callers, byTarget: { etcd3, auto, spread } }) => [
         capitalized(title),
         callers,
         etcd3.perSecond,
         rateAndRatio(auto),
-        rateAndRatio(spread),
+        spread === undefined ? '–' : rateAndRatio(spread),
       ]),
   );
+}
+
+/** A result of `cold` as a row of `everyday`. It has only one layout. */
+function coldListing({ medians, flags }) {
+  const { callers, byTarget } = medians.find(({ row }) => row === 'list-1000');
+  const title = `list 1,000 of ${figure(flags.keys)} keys, cold`;
+  return { title, callers, byTarget: { auto: byTarget.flotilla, etcd3: byTarget.etcd3 } };
 }
 
 /** A result of `client` as a row of `everyday`. */

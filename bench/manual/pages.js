@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { byLayout, headline, manyCallers, plainHttp } from './comparisons.js';
+import { byLayout, cold, headline, manyCallers, plainHttp } from './comparisons.js';
 import { distance, distanceHeadline } from './distance.js';
 import { source } from './format.js';
 import { neighbours, neighboursHeadline } from './neighbours.js';
@@ -20,6 +20,7 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 const sections = {
   ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
+  cold,
   distance,
   neighbours,
   scale,

@@ -91,6 +91,6 @@ describe('a comparison', () => {
     const everyday = { medians: [row('get', 2000, 2000), row('slow', 300, 900), row('other', 400, 400)] };
     const fleet = { medians: [row('uncounted', 20, 20), row('far', 3000, 100)] };
     const titles = headline({ ...results, everyday, fleet }).match(/^\| \w+/gm);
-    expect(titles?.slice(1).toSorted()).toEqual(['| Far', '| Get', '| Set', '| Slow', '| Uncounted']);
+    expect(titles?.slice(1).toSorted()).toEqual(['| Far', '| Get', '| List', '| Set', '| Slow', '| Uncounted']);
   });
 });
