@@ -125,8 +125,8 @@ export const storage = section(description, {
     range: [0, 2 * GiB],
     public: true,
     description:
-      'Cache of recently read values up to 4 KiB. The index of listed keys and the counts of ranges take up to a ' +
-      'quarter more. 0 disables all three.',
+      'Cache of recently read values up to 4 KiB. The index of listed keys and the bounds of counted ranges take up ' +
+      'to a quarter more. 0 disables all three.',
   }),
   setAsideMax: integer({
     default: 3,
