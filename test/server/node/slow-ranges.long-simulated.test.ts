@@ -14,6 +14,8 @@ const from = Buffer.from('k/');
 const whole: ScanQuery = { from, to: prefixEnd(from), reverse: false, keysOnly: true };
 const keys = Array.from({ length: 60 }, (_, number) => `k/${100 + number}`);
 const mayBeAbandoned = (): boolean => false;
+/** Without a header cache, writes keep no counts, so the first count of a range reads all of it. */
+const uncounted = { storage: { headerCacheBytes: 0 } };
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -76,16 +78,22 @@ describe.each([1, 3])('on %i nodes, where reading a range takes six timeouts,', 
     expect(listed).toEqual(query.reverse ? keys.toReversed() : keys);
   });
 
-  test('a count finds all keys', async () => {
-    const { count } = await start(100, { nodes });
-    let total = 0;
+  test('a count that must read all keys finds them in parts', async () => {
+    const { count } = await start(100, { nodes, settings: uncounted });
+    const parts: number[] = [];
     await inParts(async (cursor) => {
       const outcome = await count(cursor);
       if (outcome.type !== 'counted') return expect.unreachable(JSON.stringify(outcome));
-      total += outcome.count;
+      parts.push(outcome.count);
       return outcome.cursor;
     });
-    expect(total).toBe(keys.length);
+    expect(parts.length).toBeGreaterThan(1);
+    expect(parts.reduce((total, part) => total + part)).toBe(keys.length);
+  });
+
+  test('a count that adds up spans finishes in one request', async () => {
+    const { count } = await start(100, { nodes });
+    expect(await count(undefined)).toEqual({ type: 'counted', count: keys.length, cursor: undefined });
   });
 
   test('a prefix delete removes all keys', async () => {
@@ -101,7 +109,7 @@ describe.each([1, 3])('on %i nodes, where reading a range takes six timeouts,', 
   });
 
   test('a request that cannot be split is too slow, and its leader is not missing', async () => {
-    const { page, count, remove } = await start(100, { nodes });
+    const { page, count, remove } = await start(100, { nodes, settings: uncounted });
     const tooSlow = { outcome: { type: 'overloaded' } };
     expect(await page(whole, true)).toMatchObject(tooSlow);
     expect(await count(undefined)).toMatchObject(tooSlow);
