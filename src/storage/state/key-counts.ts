@@ -130,12 +130,10 @@ export class KeyCounts {
 
   #surveyFor(gap: NameBounds, range: ValueRange): KeySurvey {
     const { spans, budget } = this.#options;
-    const request = this.#requestFor(gap, range);
     for (const survey of this.#surveys) {
-      const { from, to, isWhole } = survey.request;
-      if (from === request.from && to === request.to && isWhole === request.isWhole) return survey;
+      if (survey.request.from === gap.from && survey.request.to === gap.to) return survey;
     }
-    return this.survey(request, ({ from, to, keys }) => {
+    return this.survey(this.#requestFor(gap, range), ({ from, to, keys }) => {
       // The next count of this range needs a span that starts with it.
       const own = keys.filter(({ name }) => name >= gap.from);
       if (from < gap.from) spans.replace({ from: gap.from, to }, own);
@@ -146,9 +144,14 @@ export class KeyCounts {
   #requestFor({ from, to }: NameBounds, { limit, isLate }: ValueRange): SurveyRequest {
     const span = this.#options.spans.spanOf(from);
     const isSmall = span.isExact && weightOf(span) <= spanWeightMax;
-    // A read from the middle of a span would leave the number of keys on either side unknown.
-    if (isSmall && span.from < from && to < span.to) return { from: span.from, to, limit: span.keys, isWhole: true };
-    return { from, to, limit: isSmall ? Math.max(limit, 2 * spanWeightMax) : limit, ...(isLate && { isLate }) };
+    const request = {
+      from,
+      to,
+      limit: isSmall ? Math.max(limit, 2 * spanWeightMax) : limit,
+      ...(isLate && { isLate }),
+    };
+    // A read of only the middle of a span leaves the number of keys on either side unknown.
+    return isSmall && span.from < from && to < span.to ? { ...request, leadFrom: span.from } : request;
   }
 }
 

@@ -11,8 +11,8 @@ import { keyOfOverlay, overlayKey, type NameBounds } from './overlay.ts';
 import { Page } from './range-read.ts';
 
 export interface SurveyRequest extends NameBounds, Pick<ValueRange, 'limit' | 'isBulk' | 'isLate'> {
-  /** The bounds hold at most `limit` keys, and the survey must not end early. */
-  readonly isWhole?: boolean;
+  /** The keys from here up to `from` are read too, and are left out unless that read reaches `from`. */
+  readonly leadFrom?: string;
 }
 
 /** All keys within the bounds, in order. If `to` is below the requested one, it directly follows a key. */
@@ -31,7 +31,7 @@ export class KeySurvey {
   /** `onEnd` gets the keys as they are during its call, or undefined after an error. */
   constructor(scans: HeaderScans, request: SurveyRequest, onEnd: (current: SurveyedKeys | undefined) => void) {
     this.request = request;
-    this.#atStart = read(scans, request).then(
+    this.#atStart = readWithLead(scans, request).then(
       (atStart) => {
         onEnd(this.#amended(atStart, this.#writes.length));
         return atStart;
@@ -51,11 +51,14 @@ export class KeySurvey {
 
   /** Call for every put and delete until the end. */
   write(name: string, header: RecordHeader | undefined): void {
-    if (name >= this.request.from && name < this.request.to) this.#writes.push([name, header]);
+    const { from, to, leadFrom = from } = this.request;
+    if (name >= leadFrom && name < to) this.#writes.push([name, header]);
   }
 
   #amended(atStart: SurveyedKeys, writes: number): SurveyedKeys {
-    const written = new Map(this.#writes.slice(0, writes).filter(([name]) => name < atStart.to));
+    const written = new Map(
+      this.#writes.slice(0, writes).filter(([name]) => name >= atStart.from && name < atStart.to),
+    );
     if (written.size === 0) return atStart;
     const keys = atStart.keys.filter(({ name }) => !written.has(name));
     for (const [name, header] of written) if (header !== undefined) keys.push({ name, header });
@@ -63,19 +66,26 @@ export class KeySurvey {
   }
 }
 
-async function read(scans: HeaderScans, { from, to, isWhole, ...size }: SurveyRequest): Promise<SurveyedKeys> {
+/** Safety: both reads start in one turn, so they show the same moment. */
+async function readWithLead(scans: HeaderScans, { leadFrom, ...own }: SurveyRequest): Promise<SurveyedKeys> {
+  if (leadFrom === undefined) return read(scans, own);
+  const [lead, rest] = await Promise.all([read(scans, { ...own, from: leadFrom, to: own.from }), read(scans, own)]);
+  return lead.to < rest.from ? rest : { from: lead.from, to: rest.to, keys: [...lead.keys, ...rest.keys] };
+}
+
+async function read(scans: HeaderScans, { from, to, ...size }: Omit<SurveyRequest, 'leadFrom'>): Promise<SurveyedKeys> {
   const range: ValueRange = {
     from: keyOfOverlay(from),
     to: to === afterAllNames ? undefined : keyOfOverlay(to),
     reverse: false,
     keysOnly: true,
     sizesOnly: true,
-    bytesMax: isWhole === true ? Infinity : surveyBytesMax,
+    bytesMax: surveyBytesMax,
     expiredBy: 0,
     expiredMax: 1,
     ...size,
   };
-  const { values, moreAfter } = await scans.read(range, isWhole === true ? new Page(range, Infinity) : new Page(range));
+  const { values, moreAfter } = await scans.read(range, new Page(range));
   return { from, to: moreAfter === undefined ? to : `${overlayKey(moreAfter)}\0`, keys: values.map(namedHeaderOf) };
 }
 

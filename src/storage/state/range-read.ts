@@ -140,7 +140,7 @@ function compare(one: Uint8Array, other: Uint8Array, { reverse }: ValueRange): n
 /** Each folder can cost a seek, so this bounds the duration of one read. */
 const pageFoldersMax = 100;
 /** Bounds the values that one read passes but does not return: those of listed, expired and just overwritten keys. */
-const unusedBytesMaxDefault = 4 * 1024 * 1024;
+const unusedBytesMax = 4 * 1024 * 1024;
 
 export class Page {
   /** The folder of the last value, whose other keys are left out. */
@@ -150,7 +150,6 @@ export class Page {
   /** Receives the whole record of each value that the page takes. */
   onValue: ((key: Buffer, record: ValueRecord) => void) | undefined;
   readonly #range: ValueRange;
-  readonly #unusedBytesMax: number;
   readonly #values: KeyValue[] = [];
   readonly #expired: ExpiringKey[] = [];
   #bytes = 0;
@@ -158,9 +157,8 @@ export class Page {
   #unusedBytes = 0;
   #last: Buffer | undefined;
 
-  constructor(range: ValueRange, unusedBytesMax = unusedBytesMaxDefault) {
+  constructor(range: ValueRange) {
     this.#range = range;
-    this.#unusedBytesMax = unusedBytesMax;
   }
 
   get unusedBytes(): number {
@@ -180,7 +178,7 @@ export class Page {
       this.charge(valueBytes);
       return true;
     }
-    if (this.#unusedBytes > this.#unusedBytesMax) return false;
+    if (this.#unusedBytes > unusedBytesMax) return false;
     if ((this.#expired.at(-1)?.expiresAt ?? 0) > (this.#range.endsAtExpiryAfter ?? Infinity)) return false;
     const { hashMax } = this.#range;
     if (hashMax !== undefined && keyHash(key) > hashMax) {
@@ -198,7 +196,7 @@ export class Page {
   /** Counts a value that was read and is not returned. Returns whether the page may read on. */
   charge(bytes: number): boolean {
     this.#unusedBytes += bytes;
-    return this.#unusedBytes <= this.#unusedBytesMax;
+    return this.#unusedBytes <= unusedBytesMax;
   }
 
   #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord, valueBytes: number): boolean {

@@ -20,12 +20,15 @@ const uncounted = { storage: { headerCacheBytes: 0 } };
 afterEach(() => void vi.restoreAllMocks());
 
 /** Stores `keys`, after which each record that a listing reads from the disk takes `recordMs`. */
-async function start(recordMs: number, options: NodesOptions & { readonly ttlMs?: number } = {}) {
+async function start(
+  recordMs: number,
+  options: NodesOptions & { readonly ttlMs?: number; readonly valueBytes?: number } = {},
+) {
   const nodes = await Nodes.start(options);
   const client = new Client(nodes);
   const { kv } = client;
   const done = <T>(work: Promise<T>): Promise<T> => client.done(client.start(work));
-  const puts = keys.map((key) => put(key, 'v'.repeat(300_000), { ttlMs: options.ttlMs ?? 0 }));
+  const puts = keys.map((key) => put(key, 'v'.repeat(options.valueBytes ?? 300_000), { ttlMs: options.ttlMs ?? 0 }));
   for (const operation of puts) await done(kv.batch([operation], clientContext(5000), new RequestMemory(kv.memory)));
   await nodes.run(2000);
   const { scheduler } = nodes.world;
@@ -44,8 +47,8 @@ async function start(recordMs: number, options: NodesOptions & { readonly ttlMs?
     const request = { query, limit: 1000, mayBeEmpty: true, snapshot };
     return done(kv.scanPage(request, clientContext(1000), new RequestMemory(kv.memory)));
   };
-  const count = (cursor: string | undefined) =>
-    done(kv.count({ range: whole, cursor, mayBeAbandoned }, clientContext(1000)));
+  const count = (cursor: string | undefined, range = whole) =>
+    done(kv.count({ range, cursor, mayBeAbandoned }, clientContext(1000)));
   const remove = (cursor: string | undefined) =>
     done(kv.deletePrefix({ prefix: from, cursor, mayBeAbandoned }, clientContext(1000)));
   return { nodes, page, count, remove };
@@ -94,6 +97,12 @@ describe.each([1, 3])('on %i nodes, where reading a range takes six timeouts,', 
   test('a count that adds up spans finishes in one request', async () => {
     const { count } = await start(100, { nodes });
     expect(await count(undefined)).toEqual({ type: 'counted', count: keys.length, cursor: undefined });
+  });
+
+  test('a count of a few keys finishes in one request, however many precede them in their span', async () => {
+    const { count } = await start(100, { nodes, valueBytes: 1 });
+    const few = { ...whole, from: Buffer.from('k/150'), to: Buffer.from('k/153') };
+    expect(await count(undefined, few)).toEqual({ type: 'counted', count: 3, cursor: undefined });
   });
 
   test('a prefix delete removes all keys', async () => {

@@ -40,6 +40,7 @@ test('every step equals the model at its start, whatever happens while it is in 
     to: fc.option(bound, { nil: undefined, freq: 2 }),
     limit: fc.constantFrom(100, 1000),
     expiredBy: fc.constantFrom(0, 0, 5, 20),
+    isLate: fc.constantFrom(false, false, false, true).map((isLate) => () => isLate),
     hashMax: fc.option(fc.constant(2 ** 31), { nil: undefined }).map((one) => (one ? undefined : 2 ** 31)),
   });
   const step = fc.oneof(
@@ -260,6 +261,25 @@ describe('keys that no client has read', () => {
     expect((await count(group, between('k0050', 'k0060'))).keys).toBe(10);
     expect(await count(group, between('k0050', 'k0060'))).toMatchObject({ keys: 10, read: 0 });
     expect(await count(group)).toMatchObject({ keys: 200, read: 0 });
+  });
+
+  test('a late count within one span reads its own keys, and leaves the rest to be divided', async () => {
+    const group = await groupWith(names.slice(0, 200));
+    const late = count(group, { ...between('k0150', 'k0160'), isLate: () => true });
+    group.put(['k0010']);
+    expect((await late).keys).toBe(10);
+    expect(group.isCoarse).toBe(true);
+    await group.pass('divide');
+    expect(await count(group)).toMatchObject({ keys: 200, read: 0 });
+  });
+
+  test('a count within one span keeps the writes before its range that it could not see', async () => {
+    const group = await groupWith(names.slice(0, 200));
+    const first = group.read({ ...counting, ...between('k0050', 'k0060') });
+    group.delete(['k0010', 'k0055']);
+    expect(totalOf(await first)).toBe(10);
+    expect(await count(group, between('', 'k0050'))).toMatchObject({ keys: 49, read: 0 });
+    expect(await count(group, { from: bytes('k0060') })).toMatchObject({ keys: 140, read: 0 });
   });
 
   test('concurrent counts share a read, and each shows the moment of its start', async () => {
