@@ -280,6 +280,16 @@ export const clusterSchemas = {
   partition,
   partitions: list(partition),
   leader: object({ id: count, leader: name, term: count }),
+  stopDecision: object(
+    {
+      mayStop: flag,
+      allStopping: {
+        ...flag,
+        description: 'The node must wait, and every member has asked to stop, as in a shutdown.',
+      },
+    },
+    { reason: { ...text, description: 'Why the node must not stop yet, in words that may change.' } },
+  ),
   plan,
   operations: object(
     { operations: list(operation) },

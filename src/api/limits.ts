@@ -74,3 +74,6 @@ export const generationMax = 512;
 export function isHeaderText(text: string): boolean {
   return /^[\t\x20-\x7e\x80-\xff]*$/.test(text);
 }
+
+/** The time in which a node must stop after it was allowed to. No other node is allowed to meanwhile. */
+export const stopReservationMs = 120_000;

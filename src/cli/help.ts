@@ -97,6 +97,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla node drain n2 --dry-run',
       'flotilla node drain n2 --cancel',
       'flotilla node readmit n2',
+      'flotilla node prepare-stop n2',
     ],
     partition: [
       'flotilla partition ls',

@@ -229,6 +229,63 @@ describe('a drain that waits', () => {
   });
 });
 
+describe('several nodes', () => {
+  it('are drained only if all exist', async () => {
+    const words = ['node', 'drain', 'n4', 'n5'];
+    const asked = ['n5?dry_run=true', 'n4', 'n5'].map((rest) => `DELETE /v1/cluster/nodes/${rest}`);
+    expect(await flotilla(words, planned)).toMatchObject({ ...done, asked });
+    expect(await flotilla(words, () => refusal('not_found'))).toMatchObject({ code: 3, asked: asked.slice(0, 1) });
+    expect(await flotilla([...words, '--dry-run'], planned)).toMatchObject({ code: 2, asked: [] });
+  });
+
+  it('are readmitted', async () => {
+    const asked = ['n4', 'n5'].map((id) => `POST /v1/cluster/nodes/${id}/readmit`);
+    expect(await flotilla(['node', 'readmit', 'n4', 'n5'], planned)).toMatchObject({ ...done, asked });
+  });
+});
+
+describe('node prepare-stop', () => {
+  const words = ['node', 'prepare-stop', 'n1'];
+  const notYet = (allStopping: boolean) => ok({ mayStop: false, allStopping, reason: 'n2 is about to stop' });
+
+  it('waits until the node may stop, and gives each reason once', async () => {
+    const responses = [notYet(false), notYet(true), ok({ mayStop: true, allStopping: false })];
+    expect(await flotilla(words, () => responses.shift()!)).toMatchObject({
+      code: 0,
+      stdout: 'n1 may stop.\n',
+      stderr: 'flotilla: waiting: n2 is about to stop\n',
+    });
+  });
+
+  it('gives way to a shutdown only on request', async () => {
+    const codeOf = async (allStopping: boolean, ...flags: string[]) =>
+      (await flotilla([...words, '--no-wait', ...flags], () => notYet(allStopping))).code;
+    expect([
+      await codeOf(true),
+      await codeOf(false, '--allow-shutdown'),
+      await codeOf(true, '--allow-shutdown'),
+    ]).toEqual([4, 4, 0]);
+  });
+
+  it.each([
+    ['ok', 0],
+    ['unreachable', 4],
+  ])('judges the status of an earlier release, in which n2 is %s', async (state, code) => {
+    const voters = ['n1', 'n2', 'n3'].map((nodeId) => ({
+      nodeId,
+      role: 'follower',
+      state: nodeId === 'n2' ? state : 'ok',
+    }));
+    const ran = await flotilla([...words, '--no-wait'], ({ url }) => {
+      if (url.pathname === '/v1/cluster') return ok({ nodes });
+      return url.pathname === '/v1/cluster/partitions'
+        ? ok([{ ...partitions[0], leader: 'n3', replicas: voters }])
+        : refusal('route_not_found');
+    });
+    expect(ran).toMatchObject({ code, stderr: '' });
+  });
+});
+
 it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
   const status: Script = ({ url }) => {

@@ -1,5 +1,6 @@
 /** The routes that change the cluster, and those that report the progress of a change. */
 import type { ErrorCode } from '../errors.ts';
+import { stopReservationMs } from '../limits.ts';
 import { count } from '../schema-parts.ts';
 import { inQuery, type Parameter, type ParameterName } from './parameters.ts';
 import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
@@ -45,6 +46,23 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         of: 'nodeId',
         problem: ['not_found', 'feature_not_enabled'],
       }),
+    },
+  },
+  {
+    path: '/v1/cluster/stops/{id}/prepare',
+    operations: {
+      post: {
+        operationId: 'prepareStop',
+        access: 'join',
+        tag: 'cluster',
+        summary: 'Ask whether a node may stop, and reserve its stop',
+        description:
+          'A node may stop if its Raft groups keep a quorum without it. No other node may then stop until it has, or ' +
+          `for ${stopReservationMs / 1000} seconds. The request stops nothing. Repeat it while \`mayStop\` is false.`,
+        parameters: ['nodeId', 'requestId'],
+        responses: [{ status: 200, description: 'The decision.', content: { type: 'json', schema: 'stopDecision' } }],
+        problems: ['cross_site_refused', 'not_found', 'change_refused', 'value_too_large', 'unsupported_media_type'],
+      },
     },
   },
   {

@@ -10,6 +10,7 @@ import { partitionCount } from './partition-count.ts';
 import type { AddFlags, ChangeFlags, EventsFlags, HistoryFlags, OperationsFlags } from './run.ts';
 import type { ReplicasFlags } from './replicas-run.ts';
 import type { SplitFlags } from './split-run.ts';
+import type { StopFlags } from './stop-run.ts';
 
 export function addClusterCommands(program: Command): void {
   const node = program.command('node').description('list, add and remove cluster members');
@@ -17,6 +18,7 @@ export function addClusterCommands(program: Command): void {
   addNodeAdd(node);
   addNodeDrain(node);
   addNodeReadmit(node);
+  addNodePrepareStop(node);
   const partition = program.command('partition').description('list and split partitions, and transfer leadership');
   addPartitionList(partition);
   addPartitionTransfer(partition);
@@ -82,12 +84,16 @@ function addNodeDrain(node: Command): void {
     .alias('remove')
     .description('move all replicas off a node, then remove it from the cluster; prints the plan')
     .argument('<nodeId>')
+    .argument('[others...]', 'further nodes')
     .addOption(dryRunOption())
     .addOption(new Option('--wait', 'return once the node is removed, and say what blocks that').conflicts('dryRun'))
     .addOption(new Option('--cancel', 'cancel the drain instead, so that the node stays').conflicts('wait'))
-    .action(async (nodeId: string, flags: DrainFlags) => {
+    .action(async (nodeId: string, others: string[], flags: DrainFlags, command: Command) => {
+      if (others.length > 0 && flags.dryRun === true) {
+        command.error('flotilla: --dry-run takes one node, because the plan for the next depends on this change');
+      }
       const { runNodeDrain } = await import('./drain-run.ts');
-      await runNodeDrain(nodeId, flags);
+      await runNodeDrain(new Set([nodeId, ...others]), flags);
     });
 }
 
@@ -95,10 +101,23 @@ function addNodeReadmit(node: Command): void {
   clientCommand(node, 'readmit')
     .description('let a removed node id join again, with an empty data directory')
     .argument('<nodeId>')
+    .argument('[others...]', 'further nodes')
     .addOption(dryRunOption())
-    .action(async (nodeId: string, flags: ChangeFlags) => {
+    .action(async (nodeId: string, others: string[], flags: ChangeFlags) => {
       const { runNodeReadmit } = await import('./run.ts');
-      await runNodeReadmit(nodeId, flags);
+      await runNodeReadmit(new Set([nodeId, ...others]), flags);
+    });
+}
+
+function addNodePrepareStop(node: Command): void {
+  clientCommand(node, 'prepare-stop')
+    .description('wait until a node can stop without costing a quorum, and keep others from stopping with it')
+    .argument('<nodeId>')
+    .option('--no-wait', 'ask once, and exit with code 4 if the node must not stop')
+    .option('--allow-shutdown', 'also succeed if every node has asked to stop')
+    .action(async (nodeId: string, flags: StopFlags) => {
+      const { runPrepareStop } = await import('./stop-run.ts');
+      await runPrepareStop(nodeId, flags);
     });
 }
 

@@ -1,7 +1,7 @@
-/** Starts a drain, waits for it, or cancels it. */
+/** Starts drains, waits for them, or cancels them. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Store } from '../../client/connect.ts';
-import { exitCodes, printLines, printNotice, withStore } from '../session/session.ts';
+import type { Plan, Store } from '../../client/connect.ts';
+import { exitCodes, print, printNotice, withStore } from '../session/session.ts';
 import { Poller, pollMs } from './poller.ts';
 import { printPlan, type ChangeFlags } from './run.ts';
 import { WaitingReporter } from './waiting.ts';
@@ -14,21 +14,27 @@ export interface DrainFlags extends ChangeFlags {
 /** The responding node may not have learned of the drain yet, so only a state that lasts this long shows a cancel. */
 const staleStatusMsMax = 5000;
 
-export async function runNodeDrain(nodeId: string, flags: DrainFlags): Promise<void> {
+/** All drains start before the wait, so that few replicas move to a node that is about to leave. */
+export async function runNodeDrain(nodeIds: ReadonlySet<string>, flags: DrainFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const options = { dryRun: flags.dryRun === true };
-    if (flags.cancel === true) {
-      await printPlan(await store.cluster.cancelDrain(nodeId, options), flags, `${nodeId} stays in the cluster.`);
-      return;
-    }
-    const plan = await store.cluster.removeNode(nodeId, options);
-    await printPlan(plan, flags, `${nodeId} is draining and will leave the cluster once it holds no replicas.`);
+    const isCancel = flags.cancel === true;
+    const change = (nodeId: string, dryRun: boolean): Promise<Plan> =>
+      isCancel ? store.cluster.cancelDrain(nodeId, { dryRun }) : store.cluster.removeNode(nodeId, { dryRun });
+    // A misspelled id is refused before anything has changed.
+    for (const nodeId of [...nodeIds].slice(1)) await change(nodeId, true);
+    const effect = isCancel
+      ? 'stays in the cluster'
+      : 'is draining and will leave the cluster once it holds no replicas';
+    for (const nodeId of nodeIds)
+      await printPlan(await change(nodeId, flags.dryRun === true), flags, `${nodeId} ${effect}.`);
     if (flags.wait !== true) return;
-    if ((await awaitDrain(store, nodeId)) === 'cancelled') {
-      printNotice(`The drain of ${nodeId} was cancelled.`);
-      process.exitCode = exitCodes.conflict;
-    } else if (flags.json !== true) {
-      await printLines(flags, plan, [`${nodeId} was removed. Stop it, and delete its data directory.`]);
+    for (const nodeId of nodeIds) {
+      if ((await awaitDrain(store, nodeId)) === 'cancelled') {
+        printNotice(`The drain of ${nodeId} was cancelled.`);
+        process.exitCode = exitCodes.conflict;
+      } else if (flags.json !== true) {
+        await print(`${nodeId} was removed. Stop it, and delete its data directory.\n`);
+      }
     }
   });
 }

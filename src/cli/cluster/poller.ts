@@ -6,25 +6,28 @@ import { exitCodeOf, exitCodes } from '../session/session.ts';
 export interface PollerOptions {
   /** Whether a node has responded to this command. Until one has, an unreachable address is probably a wrong one. */
   readonly hasResponse: boolean;
+  readonly outageMsMax?: number;
   /** Receives one message for each outage. */
   readonly report: (message: string) => void;
 }
 
 export const pollMs = 250;
-const outageMsMax = 5 * 60_000;
+const outageMsDefault = 5 * 60_000;
 
 export class Poller {
   readonly #report: PollerOptions['report'];
+  readonly #outageMsMax: number;
   #hasResponse: boolean;
 
-  constructor({ hasResponse, report }: PollerOptions) {
+  constructor({ hasResponse, outageMsMax = outageMsDefault, report }: PollerOptions) {
     this.#hasResponse = hasResponse;
+    this.#outageMsMax = outageMsMax;
     this.#report = report;
   }
 
   /** Repeats `call` while the cluster is unavailable. Rejects with its last error after `outageMsMax`. */
   async read<State>(call: () => Promise<State>): Promise<State> {
-    const endsAtMs = performance.now() + outageMsMax;
+    const endsAtMs = performance.now() + this.#outageMsMax;
     for (let attempt = 1; ; attempt += 1) {
       try {
         const state = await call();

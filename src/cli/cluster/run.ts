@@ -51,12 +51,14 @@ export async function runNodeAdd(nodeId: string, flags: AddFlags): Promise<void>
   });
 }
 
-export async function runNodeReadmit(nodeId: string, flags: ChangeFlags): Promise<void> {
+export async function runNodeReadmit(nodeIds: ReadonlySet<string>, flags: ChangeFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
     const dryRun = flags.dryRun === true;
-    const plan = await cluster.readmitNode(nodeId, { dryRun }).catch(explainOldNode);
-    const message = `${nodeId} may join again. Start it with an empty data directory.`;
-    return printLines(flags, plan, [dryRun ? 'Dry run: nothing was changed.' : message]);
+    for (const nodeId of nodeIds) {
+      const plan = await cluster.readmitNode(nodeId, { dryRun }).catch(explainOldNode);
+      const message = `${nodeId} may join again. Start it with an empty data directory.`;
+      await printLines(flags, plan, [dryRun ? 'Dry run: nothing was changed.' : message]);
+    }
   });
 }
 

@@ -14,6 +14,7 @@ import {
 import { ClusterCalls, type Progress } from '../../client/admin/cluster.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
+import { statusWithMetadata } from '../cluster/full-status.ts';
 import { observeQueues, type QueueObservation } from './queue-check.ts';
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */
@@ -73,12 +74,6 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   // Its many requests come last, so that they do not delay the readings of the clocks.
   const queues = await observeQueues(store, status);
   return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues };
-}
-
-async function statusWithMetadata(store: Store): Promise<StoreStatus> {
-  const status = await store.status();
-  const metadata = status.metadata ?? (await orError(ClusterCalls.metadataOf(store.cluster)));
-  return metadata instanceof FlotillaError ? status : { ...status, metadata };
 }
 
 function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {

@@ -23,6 +23,7 @@ import type {
   PartitioningChange,
   Plan,
   RevokeCertificateOptions,
+  StopDecision,
   UpgradeStatus,
   WaitingChange,
 } from '../options/cluster.ts';
@@ -70,6 +71,18 @@ export class ClusterCalls {
     return this.#change({ method: 'POST', path, newRoute: true }, options).catch((error: unknown) => {
       throw error instanceof FlotillaError && error.code === 'route_not_found' ? tooOld(cannotCancelDrain) : error;
     });
+  }
+
+  /**
+   * Asks whether a node's Raft groups keep a quorum without it. If so, no other node may stop until this one has, or for
+   * two minutes. It stops nothing. Repeat it while `mayStop` is false. Fails like `stats` before an upgrade.
+   */
+  async prepareStop(nodeId: string, options: CallOptions = {}): Promise<StopDecision> {
+    optionCheckers.prepareStop.check(options);
+    checkNodeId(nodeId);
+    const path = `/v1/cluster/stops/${encodeURIComponent(nodeId)}/prepare`;
+    const call = { method: 'POST', path, repeatable: true, newRoute: true, ...this.#limitsOf(options) } as const;
+    return jsonOf(await this.#caller.call(call), 'unknown') as Documented<'stopDecision', StopDecision>;
   }
 
   /** Lets a removed node id join again, with an empty data directory. Members refuse it until then. */

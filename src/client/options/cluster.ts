@@ -138,6 +138,14 @@ export interface WaitingChange {
   readonly remedy: string;
 }
 
+export interface StopDecision {
+  readonly mayStop: boolean;
+  /** The node must wait, and every member has asked to stop, as in a shutdown of the cluster. */
+  readonly allStopping: boolean;
+  /** Why the node must not stop yet, in words that may change. */
+  readonly reason?: string;
+}
+
 export interface LeaderMoved {
   readonly leader: string;
   readonly term: number;

@@ -20,7 +20,13 @@ interface RelayedCall {
   readonly timeoutMs: number;
 }
 
-const relayedKinds: ReadonlySet<string> = new Set(['status', 'monitor.stats', 'monitor.history', 'monitor.events']);
+const relayedKinds: ReadonlySet<string> = new Set([
+  'status',
+  'monitor.stats',
+  'monitor.history',
+  'monitor.events',
+  'stop.intent',
+]);
 /** A node of an earlier release declines, so more than one is asked. */
 const relaysMax = 3;
 const relayTimeoutMsMax = 60_000;

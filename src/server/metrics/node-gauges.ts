@@ -39,6 +39,9 @@ export class NodeGauges {
         ({ brokenLinks }) => brokenLinks,
       ),
       gauge('ready', '1 or 0: whether /readyz reports the node as ready.', ({ ready }) => (ready ? 1 : 0)),
+      gauge('stop_waiting', '1 or 0: whether the node has asked to stop, and must not yet.', ({ isWaitingToStop }) =>
+        isWaitingToStop ? 1 : 0,
+      ),
       total(
         'elections_started',
         'elections: started by replicas on this node, excluding pre-votes.',

@@ -138,6 +138,7 @@ export interface NodeReadings {
   readonly replication: { readonly target: number; readonly achieved: number };
   readonly survival: Survival;
   readonly brokenLinks: number;
+  readonly isWaitingToStop: boolean;
   /** By the id of each connected peer. */
   readonly roundTripsMs: Readonly<Record<string, number>>;
   readonly unfitToLead: readonly { readonly nodeId: string; readonly cause: string }[];

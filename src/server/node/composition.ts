@@ -251,6 +251,7 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
     subsystem?.register(server);
   }
   monitor.register(server);
+  subsystems.stopGuard.register(server);
   announcements?.register(server);
   registerTable(server, statusRpc, () => host.statuses());
   registerRelay(server, subsystems.ports.transport);

@@ -12,6 +12,7 @@ import {
   partitionStatuses,
   type StatusReports,
 } from '../../cluster/admin/status.ts';
+import type { StopGuard } from '../../cluster/admin/stop-guard.ts';
 import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { FinalizeOutcome, Upgrade } from '../../cluster/features/upgrade.ts';
@@ -28,6 +29,7 @@ export interface AdminParts {
   readonly transfers: LeaderTransfers;
   readonly metadata: { readonly control: Control; readonly revocations: Revocations; readonly upgrade: Upgrade };
   readonly monitor: ClusterMonitor;
+  readonly stopGuard: StopGuard;
   readonly levels: Pick<NodeLevels, 'activeOrUnknown'>;
   readonly deployment: Deployment;
   readonly reports: () => Promise<StatusReports>;
@@ -82,6 +84,7 @@ export function createAdmin(parts: AdminParts) {
       if (health.isShutDown) return Promise.resolve({ ...shuttingDown, partition });
       return transfers.transfer({ partition, to, deadlineAt });
     },
+    prepareStop: (nodeId: NodeId) => parts.stopGuard.prepare(nodeId),
     /** Submits the change to the leader of the metadata group. */
     changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome> {
       if (health.isShutDown) return Promise.resolve(shuttingDown);
@@ -130,6 +133,8 @@ export const adminRules: { readonly [Name in Exclude<keyof Admin, Unguarded>]: A
   upgradeStatus: 'monitor',
   operations: 'monitor',
   transferLeadership: (partition) => ({ permission: 'admin', action: 'leader.transfer', target: String(partition) }),
+  // The join token is the only one that a node's supervisor has.
+  prepareStop: (nodeId) => ({ permission: 'join', action: 'node.stop', target: nodeId }),
   changeCluster: (change, { dryRun }) => ({
     permission: change.type === 'add_node' ? 'join' : 'admin',
     ...auditedAs(change),

@@ -33,7 +33,9 @@ export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog)
       const actor = access.actorOf(principal);
       return run().then((outcome) => {
         const isDone = outcome.type === 'accepted' || outcome.type === 'finalized';
-        if (!dryRun) audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
+        // A caller that has to wait repeats its request every second, and changes nothing.
+        if (dryRun || outcome.type === 'waiting') return outcome;
+        audit.change({ ...change, outcome: isDone ? 'done' : outcome.type, ...actor });
         return outcome;
       });
     };

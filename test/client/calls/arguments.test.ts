@@ -81,6 +81,7 @@ const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: ne
   abortRestore: (options) => store.abortRestore(options),
   addNode: (options) => store.cluster.addNode(newNode, options),
   cancelDrain: (options) => store.cluster.cancelDrain('n3', options),
+  prepareStop: (options) => store.cluster.prepareStop('n3', options),
   waiting: (options) => store.cluster.waiting(options),
   readmitNode: (options) => store.cluster.readmitNode('n3', options),
   revokeCertificate: (options) => store.cluster.revokeCertificate('AB', options),

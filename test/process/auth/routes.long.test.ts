@@ -40,6 +40,7 @@ const samples: Readonly<Record<string, Sample>> = {
   'POST /v1/cluster/nodes': ['join', () => ['/v1/cluster/nodes?dry_run=true', {}]],
   'DELETE /v1/cluster/nodes/': ['admin', () => ['/v1/cluster/nodes/n3?dry_run=true']],
   'POST /v1/cluster/drains/{id}/cancel': ['admin', () => ['/v1/cluster/drains/n3/cancel?dry_run=true']],
+  'POST /v1/cluster/stops/{id}/prepare': ['join', () => ['/v1/cluster/stops/n3/prepare']],
   'POST /v1/cluster/nodes/{id}/readmit': ['admin', () => ['/v1/cluster/nodes/n3/readmit?dry_run=true']],
   'GET /v1/cluster/certificates': ['monitor'],
   'POST /v1/cluster/certificates/revoke': [

@@ -15,6 +15,7 @@ import type {
   PartitionStatus,
   Readiness,
 } from '../../../src/cluster/admin/status-types.ts';
+import type { StopOutcome } from '../../../src/cluster/admin/stop-guard.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import type {
   OutcomeCallbacks,
@@ -268,6 +269,13 @@ export class FakeNode implements KvBackend, Admin {
       keys: this.#partition.records.size,
     };
     return Promise.resolve([status]);
+  }
+
+  prepareStop(nodeId: NodeId): Promise<StopOutcome> {
+    if (!nodeIds.includes(nodeId)) return Promise.resolve({ type: 'not_found', detail: 'no such node' });
+    return Promise.resolve(
+      nodeId === 'n1' ? { type: 'done' } : { type: 'waiting', reason: 'n1 is about to stop', allStopping: false },
+    );
   }
 
   async transferLeadership(partition: PartitionId, to: NodeId, deadlineAt: number): Promise<TransferOutcome> {

@@ -72,11 +72,22 @@ const moveLeader = endpoint({ timed: true, body: 'moveLeader' }, async (request)
   return json('leader', { id: partition, leader, term }, { headers });
 });
 
+const prepareStop = endpoint({ body: 'none' }, async ({ admin, principal, variable }) => {
+  const nodeId = nodeIn(variable);
+  if (isFailure(nodeId)) return nodeId;
+  const outcome = await admin.prepareStop(principal, nodeId);
+  if (isRefusal(outcome)) return outcome;
+  if (outcome.type === 'done') return json('stopDecision', { mayStop: true, allStopping: false });
+  if (outcome.type !== 'waiting') return changeFailure(outcome, false);
+  return json('stopDecision', { mayStop: false, allStopping: outcome.allStopping, reason: outcome.reason });
+});
+
 export const clusterChangeRoutes = [
   route('/v1/cluster/nodes', 'join', 'change_cluster', { POST: addNode }),
   route('/v1/cluster/nodes/', 'admin', 'change_cluster', { DELETE: removeNode }),
   route('/v1/cluster/nodes/{id}/readmit', 'admin', 'change_cluster', { POST: readmitNode }),
   route('/v1/cluster/drains/{id}/cancel', 'admin', 'change_cluster', { POST: cancelDrain }),
+  route('/v1/cluster/stops/{id}/prepare', 'join', 'change_cluster', { POST: prepareStop }),
   route('/v1/cluster/rebalance', 'admin', 'change_cluster', { POST: rebalance }),
   route('/v1/cluster/replicas', 'admin', 'change_cluster', { PUT: setReplicas }),
   route('/v1/cluster/certificates/revoke', 'admin', 'change_cluster', { POST: revokeCertificate }),
@@ -110,14 +121,18 @@ function parseCancelled(sent: string | undefined): PartitionId | undefined | Fai
 
 const nodeIdShape = new RegExp(nodeIdPattern);
 
+function nodeIn(variable: string): NodeId | Failure {
+  const nodeId = percentDecode(variable)?.toString('latin1') ?? '';
+  return nodeIdShape.test(nodeId) ? (nodeId as NodeId) : failure('not_found', 'There is no node with this id.');
+}
+
 /** A change that needs only the node id in the path. */
 async function changeNode(
   request: PlannedRequest,
   type: 'remove_node' | 'cancel_drain' | 'readmit_node',
 ): Promise<Reply> {
-  const nodeId = percentDecode(request.variable)?.toString('latin1') ?? '';
-  if (!nodeIdShape.test(nodeId)) return failure('not_found', 'There is no node with this id.');
-  return change(request, { type, nodeId: nodeId as NodeId });
+  const nodeId = nodeIn(request.variable);
+  return isFailure(nodeId) ? nodeId : change(request, { type, nodeId });
 }
 
 function planInJson({ moves, replicas, bytes, fraction, ideal, risks, splits, survival }: PlanSummary) {

@@ -9,6 +9,7 @@ import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
 import { relaying } from '../../../cluster/admin/relay.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
+import { StopGuard } from '../../../cluster/admin/stop-guard.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
@@ -204,6 +205,7 @@ export function buildControl(base: Routing) {
   const samples =
     activity && new HistoryBuffer({ clock, events, activity, partitionCounts: () => host.replicas.counters.counts() });
   const monitor = new ClusterMonitor({ ...ports, transport: relayed, statusTimeoutMs, events, figures, samples });
+  const stopGuard = new StopGuard({ nodeId, map, transport: relayed, reports, statusTimeoutMs, clock, logger });
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadata: MetadataHost = new MetadataHost({
@@ -254,7 +256,7 @@ export function buildControl(base: Routing) {
     limits: config.limits,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
-  return { ...base, reports, samples, monitor, dialer, audit, metadata, formation };
+  return { ...base, reports, samples, monitor, stopGuard, dialer, audit, metadata, formation };
 }
 
 export function buildBackups(control: ReturnType<typeof buildControl>) {
