@@ -49,6 +49,11 @@ const nodeStats = object(
         'The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. The causes ' +
         'are `stalls`, `disconnects`, `loses_leaderships`, `slow`, `cut_link` and `thin_link`. More may be added.',
     },
+    routing: { enum: ['redirect', 'forward'], description: 'The node’s setting.' },
+    readiness: {
+      ...object({ reasons: list(text), warnings: list(text) }, { diskStalledMs: count }),
+      description: 'As in the node’s `/readyz`. It is ready if there are no reasons.',
+    },
     missingConnections: {
       ...object({ to: list(name), from: list(name) }),
       description: 'The members to which the node has no connection, and those that have none to it, if there are any.',

@@ -1,7 +1,7 @@
 /** What `flotilla doctor` concludes from what it observes. `tools.long.test.ts` runs it against real nodes. */
 import { describe, expect, it } from 'vitest';
 import { diagnose } from '../../src/cli/doctor/run.ts';
-import type { Observation, Probe } from '../../src/cli/doctor/observe.ts';
+import { throughTunnel, type Observation, type Probe } from '../../src/cli/doctor/observe.ts';
 import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
 
@@ -302,5 +302,27 @@ describe('a broken link', () => {
         : { id, reachable: true, missingConnections: { to: ['n2'], from: ['n2'] } },
     );
     expect(problems({ node: { state: 'down' }, probe: refused, all: { stats } }).join()).not.toMatch(/link|connect/);
+  });
+});
+
+describe('through a tunnel, which reaches no advertised address', () => {
+  function reachability(ofSecond: Partial<NodeStats>, isUnreachable = true): string[] {
+    const figures = { reachable: true, routing: 'forward', readiness: { reasons: [], warnings: [] } } as const;
+    const stats = ids.map((id) => ({ id, ...figures, ...(id === 'n2' && ofSecond) }));
+    const probes = new Map(ids.map((id) => [id, { error: 'failed', isUnreachable }]));
+    const findings = diagnose(throughTunnel(observation({ all: { stats, probes } })));
+    return findings.filter(({ check }) => check === 'reachability').map(({ level, message }) => `${level} ${message}`);
+  }
+
+  it('nodes that forward are judged by their own reports', () => {
+    expect(reachability({})).toEqual([expect.stringContaining('ok 3 of 3 nodes ready and reachable by forwarding')]);
+    expect(reachability({ readiness: { reasons: ['it lags'], warnings: [] } })).toEqual([
+      'warn n2 is not ready: it lags',
+    ]);
+  });
+
+  it('redirects and wrong certificates still cause warnings', () => {
+    const warnings = ids.map((id): unknown => expect.stringContaining(`warn ${id} cannot be reached from here`));
+    expect([reachability({ routing: 'redirect' }), reachability({}, false)]).toEqual([warnings, warnings]);
   });
 });

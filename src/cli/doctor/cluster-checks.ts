@@ -20,9 +20,10 @@ export const reachability: Check = (observed) => {
     const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
     return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
   });
+  const how = observed.isTunnelled === true ? 'by forwarding, though not at the advertised addresses' : 'from here';
   return orOk(
     [...linkFindings(observed), ...problems],
-    `${nodes.length === 1 ? 'the only node is' : `${nodes.length} of ${nodes.length} nodes`} ready and reachable from here`,
+    `${nodes.length === 1 ? 'the only node is' : `${nodes.length} of ${nodes.length} nodes`} ready and reachable ${how}`,
   );
 };
 

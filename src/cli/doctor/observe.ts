@@ -25,12 +25,15 @@ export type Probe =
       readonly warnings: readonly string[];
       readonly diskStalledMs?: number;
     }
-  | { readonly error: string };
+  /** `isUnreachable`: nothing responded, as opposed to a wrong certificate or another server. */
+  | { readonly error: string; readonly isUnreachable?: boolean };
 
 export interface Observation {
   readonly status: StoreStatus;
   /** By node id. */
   readonly probes: ReadonlyMap<string, Probe>;
+  /** No advertised address is reachable from here, and none needs to be. The probes come from the statistics. */
+  readonly isTunnelled?: boolean;
   /** An error if the nodes are of the first release, or the token lacks the `monitor` role. */
   readonly stats: readonly NodeStats[] | FlotillaError;
   readonly upgrade: UpgradeStatus | FlotillaError;
@@ -55,6 +58,14 @@ export interface ProbeOptions {
 
 /** Only this call needs the metadata group, which may have no leader. */
 const partitioningTimeoutMs = 2000;
+const unreachableCodes = new Set([
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'ECONNREFUSED',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'ETIMEDOUT',
+]);
 const probeCharactersMax = 1024 * 1024;
 
 /** Throws a FlotillaError if no node reports the cluster's status. */
@@ -73,7 +84,19 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   const figures = { stats, upgrade, history, partitioning, progress, statsTookMs, nowMs: Date.now() };
   // Its many requests come last, so that they do not delay the readings of the clocks.
   const queues = await observeQueues(store, status);
-  return { status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues };
+  return throughTunnel({ status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues });
+}
+
+/** Nodes that forward every request need only one address that clients reach, as with `kubectl port-forward`. */
+export function throughTunnel(observed: Observation): Observation {
+  const { probes, stats } = observed;
+  if (stats instanceof FlotillaError) return observed;
+  const isOutside = [...probes.values()].every((one) => 'error' in one && one.isUnreachable === true);
+  if (!isOutside || stats.some(({ routing }) => routing === 'redirect')) return observed;
+  const reported = stats.flatMap(({ id, readiness }) =>
+    readiness ? [[id, { nodeId: id, ...readiness }] as const] : [],
+  );
+  return { ...observed, probes: new Map([...probes, ...reported]), isTunnelled: true };
 }
 
 function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {
@@ -103,7 +126,8 @@ async function probe(address: string, { ca, timeoutMs, agent: embedded }: ProbeO
     return parseReadiness(body) ?? { error: `HTTP ${response.statusCode ?? 0}, not from Flotilla` };
   } catch (error) {
     const { message, code } = error as NodeJS.ErrnoException;
-    return { error: signal.aborted ? `no response in ${timeoutMs} ms` : message || (code ?? 'connection failed') };
+    if (signal.aborted) return { error: `no response in ${timeoutMs} ms`, isUnreachable: true };
+    return { error: message || (code ?? 'connection failed'), isUnreachable: unreachableCodes.has(code ?? '') };
   } finally {
     agent.destroy();
   }

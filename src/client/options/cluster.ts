@@ -222,6 +222,13 @@ export interface NodeStats {
     readonly cause: string;
     readonly detail?: string;
   };
+  readonly routing?: 'redirect' | 'forward';
+  /** As in the node's `/readyz`. It is ready if there are no reasons. */
+  readonly readiness?: {
+    readonly reasons: readonly string[];
+    readonly warnings: readonly string[];
+    readonly diskStalledMs?: number;
+  };
   /** The members to which the node has no connection, and those that have none to it, if there are any. */
   readonly missingConnections?: { readonly to: readonly string[]; readonly from: readonly string[] };
   readonly descriptors?: { readonly open: number; readonly limit: number };

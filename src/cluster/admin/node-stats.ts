@@ -24,6 +24,8 @@ export interface NodeMeasurements
       | 'leaders'
       | 'leaderZones'
       | 'zone'
+      | 'routing'
+      | 'readiness'
       | 'disk'
       | 'diskReads'
       | 'descriptors'
@@ -64,7 +66,7 @@ export const statsRpc: Rpc<null, NodeMeasurements | null> = {
 
 function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
   const fields = fieldsOf(payload);
-  const { version, leaders, leaderZones, zone, certificateExpiresAtMs } = fields;
+  const { version, leaders, leaderZones, zone, routing, certificateExpiresAtMs } = fields;
   const process = decodeCounts(fields, 'uptimeMs', 'timeMs', 'memoryBytes');
   const requests = decodeCounts(fields['requests'], 'total', 'errors');
   const requestSeconds = decodeHistogram(fieldsOf(fields['requests'])['seconds']);
@@ -76,6 +78,8 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     leaders: leaders === 'spread' || leaders === 'together' ? leaders : undefined,
     leaderZones: isListOf(leaderZones, (zone) => typeof zone === 'string') ? leaderZones : undefined,
     zone: typeof zone === 'string' ? zone : undefined,
+    routing: routing === 'redirect' || routing === 'forward' ? routing : undefined,
+    readiness: decodeReadiness(fields['readiness']),
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
@@ -91,6 +95,13 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     requests: { ...requests, seconds: requestSeconds },
     fsync: { seconds: fsyncSeconds },
   };
+}
+
+function decodeReadiness(payload: unknown): NodeMeasurements['readiness'] {
+  const { reasons, warnings } = fieldsOf(payload);
+  const isText = (value: unknown): value is string => typeof value === 'string';
+  if (!isListOf(reasons, isText) || !isListOf(warnings, isText)) return undefined;
+  return { reasons, warnings, ...decodeCounts(payload, 'diskStalledMs') };
 }
 
 function decodeRoundTrips(payload: unknown): Record<string, number> | undefined {

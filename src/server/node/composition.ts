@@ -185,7 +185,7 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
       onTransactionOverdue: (partition, record): Promise<void> => wired.resolver.resolve(partition, record),
     },
   );
-  const subsystems = buildBackups(buildControl(buildRouting(groups)));
+  const subsystems = buildBackups(buildControl(buildRouting(groups), () => wired.health.readiness()));
   const { map, announcements, disks, host, dialer, metadata, formation, sharedReads, changes } = subsystems;
   const server = serveSubsystems(subsystems);
   attached.listeners = { host, server, metadata, announcements, sharedReads, changes };

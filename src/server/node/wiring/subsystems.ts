@@ -8,6 +8,7 @@ import { missingConnections, peerRoundTrips } from '../../../cluster/admin/local
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
 import { relaying } from '../../../cluster/admin/relay.ts';
+import type { Readiness } from '../../../cluster/admin/status-types.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { StopGuard } from '../../../cluster/admin/stop-guard.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
@@ -168,7 +169,7 @@ export function buildRouting(groups: Groups) {
 }
 
 /** Monitoring, cluster metadata and bootstrap. */
-export function buildControl(base: Routing) {
+export function buildControl(base: Routing, readiness: () => Readiness) {
   const { parts, nodeId, founding, map, levels, events, transport } = base;
   const { disks, records, host, ports, router, transfers } = base;
   const { config, logger, clock, identity, supportedLevel, onFailure } = parts;
@@ -186,11 +187,14 @@ export function buildControl(base: Routing) {
     const { overdue } = host.scrubs();
     const { leaders, leaderZones } = config.placement;
     const { zone } = config.labels;
+    const { ready: _ready, ...problems } = readiness();
     const placement = { leaders, ...(zone !== undefined && { zone }), ...(leaderZones.length > 0 && { leaderZones }) };
     return (
       measured && {
         ...measured,
         ...placement,
+        routing: config.routing,
+        readiness: { warnings: [], ...problems },
         disk: disks.space,
         transactions,
         roundTripsMs,
