@@ -128,6 +128,7 @@ export class Controller {
       admission: this.#admission,
       cluster: () => this.#cluster(),
       downMs,
+      delayMs: config.placement.removalDelayMs,
       confirm: (deadlineAt) => this.#confirm(deadlineAt),
       deadline: () => this.#deadline(),
     });

@@ -23,6 +23,8 @@ export interface RemovalsPorts extends Pick<MovesPorts, 'members' | 'state' | 'w
   readonly cluster: () => Cluster;
   /** How long the controller has been unable to reach the node. Negative if it can. */
   readonly downMs: (nodeId: NodeId) => number;
+  /** `placement.removalDelayMs`. */
+  readonly delayMs: number;
   /** The deadline of a step that begins now. */
   readonly deadline: () => number;
   /** Whether this node leads the metadata group and has applied everything that was committed before the call. */
@@ -39,6 +41,8 @@ export class Removals {
   readonly #ports: RemovalsPorts;
   /** The nodes whose drain was proposed with an unknown outcome, so that it may still be committed. */
   readonly #unconfirmed = new Set<NodeId>();
+  /** When this controller first saw each draining node without replicas, by its id and the revision of its record. */
+  #emptySinceMs = new Map<string, number>();
 
   constructor(ports: RemovalsPorts) {
     this.#ports = ports;
@@ -149,11 +153,20 @@ export class Removals {
       return groupsOn({ map }, nodeId).length === 0 && moves.involving(nodeId).every(mayIgnore);
     });
     this.holdups.retain(empty.map(({ record }) => record.nodeId));
-    if (empty.length === 0) return;
+    const removable = this.#pastDelay(empty);
+    if (removable.length === 0) return;
     const reports = await this.#ports.reports();
     await Promise.all(
-      empty.map(async (node) => this.holdups.set(node.record.nodeId, await this.#removeIfDone(node, reports))),
+      removable.map(async (node) => this.holdups.set(node.record.nodeId, await this.#removeIfDone(node, reports))),
     );
+  }
+
+  #pastDelay(empty: readonly Revised<NodeRecord>[]): Revised<NodeRecord>[] {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const keyOf = ({ record, revision }: Revised<NodeRecord>): string => `${record.nodeId} ${revision}`;
+    const sinceMs = (node: Revised<NodeRecord>): number => this.#emptySinceMs.get(keyOf(node)) ?? nowMs;
+    this.#emptySinceMs = new Map(empty.map((node) => [keyOf(node), sinceMs(node)]));
+    return empty.filter((node) => nowMs - sinceMs(node) >= this.#ports.delayMs);
   }
 
   /** Returns what the removal waits for. */

@@ -44,6 +44,14 @@ export const placement = section(description, {
     description:
       "Downtime before a node's replicas are rebuilt elsewhere. That copies all its data, so allow time for a reboot.",
   }),
+  removalDelayMs: milliseconds({
+    default: 0,
+    range: [0, 600_000],
+    public: true,
+    description:
+      'Time for which a drained node fails `/readyz` but still serves, so that load balancers drop it before its ' +
+      'removal. Use the same value on all nodes.',
+  }),
   leaders: oneOf(['spread', 'together'], {
     default: 'spread',
     public: true,

@@ -5,7 +5,7 @@ import type { DiskStall } from './admission/storage-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 
 export interface NodeHealthOptions {
-  /** Reasons for not being ready other than missing leaders: data that is not rebuilt, or an unconfirmed policy. */
+  /** Reasons for not being ready other than missing leaders, such as data that is not rebuilt. */
   readonly missing: () => readonly string[];
   /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
   readonly connectivity: () => readonly string[];

@@ -10,6 +10,7 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { AuthWorld } from '../../cluster/auth/world.ts';
 import { nodeRecord } from '../../cluster/metadata/samples.ts';
+import { Nodes } from './world.ts';
 
 const n2 = 'n2' as NodeId;
 const members = ['n1', 'n3', 'n4'];
@@ -142,4 +143,26 @@ test('a certificate cannot be revoked while older nodes may be members', async (
   const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
   const outcome = await change(world, { type: 'revoke_certificate', serial: 'AB', force: true });
   expect(outcome).toMatchObject({ type: 'feature_not_enabled' });
+});
+
+test('with a removal delay, a drained node is not ready but serves for that long', async () => {
+  const nodes = await Nodes.start({
+    nodes: 4,
+    replicationFactor: 3,
+    partitions: 4,
+    settings: { placement: { removalDelayMs: 25_000 } },
+  });
+  await nodes.run(2000);
+  const admin = nodes.node('n1').admin()!;
+  const reasons = () => nodes.node(n2).admin()!.readiness().reasons;
+  await nodes.done(
+    admin.changeCluster({ type: 'remove_node', nodeId: n2 }, { dryRun: false, deadlineAt: admin.nowMs() + 5000 }),
+  );
+  expect(reasons()).toEqual([]);
+  await nodes.until(() => reasons().includes('this node is drained, and is about to be removed'), 30_000);
+  await nodes.run(24_000);
+  const read = async (name: string) => (await nodes.done(nodes.get(name))).outcome.type;
+  expect(await read(n2)).toBe(await read('n1'));
+  await nodes.until(() => reasons().includes(removalAdvice(n2)));
+  expect((await nodes.done(admin.prepareStop(n2))).outcome).toEqual({ type: 'done' });
 });

@@ -2,6 +2,7 @@
 import { shareReports } from '../../../cluster/admin/shared-reports.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
+import { groupsOn } from '../../../cluster/metadata/placements.ts';
 import { Delegation } from '../../../cluster/routing/delegation.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -86,7 +87,9 @@ export function buildServices(
   const { auth } = metadata;
   const health = new NodeHealth({
     missing: () =>
-      [rebuilding?.reason(), host.quarantined.reason(), auth.unreadyReason()].filter((reason) => reason !== undefined),
+      [rebuilding?.reason(), host.quarantined.reason(), auth.unreadyReason(), drainedReason(subsystems)].filter(
+        (reason) => reason !== undefined,
+      ),
     connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
     host,
     disks,
@@ -130,6 +133,12 @@ export function buildServices(
   });
   services.diagnosis.register(server);
   return { services, servicePorts, backend, admin, health, resolver, reaper };
+}
+
+/** Without a delay, the removal follows at once, and no load balancer could act on this. */
+function drainedReason({ parts, nodeId, map }: Subsystems): string | undefined {
+  if (parts.config.placement.removalDelayMs === 0 || map.node(nodeId)?.standing !== 'draining') return undefined;
+  return groupsOn({ map }, nodeId).length === 0 ? 'this node is drained, and is about to be removed' : undefined;
 }
 
 /** The peer that delegates a task has authorized it. */
