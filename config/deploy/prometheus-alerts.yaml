@@ -4,13 +4,19 @@ groups:
     # With the default of a minute, an outage could take over three minutes to page.
     interval: 15s
     rules:
-      # Needs no metric of a node, so it also fires when every scrape is refused.
+      # The first part needs no metric of a node, so it also fires when every scrape is refused. The second finds nodes
+      # that have no target, such as deleted pods. The best view counts, because a node that is cut off sees no other.
       - alert: FlotillaMajorityDown
-        expr: avg by (job) (up{job=~".*flotilla.*"}) <= 0.5
+        expr: >-
+          avg by (job) (up{job=~".*flotilla.*"}) <= 0.5
+          or max by (job) (
+            (1 + sum by (job, instance) (flotilla_peer_connected))
+            / (1 + count by (job, instance) (flotilla_peer_connected))
+          ) <= 0.5
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'Prometheus can scrape only {{ $value | humanizePercentage }} of the nodes of {{ $labels.job }}.'
+          summary: 'Only {{ $value | humanizePercentage }} of the nodes of {{ $labels.job }} can be reached.'
           description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
           runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
@@ -34,6 +40,38 @@ groups:
           summary: 'Prometheus cannot scrape {{ $labels.instance }}.'
           description: Check the process and its log. Three replicas tolerate one failed node.
           runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
+
+      # A pending or deleted pod has no target. It stays quiet while FlotillaNodeDown reports as many nodes.
+      - alert: FlotillaNodeMissing
+        expr: >-
+          max by (job, peer) (flotilla_peer_connected) == 0
+          unless on (job) count by (job) (up == 0) >= count by (job) (max by (job, peer) (flotilla_peer_connected) == 0)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: 'No node of {{ $labels.job }} can reach {{ $labels.peer }}.'
+          description: Check that its pod or machine exists. If it is gone for good, drain it.
+          runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
+
+      - alert: FlotillaNoFailureTolerated
+        expr: >-
+          max by (job) (flotilla_node_failures_tolerated) <= 0
+          and min by (job) (flotilla_replication_factor_target) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} would not survive the loss of another node.'
+          description: Stop no node. Run "flotilla doctor", which names the cause.
+          runbook: docs/operations/monitoring.md#fault-tolerance
+
+      - alert: FlotillaStopWaiting
+        expr: flotilla_stop_waiting == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.instance }} is waiting to stop, because a quorum needs it.'
+          description: A restart or an update is held up. The log of this node names the one to bring back.
+          runbook: docs/operations/upgrade.md#when-a-node-may-stop
 
       - alert: FlotillaNodeNotReady
         expr: flotilla_ready == 0

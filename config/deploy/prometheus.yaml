@@ -5,6 +5,7 @@ scrape_configs:
   - job_name: flotilla
     scrape_interval: 15s
     scheme: https
+    # If the targets are IP addresses, as those of pods are, add a server_name from `flotilla init --alt-names`.
     tls_config: { ca_file: ca.pem }
     authorization: { credentials_file: monitor.token }
     static_configs:

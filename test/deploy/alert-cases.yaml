@@ -15,7 +15,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: flotilla }
             exp_annotations:
-              summary: Prometheus can scrape only 33.33% of the nodes of flotilla.
+              summary: Only 33.33% of the nodes of flotilla can be reached.
               description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
               runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
@@ -31,7 +31,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: flotilla }
             exp_annotations:
-              summary: Prometheus can scrape only 0% of the nodes of flotilla.
+              summary: Only 0% of the nodes of flotilla can be reached.
               description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
               runbook: docs/operations/recovery.md#a-partition-has-no-leader
 
@@ -90,6 +90,86 @@ tests:
               summary: Prometheus cannot scrape n1.
               description: Check the process and its log. Three replicas tolerate one failed node.
               runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
+
+  - name: a pod is pending and has no target, and another waits to stop
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1x15 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n2"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n3"}', values: 0x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n2",peer="n1"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n2",peer="n3"}', values: 0x15 }
+      - { series: 'flotilla_node_failures_tolerated{job="flotilla",instance="n1"}', values: 0x15 }
+      - { series: 'flotilla_replication_factor_target{job="flotilla",instance="n1"}', values: 3x15 }
+      - { series: 'flotilla_stop_waiting{job="flotilla",instance="n1"}', values: 0x15 }
+      - { series: 'flotilla_stop_waiting{job="flotilla",instance="n2"}', values: 1x15 }
+    alert_rule_test:
+      - { alertname: FlotillaMajorityDown, eval_time: 9m, exp_alerts: [] }
+      - { alertname: FlotillaNodeMissing, eval_time: 1m, exp_alerts: [] }
+      - { alertname: FlotillaNoFailureTolerated, eval_time: 9m, exp_alerts: [] }
+      - { alertname: FlotillaStopWaiting, eval_time: 9m, exp_alerts: [] }
+      - alertname: FlotillaNodeMissing
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, peer: n3 }
+            exp_annotations:
+              summary: No node of flotilla can reach n3.
+              description: Check that its pod or machine exists. If it is gone for good, drain it.
+              runbook: docs/operations/recovery.md#a-node-is-down-or-not-ready
+      - alertname: FlotillaNoFailureTolerated
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla }
+            exp_annotations:
+              summary: flotilla would not survive the loss of another node.
+              description: Stop no node. Run "flotilla doctor", which names the cause.
+              runbook: docs/operations/monitoring.md#fault-tolerance
+      - alertname: FlotillaStopWaiting
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: flotilla, instance: n2 }
+            exp_annotations:
+              summary: n2 is waiting to stop, because a quorum needs it.
+              description: A restart or an update is held up. The log of this node names the one to bring back.
+              runbook: docs/operations/upgrade.md#when-a-node-may-stop
+
+  - name: two of three pods have no target
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n2"}', values: 0x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n3"}', values: 0x15 }
+    alert_rule_test:
+      - alertname: FlotillaMajorityDown
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla }
+            exp_annotations:
+              summary: Only 33.33% of the nodes of flotilla can be reached.
+              description: Run "flotilla doctor". If the nodes are up, check the token and the CA of the scrape job.
+              runbook: docs/operations/recovery.md#a-partition-has-no-leader
+
+  - name: a node that is down still has a target
+    interval: 1m
+    input_series:
+      - { series: 'up{job="flotilla",instance="n1"}', values: 1x15 }
+      - { series: 'up{job="flotilla",instance="n2"}', values: 1x15 }
+      - { series: 'up{job="flotilla",instance="n3"}', values: 0x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n2"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n1",peer="n3"}', values: 0x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n2",peer="n1"}', values: 1x15 }
+      - { series: 'flotilla_peer_connected{job="flotilla",instance="n2",peer="n3"}', values: 0x15 }
+    alert_rule_test:
+      - { alertname: FlotillaNodeMissing, eval_time: 9m, exp_alerts: [] }
+
+  - name: a store has one copy on purpose
+    interval: 1m
+    input_series:
+      - { series: 'flotilla_node_failures_tolerated{job="flotilla",instance="n1"}', values: 0x15 }
+      - { series: 'flotilla_replication_factor_target{job="flotilla",instance="n1"}', values: 1x15 }
+    alert_rule_test:
+      - { alertname: FlotillaNoFailureTolerated, eval_time: 15m, exp_alerts: [] }
 
   - name: one node stays unready
     interval: 1m
