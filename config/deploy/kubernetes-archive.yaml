@@ -5,6 +5,7 @@
 #   kubectl create secret generic flotilla-archive-aws --from-env-file aws.env
 #   kubectl apply -f config/deploy/kubernetes-archive.yaml
 # Restore with: flotilla restore s3://BUCKET/PATH --at TIME --credentials
+# The rest is generated from helm/ by `npm run manifests`.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -18,17 +19,23 @@ spec:
     metadata:
       # Not the nodes' label, or the services would send requests to this pod.
       labels: { app.kubernetes.io/name: flotilla-archive }
+      annotations: { cluster-autoscaler.kubernetes.io/safe-to-evict: 'true' }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: archive
           image: flotilla:0.7.0
-          args: [backup, 's3://backups/flotilla', --follow, --credentials]
+          args:
+            - backup
+            - "s3://backups/flotilla"
+            - --follow
+            - --credentials
           env:
             - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }
             - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
@@ -36,13 +43,19 @@ spec:
           envFrom:
             - secretRef: { name: flotilla-archive-aws }
           resources:
-            requests: { cpu: 100m, memory: 256Mi }
-            limits: { memory: 1Gi }
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 256Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: credentials, mountPath: /etc/flotilla, readOnly: true }
+            # `restore` and `import` assemble a point of the archive here.
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - { name: tmp, emptyDir: {} }
         - { name: credentials, secret: { secretName: flotilla-archive, defaultMode: 288 } } # 0440

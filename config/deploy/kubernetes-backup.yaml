@@ -3,10 +3,12 @@
 #   kubectl create secret generic flotilla-backup --from-file cluster/ca.pem --from-file token && rm token
 #   kubectl apply -f config/deploy/kubernetes-backup.yaml
 # Restore a file with: flotilla restore FILE --credentials
+# The rest is generated from helm/ by `npm run manifests`.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: flotilla-backup
+  annotations: { helm.sh/resource-policy: keep }
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -17,7 +19,7 @@ kind: CronJob
 metadata:
   name: flotilla-backup
 spec:
-  schedule: '0 2 * * *'
+  schedule: "0 2 * * *"
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
   jobTemplate:
@@ -51,8 +53,11 @@ spec:
                 - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
                 - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
               resources:
-                requests: { cpu: 250m, memory: 256Mi }
-                limits: { memory: 1Gi }
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 250m
+                  memory: 256Mi
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true

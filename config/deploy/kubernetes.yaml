@@ -4,6 +4,22 @@
 #   flotilla init --nodes $nodes --alt-names flotilla,flotilla.$ns.svc,localhost --partitions auto --out cluster
 #   for n in 0 1 2; do kubectl -n $ns create secret generic flotilla-$n --from-file cluster/flotilla-$n; done
 #   kubectl -n $ns apply -f config/deploy/kubernetes.yaml
+# The rest is generated from helm/ by `npm run manifests`.
+# Only nodes reach the peer port, and only these namespaces reach the HTTP port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: flotilla
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: flotilla }
+  ingress:
+    - ports: [{ port: http }]
+      from:
+        - podSelector: {}
+    - ports: [{ port: peer }]
+      from: [{ podSelector: { matchLabels: { app.kubernetes.io/name: flotilla } } }]
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -35,27 +51,13 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: flotilla }
 ---
-# Only nodes reach the peer port, and only this namespace reaches the HTTP port.
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: flotilla
-spec:
-  podSelector:
-    matchLabels: { app.kubernetes.io/name: flotilla }
-  ingress:
-    - ports: [{ port: http }]
-      from: [{ podSelector: {} }]
-    - ports: [{ port: peer }]
-      from: [{ podSelector: { matchLabels: { app.kubernetes.io/name: flotilla } } }]
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: flotilla
 spec:
   serviceName: flotilla-peer
-  # Must match the nodes given to `flotilla init`. Further nodes use `join`, in a StatefulSet of their own.
+  # To change this, see docs/operations/kubernetes.md#grow.
   replicas: 3
   # Bootstrap waits for all initial members, so the pods must start together.
   podManagementPolicy: Parallel
@@ -66,7 +68,8 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: flotilla }
     spec:
-      terminationGracePeriodSeconds: 30
+      # The limit for the preStop hook. A node that may stop takes seconds.
+      terminationGracePeriodSeconds: 604800
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -74,51 +77,78 @@ spec:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      # A pod stays pending rather than share a machine, whose loss would then cost the quorum.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: flotilla }
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
-          labelSelector:
-            matchLabels: { app.kubernetes.io/name: flotilla }
-        # Only a preference: DoNotSchedule would exclude machines without a zone, and strand a pod whose volume is
-        # already in a crowded zone.
-        - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          # Only a preference: DoNotSchedule would exclude machines without a zone, and strand a pod whose volume is
+          # already in a crowded zone.
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
           image: flotilla:0.7.0
-          args: [start, --config, /etc/flotilla/$(POD)/config.json]
+          args:
+            - start
+            - --config
+            - /etc/flotilla/$(POD)/config.json
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # A node's host is its machine, and not the DNS name that `flotilla init` has recorded.
+            - { name: FLOTILLA_LABELS_HOST, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+            - { name: FLOTILLA_APPLY_LABELS, value: 'true' }
             # Kubernetes 1.35 and later copy this label from the machine to the pod. Elsewhere it is empty, and ignored.
             - name: FLOTILLA_LABELS_ZONE
               valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
             # Forwarding also works through `kubectl port-forward` and an ingress; redirects do not.
             - { name: FLOTILLA_ROUTING, value: forward }
+            # A drained node serves until its readiness probe has failed three times, and proxies have dropped it.
+            - { name: FLOTILLA_PLACEMENT_REMOVAL_DELAY_MS, value: '25000' }
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
+          # A rollout ignores the disruption budget, and deletes a pod while another is down. The hook keeps that pod
+          # running until the quorum can do without it, and then for as long as proxies need to drop its address.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    trap 'sleep 5' EXIT
+                    flotilla node prepare-stop "$POD" --allow-shutdown --server localhost:7001,flotilla:7001 \
+                      --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token"
           # A node responds within seconds, also while it verifies its files. An overloaded machine can take longer.
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }
             periodSeconds: 5
             failureThreshold: 120
+            terminationGracePeriodSeconds: 30
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }
             timeoutSeconds: 5
             failureThreshold: 6
+            # A node that hangs is of no use to the quorum.
+            terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
-          # No CPU limit: throttling delays heartbeats and causes elections.
+          # A CPU limit would delay heartbeats and cause elections.
           resources:
-            requests: { cpu: 500m, memory: 1Gi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -128,11 +158,24 @@ spec:
             - { name: flotilla-0, mountPath: /etc/flotilla/flotilla-0, readOnly: true }
             - { name: flotilla-1, mountPath: /etc/flotilla/flotilla-1, readOnly: true }
             - { name: flotilla-2, mountPath: /etc/flotilla/flotilla-2, readOnly: true }
-      # Pods share one template, so each mounts all three. A subPath mount would not see a renewed certificate.
+            - { name: flotilla-3, mountPath: /etc/flotilla/flotilla-3, readOnly: true }
+            - { name: flotilla-4, mountPath: /etc/flotilla/flotilla-4, readOnly: true }
+            - { name: flotilla-5, mountPath: /etc/flotilla/flotilla-5, readOnly: true }
+            - { name: flotilla-6, mountPath: /etc/flotilla/flotilla-6, readOnly: true }
+            - { name: flotilla-7, mountPath: /etc/flotilla/flotilla-7, readOnly: true }
+            - { name: flotilla-8, mountPath: /etc/flotilla/flotilla-8, readOnly: true }
+      # Pods share one template, so each mounts the Secrets of all nodes, including those that may be added. A subPath
+      # mount would not see a renewed certificate. The mode 288 is 0440.
       volumes:
-        - { name: flotilla-0, secret: { secretName: flotilla-0, defaultMode: 288 } } # 0440
+        - { name: flotilla-0, secret: { secretName: flotilla-0, defaultMode: 288 } }
         - { name: flotilla-1, secret: { secretName: flotilla-1, defaultMode: 288 } }
         - { name: flotilla-2, secret: { secretName: flotilla-2, defaultMode: 288 } }
+        - { name: flotilla-3, secret: { secretName: flotilla-3, defaultMode: 288, optional: true } }
+        - { name: flotilla-4, secret: { secretName: flotilla-4, defaultMode: 288, optional: true } }
+        - { name: flotilla-5, secret: { secretName: flotilla-5, defaultMode: 288, optional: true } }
+        - { name: flotilla-6, secret: { secretName: flotilla-6, defaultMode: 288, optional: true } }
+        - { name: flotilla-7, secret: { secretName: flotilla-7, defaultMode: 288, optional: true } }
+        - { name: flotilla-8, secret: { secretName: flotilla-8, defaultMode: 288, optional: true } }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -75,6 +75,7 @@ function kubernetes(): Deployed[] {
     const pod = `${metadata.name}-${ordinal}`;
     const fields: Record<string, string> = {
       'metadata.name': pod,
+      'spec.nodeName': `machine-${ordinal}`,
       "metadata.labels['topology.kubernetes.io/zone']": `zone-${ordinal}`,
     };
     const environment = { ...imageEnvironment };
@@ -169,7 +170,9 @@ test.each(platforms)('%s: the cluster starts, serves and stops', async (name, re
   }
   if (read === kubernetes) {
     const members = async () => (await client.request('GET', `${nodes[0]!.url}/v1/cluster`)).json();
-    const labelled = deployed.map(({ host }, ordinal) => ({ labels: { host, zone: `zone-${ordinal}` } }));
+    const labelled = deployed.map((_, ordinal) => ({
+      labels: { host: `machine-${ordinal}`, zone: `zone-${ordinal}` },
+    }));
     await expect.poll(members, { timeout: 30_000 }).toMatchObject({ nodes: labelled });
   }
   nodes[0]!.running.child.kill('SIGTERM');

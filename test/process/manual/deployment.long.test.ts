@@ -44,14 +44,18 @@ test('Docker gets the directories that the Compose file mounts', async () => {
   expect((await shell.run('cat owned')).trim().split('\n')).toEqual(compose.match(/cluster\/\w+(?=:)/g));
 });
 
-test('Kubernetes gets the Secrets that the manifest mounts', async () => {
+test('Kubernetes gets the Secrets that the manifest requires', async () => {
   mkdirSync(join(shell.directory, 'secrets'));
-  shell.define('kubectl', 'if [ "$3" = apply ]; then test -f "$5"; else cp "$8/config.json" "secrets/$6"; fi');
-  const script = page.block('Kubernetes');
+  shell.define('kubectl', 'if [ "$3" = create ]; then cp "$8/config.json" "secrets/$6"; fi');
+  shell.define('helm', 'test -f "$5/Chart.yaml"');
+  shell.replace('registry.example.com/', '');
+  const script = new ManualPage('docs/operations/kubernetes.md').block('Install');
   await shell.run(script);
   const manifest = deployFile('kubernetes.yaml');
   expect(initCommand(script)).toBe(initCommand(manifest));
-  expect(readdirSync(join(shell.directory, 'secrets')).sort()).toEqual(manifest.match(/(?<=secretName: )[\w-]+/g));
+  expect(readdirSync(join(shell.directory, 'secrets')).sort()).toEqual(
+    manifest.match(/(?<=secretName: )[\w-]+(?!.*optional)/g),
+  );
 });
 
 test('every shell block of the page has run', () => {
