@@ -151,6 +151,12 @@ describe.skipIf(!hasKubernetes)('a release of the chart', { timeout: 600_000 }, 
     });
   });
 
+  test('a node that hangs is killed long before its grace period ends', async () => {
+    podOf('flotilla-1')!.freeze();
+    await run('kubectl delete pod flotilla-1 --timeout 2m');
+    await awaitHealthy();
+  });
+
   test('no secret is outside the Secrets, with monitoring and the archive', async () => {
     await site.plane.run('kubectl apply -f test/process/kubernetes/support/monitoring-kinds.yaml');
     await run('kubectl wait --for condition=established crd --all; echo AWS_SECRET_ACCESS_KEY=hidden > aws.env');

@@ -61,6 +61,8 @@ spec:
       containers:
         - name: flotilla
           {{- include "flotilla.image" . | nindent 10 }}
+          # Kills a node that hangs 30 s after SIGTERM. Kubernetes would wait for the rest of the long grace period.
+          command: [timeout, --foreground, --kill-after=30, '0', flotilla]
           args:
             - start
             - --config

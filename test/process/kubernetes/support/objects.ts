@@ -4,6 +4,7 @@ export const zoneLabel = 'topology.kubernetes.io/zone';
 
 export interface Container {
   image: string;
+  command?: string[];
   args: string[];
   env: { name: string; value?: string; valueFrom?: { fieldRef: { fieldPath: string } } }[];
   ports: { name: string; containerPort: number }[];

@@ -55,8 +55,15 @@ export class PodProcess {
     if (this.#program === undefined || Date.now() < this.#startsAtMs) return;
     this.#startsAtMs = Date.now() + restartDelayMs;
     if (!(await this.#mount())) return;
-    this.#main = this.#spawn(['flotilla', ...this.pod.spec.containers[0].args.map((word) => this.#expand(word))]);
+    const [{ command = ['flotilla'], args }] = this.pod.spec.containers;
+    this.#main = this.#spawn([...command, ...args].map((word) => this.#expand(word)));
     await this.#report(false);
+  }
+
+  /** Stops the node, but not a command that wraps it. */
+  freeze(): void {
+    process.kill(-this.#main!.pid!, 'SIGSTOP');
+    if (this.#main!.spawnfile !== 'flotilla') process.kill(this.#main!.pid!, 'SIGCONT');
   }
 
   async kill(): Promise<void> {
