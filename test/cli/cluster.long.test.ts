@@ -257,9 +257,14 @@ describe('node prepare-stop', () => {
     });
   });
 
+  it('asks once in a dry run', async () => {
+    const asked = ['POST /v1/cluster/stops/n1/prepare?dry_run=true'];
+    expect(await flotilla([...words, '--dry-run'], () => notYet(false))).toMatchObject({ code: 4, asked });
+  });
+
   it('gives way to a shutdown only on request', async () => {
     const codeOf = async (allStopping: boolean, ...flags: string[]) =>
-      (await flotilla([...words, '--no-wait', ...flags], () => notYet(allStopping))).code;
+      (await flotilla([...words, '--dry-run', ...flags], () => notYet(allStopping))).code;
     expect([
       await codeOf(true),
       await codeOf(false, '--allow-shutdown'),
@@ -276,7 +281,7 @@ describe('node prepare-stop', () => {
       role: 'follower',
       state: nodeId === 'n2' ? state : 'ok',
     }));
-    const ran = await flotilla([...words, '--no-wait'], ({ url }) => {
+    const ran = await flotilla([...words, '--dry-run'], ({ url }) => {
       if (url.pathname === '/v1/cluster') return ok({ nodes });
       return url.pathname === '/v1/cluster/partitions'
         ? ok([{ ...partitions[0], leader: 'n3', replicas: voters }])

@@ -1,7 +1,7 @@
 /** The routes that change the cluster, and those that report the progress of a change. */
 import type { ErrorCode } from '../errors.ts';
 import { stopReservationMs } from '../limits.ts';
-import { count } from '../schema-parts.ts';
+import { count, flag } from '../schema-parts.ts';
 import { inQuery, type Parameter, type ParameterName } from './parameters.ts';
 import { jsonBody, type BodyDescription, type OperationDescription, type RouteDescription } from './types.ts';
 
@@ -59,7 +59,7 @@ export const changeRouteDescriptions: readonly RouteDescription[] = [
         description:
           'A node may stop if its Raft groups keep a quorum without it. No other node may then stop until it has, or ' +
           `for ${stopReservationMs / 1000} seconds. The request stops nothing. Repeat it while \`mayStop\` is false.`,
-        parameters: ['nodeId', 'requestId'],
+        parameters: ['nodeId', inQuery('dry_run', 'Only checks, and reserves nothing.', flag), 'requestId'],
         responses: [{ status: 200, description: 'The decision.', content: { type: 'json', schema: 'stopDecision' } }],
         problems: ['cross_site_refused', 'not_found', 'change_refused', 'value_too_large', 'unsupported_media_type'],
       },

@@ -113,7 +113,7 @@ function addNodePrepareStop(node: Command): void {
   clientCommand(node, 'prepare-stop')
     .description('wait until a node can stop without costing a quorum, and keep others from stopping with it')
     .argument('<nodeId>')
-    .option('--no-wait', 'ask once, and exit with code 4 if the node must not stop')
+    .option('--dry-run', 'check once without reserving; exit with code 4 if the node must not stop')
     .option('--allow-shutdown', 'also succeed if every node has asked to stop')
     .action(async (nodeId: string, flags: StopFlags) => {
       const { runPrepareStop } = await import('./stop-run.ts');

@@ -9,7 +9,6 @@ import { statusWithMetadata } from './full-status.ts';
 import { Poller } from './poller.ts';
 
 export interface StopFlags extends ClientFlags {
-  readonly wait: boolean;
   readonly allowShutdown?: boolean;
 }
 
@@ -19,7 +18,7 @@ const outageMsMax = 60_000;
 
 export async function runPrepareStop(nodeId: string, flags: StopFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const decision = await (flags.wait ? awaitStop(store, nodeId, flags) : decide(store, nodeId));
+    const decision = await (flags.dryRun === true ? decide(store, nodeId, flags) : awaitStop(store, nodeId, flags));
     const isAllowed = allows(decision, flags);
     if (!isAllowed) process.exitCode = exitCodes.conflict;
     const permission = decision.mayStop ? 'may stop' : 'may stop, because all nodes are stopping';
@@ -33,7 +32,7 @@ async function awaitStop(store: Store, nodeId: string, flags: StopFlags): Promis
   const poller = new Poller({ hasResponse: true, outageMsMax, report: printNotice });
   let reported: string | undefined;
   for (;;) {
-    const decision = await poller.read(() => decide(store, nodeId));
+    const decision = await poller.read(() => decide(store, nodeId, flags));
     if (allows(decision, flags)) return decision;
     if (decision.reason !== reported) printNotice(`waiting: ${decision.reason ?? ''}`);
     reported = decision.reason;
@@ -46,8 +45,8 @@ function allows({ mayStop, allStopping }: StopDecision, { allowShutdown = false 
   return mayStop || (allowShutdown && allStopping);
 }
 
-function decide(store: Store, nodeId: string): Promise<StopDecision> {
-  return store.cluster.prepareStop(nodeId).catch((error: unknown) => {
+function decide(store: Store, nodeId: string, { dryRun = false }: StopFlags): Promise<StopDecision> {
+  return store.cluster.prepareStop(nodeId, { dryRun }).catch((error: unknown) => {
     if (error instanceof FlotillaError && error.code === 'route_not_found') return decideByStatus(store, nodeId);
     throw error;
   });

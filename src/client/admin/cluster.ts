@@ -77,10 +77,10 @@ export class ClusterCalls {
    * Asks whether a node's Raft groups keep a quorum without it. If so, no other node may stop until this one has, or for
    * two minutes. It stops nothing. Repeat it while `mayStop` is false. Fails like `stats` before an upgrade.
    */
-  async prepareStop(nodeId: string, options: CallOptions = {}): Promise<StopDecision> {
+  async prepareStop(nodeId: string, options: ChangeOptions = {}): Promise<StopDecision> {
     optionCheckers.prepareStop.check(options);
     checkNodeId(nodeId);
-    const path = `/v1/cluster/stops/${encodeURIComponent(nodeId)}/prepare`;
+    const path = `/v1/cluster/stops/${encodeURIComponent(nodeId)}/prepare${options.dryRun === true ? '?dry_run=true' : ''}`;
     const call = { method: 'POST', path, repeatable: true, newRoute: true, ...this.#limitsOf(options) } as const;
     return jsonOf(await this.#caller.call(call), 'unknown') as Documented<'stopDecision', StopDecision>;
   }

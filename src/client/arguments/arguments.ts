@@ -338,7 +338,7 @@ export const optionCheckers = {
   addNode: optionsOf<ChangeOptions>('addNode', { dryRun, ...call }),
   removeNode: optionsOf<ChangeOptions>('removeNode', { dryRun, ...call }),
   cancelDrain: optionsOf<ChangeOptions>('cancelDrain', { dryRun, ...call }),
-  prepareStop: optionsOf<Options.CallOptions>('prepareStop', change),
+  prepareStop: optionsOf<ChangeOptions>('prepareStop', { dryRun, ...call }),
   readmitNode: optionsOf<ChangeOptions>('readmitNode', { dryRun, ...call }),
   revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag(), dryRun, ...call }),
   certificates: optionsOf<Options.CallOptions>('certificates', call),

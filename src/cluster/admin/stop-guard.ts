@@ -21,6 +21,11 @@ import { prepareStopRpc, stopIntentRpc, type StopIntent, type StopVerdict } from
 
 export type StopOutcome = StopVerdict | { readonly type: 'not_found' | 'refused'; readonly detail: string };
 
+export interface StopOptions {
+  /** Only checks, and leaves no mark. */
+  readonly dryRun?: boolean;
+}
+
 export interface StopGuardPorts {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
@@ -39,6 +44,7 @@ const roundsPerRequestMax = 5;
 export class StopGuard {
   readonly #ports: StopGuardPorts;
   #waitingUntilMs = -Infinity;
+  #shutdownUntilMs = -Infinity;
   #reservedUntilMs = -Infinity;
   #isReserving = false;
   /** Concurrent requests share one attempt, so that none removes the mark of another. */
@@ -57,17 +63,19 @@ export class StopGuard {
   intent(): StopIntent {
     const nowMs = this.#ports.clock.monotonicMs();
     if (this.#isReserving || nowMs < this.#reservedUntilMs) return 'reserved';
+    if (nowMs < this.#shutdownUntilMs) return 'shutdown';
     return nowMs < this.#waitingUntilMs ? 'waiting' : 'none';
   }
 
   /** Reserves the stop of any member if the cluster can do without it now. */
-  async prepare(nodeId: NodeId): Promise<StopOutcome> {
+  async prepare(nodeId: NodeId, { dryRun = false }: StopOptions = {}): Promise<StopOutcome> {
     const { map, statusTimeoutMs } = this.#ports;
     const node = map.node(nodeId);
     if (node === undefined) return { type: 'not_found', detail: `There is no node named ${nodeId} in this cluster.` };
     if (node.standing === 'removed') return { type: 'done' };
     const detail = refusalToStop(map.replicationFactor);
     if (detail !== undefined) return { type: 'refused', detail };
+    if (dryRun) return this.#check(nodeId, await this.#intents());
     if (nodeId === this.#ports.nodeId) return this.#prepareOwn();
     const response = await this.#ask(nodeId, prepareStopRpc, roundsPerRequestMax * statusTimeoutMs);
     if (typeof response === 'object') return response;
@@ -116,7 +124,9 @@ export class StopGuard {
     const reason =
       other === undefined ? obstacleToStop(layoutOf({ nodes: [], ...groups }), nodeId) : `${other} is about to stop`;
     if (reason === undefined) return { type: 'done' };
-    return { type: 'waiting', reason, allStopping: members.every((id) => (intents.get(id) ?? 'none') !== 'none') };
+    const haveAllAsked = members.every((id) => (intents.get(id) ?? 'none') !== 'none');
+    if (haveAllAsked) this.#shutdownUntilMs = this.#waitingUntilMs;
+    return { type: 'waiting', reason, allStopping: haveAllAsked || [...intents.values()].includes('shutdown') };
   }
 
   /** Omits the members that do not respond. */

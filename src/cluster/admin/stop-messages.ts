@@ -2,9 +2,13 @@
 import { fieldsOf } from '../../base/shapes.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 
-const intents = ['none', 'waiting', 'reserved'] as const;
+const intents = ['none', 'waiting', 'shutdown', 'reserved'] as const;
 
-/** `waiting`: the node has asked to stop, and may not. `reserved`: it may stop, or is making its last check. */
+/**
+ * - `waiting`: the node has asked to stop, and may not.
+ * - `shutdown`: it has also seen that every member has asked. The others may look only after the first has left.
+ * - `reserved`: it may stop, or is making its last check.
+ */
 export type StopIntent = (typeof intents)[number];
 
 export type StopVerdict =

@@ -12,7 +12,7 @@ import {
   partitionStatuses,
   type StatusReports,
 } from '../../cluster/admin/status.ts';
-import type { StopGuard } from '../../cluster/admin/stop-guard.ts';
+import type { StopGuard, StopOptions } from '../../cluster/admin/stop-guard.ts';
 import type { TransferOutcome } from '../../cluster/admin/transfer-types.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { FinalizeOutcome, Upgrade } from '../../cluster/features/upgrade.ts';
@@ -84,7 +84,7 @@ export function createAdmin(parts: AdminParts) {
       if (health.isShutDown) return Promise.resolve({ ...shuttingDown, partition });
       return transfers.transfer({ partition, to, deadlineAt });
     },
-    prepareStop: (nodeId: NodeId) => parts.stopGuard.prepare(nodeId),
+    prepareStop: (nodeId: NodeId, options?: StopOptions) => parts.stopGuard.prepare(nodeId, options),
     /** Submits the change to the leader of the metadata group. */
     changeCluster(change: ClusterChange, options: ChangeOptions): Promise<ClusterChangeOutcome> {
       if (health.isShutDown) return Promise.resolve(shuttingDown);
@@ -134,7 +134,7 @@ export const adminRules: { readonly [Name in Exclude<keyof Admin, Unguarded>]: A
   operations: 'monitor',
   transferLeadership: (partition) => ({ permission: 'admin', action: 'leader.transfer', target: String(partition) }),
   // The join token is the only one that a node's supervisor has.
-  prepareStop: (nodeId) => ({ permission: 'join', action: 'node.stop', target: nodeId }),
+  prepareStop: (nodeId, options) => ({ permission: 'join', action: 'node.stop', target: nodeId, ...options }),
   changeCluster: (change, { dryRun }) => ({
     permission: change.type === 'add_node' ? 'join' : 'admin',
     ...auditedAs(change),

@@ -1,6 +1,7 @@
 /** When a node may stop. */
 import { expect, test } from 'vitest';
 import { stopReservationMs } from '../../../src/api/limits.ts';
+import { StopGuard } from '../../../src/cluster/admin/stop-guard.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
@@ -95,16 +96,57 @@ test('five replicas allow a stop beside one that is down, but not beside two', a
 
 test('a shutdown needs the request of every member, and one that is down has made none', async () => {
   const nodes = await settled();
+  await ask(nodes, n1);
+  nodes.node(n1).kill();
+  expect([await ask(nodes, n2), await ask(nodes, n3)]).toEqual([waiting('n1 is down'), waiting('n1 is down')]);
+  nodes.node(n1).start();
+  await nodes.run(15_000);
   expect([await ask(nodes, n1), await ask(nodes, n2), await ask(nodes, n3)]).toEqual([
     done,
     waiting('n1'),
     waiting('n1', true),
   ]);
-  nodes.node(n1).kill();
-  expect([await ask(nodes, n2), await ask(nodes, n3)]).toEqual([waiting('n1 is down'), waiting('n1 is down')]);
 });
 
 test('no wait helps an unknown node, or a store with one copy', async () => {
   const nodes = await settled({ nodes: 1 });
   expect([await ask(nodes, n2, n1), await ask(nodes, n1)]).toMatchObject([{ type: 'not_found' }, { type: 'refused' }]);
+});
+
+test('once one node has seen a shutdown, the others follow, although a member has left since', async () => {
+  const nodes = await settled();
+  for (const nodeId of [n1, n2, n3]) await ask(nodes, nodeId);
+  nodes.node(n1).kill();
+  expect(await ask(nodes, n2)).toEqual(waiting('n1 is down', true));
+  for (let second = 0; second < 10; second += 1) {
+    for (const nodeId of [n2, n3]) await ask(nodes, nodeId);
+    await nodes.run(1000);
+  }
+  expect(await ask(nodes, n2)).toEqual(waiting('n1 is down'));
+});
+
+test('a dry run reserves nothing, and does not count towards a shutdown', async () => {
+  const nodes = await settled();
+  const check = async () => (await nodes.done(nodes.node(n1).admin()!.prepareStop(n1, { dryRun: true }))).outcome;
+  expect([await check(), await ask(nodes, n2)]).toEqual([done, done]);
+  expect([await check(), await ask(nodes, n3)]).toEqual([
+    waiting('n2 is about to stop'),
+    waiting('n2 is about to stop'),
+  ]);
+});
+
+test('a node whose reservation cannot be read counts as down, although it reports healthy replicas', async () => {
+  const nodes = await settled();
+  const { map } = nodes.world;
+  const reports = new Map(nodes.all.map((node) => [node.nodeId, node.readings()!.replicas]));
+  const guard = new StopGuard({
+    nodeId: n1,
+    map,
+    transport: { request: (to) => (to === n2 ? Promise.reject(new Error('timeout')) : Promise.resolve('none')) },
+    reports: () => Promise.resolve(reports),
+    statusTimeoutMs: 500,
+    clock: { monotonicMs: () => 0 },
+    logger: { info: () => undefined, warn: () => undefined },
+  });
+  expect(await guard.prepare(n1)).toEqual(waiting('without n1: n2 is down'));
 });

@@ -72,10 +72,10 @@ const moveLeader = endpoint({ timed: true, body: 'moveLeader' }, async (request)
   return json('leader', { id: partition, leader, term }, { headers });
 });
 
-const prepareStop = endpoint({ body: 'none' }, async ({ admin, principal, variable }) => {
+const prepareStop = endpoint({ query: planned.query, body: 'none' }, async ({ admin, principal, variable, query }) => {
   const nodeId = nodeIn(variable);
   if (isFailure(nodeId)) return nodeId;
-  const outcome = await admin.prepareStop(principal, nodeId);
+  const outcome = await admin.prepareStop(principal, nodeId, { dryRun: query.dry_run });
   if (isRefusal(outcome)) return outcome;
   if (outcome.type === 'done') return json('stopDecision', { mayStop: true, allStopping: false });
   if (outcome.type !== 'waiting') return changeFailure(outcome, false);

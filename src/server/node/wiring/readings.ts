@@ -15,7 +15,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
   const troubles = host.replication.troubles();
   return {
     ready: admin.readiness().ready,
-    isWaitingToStop: subsystems.stopGuard.intent() === 'waiting',
+    isWaitingToStop: ['waiting', 'shutdown'].includes(subsystems.stopGuard.intent()),
     partitions: map.partitions.length + 1,
     splits: { running: map.splits.length - finished, finished },
     splitsAbandoned,
