@@ -46,7 +46,7 @@ describe.skipIf(!hasKubernetes)('on Kubernetes', () => {
     expect(await shell.run('flotilla doctor')).toContain(`${version()} on flotilla-0, flotilla-1, flotilla-2`);
 
     const { pods } = machines;
-    await plane.run('helm install flotilla config/deploy/helm --take-ownership --force-conflicts');
+    await plane.run('helm install flotilla config/deploy/helm --take-ownership --server-side=false');
     for (const { pod } of pods)
       await expect.poll(() => shell.run('flotilla node ls'), patience).toContain(`host=${pod.spec.nodeName}`);
     await awaitRollout();
@@ -54,5 +54,8 @@ describe.skipIf(!hasKubernetes)('on Kubernetes', () => {
     expect(site.acknowledged.length).toBeGreaterThan(100);
     expect(await site.lostWrites()).toEqual([]);
     expect(machines.fewestRunning).toBe(2);
+    await site.stopWrites();
+    await plane.run('helm upgrade flotilla config/deploy/helm --set nodes=4,oneNodePerMachine=false');
+    expect(await plane.run('kubectl get statefulset flotilla -o jsonpath={.spec.replicas}{..affinity}')).toBe('4');
   });
 });

@@ -1,7 +1,7 @@
 # docs/operations/kubernetes.md has the procedures. NAME stands for the name of the release.
 # No value is secret: certificates and tokens come from Secrets that you create.
 
-# Each node needs the Secret NAME-0, NAME-1 and so on. Drain nodes before you lower this.
+# At least 3. Each node needs the Secret NAME-0, NAME-1 and so on. Drain nodes before you lower this.
 nodes: 3
 
 image:
@@ -41,6 +41,7 @@ podAnnotations: {}
 stopTimeoutSeconds: 604800
 
 # Settings of every node, in the form of its configuration file, like { logLevel: warn, placement: { movesMax: 4 } }.
+# Helm does not check them: with a wrong one, the first pod fails and the rollout stops. Do not change the ports.
 settings: {}
 
 networkPolicy:

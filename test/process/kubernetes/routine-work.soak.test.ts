@@ -175,6 +175,12 @@ describe.skipIf(!hasKubernetes)('a release of the chart', { timeout: 600_000 }, 
     expect(await site.lostWrites()).toEqual([]);
   });
 
+  test('the last pod of a cluster without a quorum does not wait for ever', async () => {
+    await run('kubectl cordon -l kubernetes.io/hostname; kubectl delete pod flotilla-1 flotilla-2 --force');
+    await expect.poll(uids, patience).toHaveLength(1);
+    await run('kubectl delete pod flotilla-0 --timeout 4m');
+  });
+
   test('every shell block of the page has run', () => {
     expect(page.unused()).toEqual([]);
   });
