@@ -5,8 +5,8 @@
  *
  * Calls the planners directly, and starts no node. Each figure is the median over the turns.
  */
-import { planLeaderTransfers } from '../dist/cluster/placement/planner-leaders.js';
-import { planMoves } from '../dist/cluster/placement/planner.js';
+import { planLeaderTransfers } from '../dist/cluster/planner/leaders.js';
+import { planMoves } from '../dist/cluster/planner/planner.js';
 import { Bars, median, parseFlags, writeReport } from './lib/report.js';
 
 const goalMs = 1000;

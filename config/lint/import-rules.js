@@ -62,7 +62,15 @@ const library = [
   'api/ttl',
   'base',
 ];
-const consensus = ['core/raft', 'core/kv', 'cluster/replica', 'cluster/scheduler', 'network/rpc', ...shared];
+const consensus = [
+  'core/raft',
+  'core/kv',
+  'cluster/replica',
+  'cluster/scheduler',
+  'cluster/stamps',
+  'network/rpc',
+  ...shared,
+];
 const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
 
 /** @type {Record<string, Module>} */

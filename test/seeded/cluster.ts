@@ -1,15 +1,15 @@
 /** Stories for the seeded bugs in membership changes and the node lifecycle. */
 import { expect } from 'vitest';
-import { nextStep } from '../../src/cluster/metadata/move.ts';
+import { nextStep } from '../../src/cluster/controller/moves/move.ts';
 import { encodeMapChange } from '../../src/cluster/map/records.ts';
 import { rebuildSources } from '../../src/server/node/quarantine/quarantined-directory.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import { openMemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
-import { AdmissionWorld } from '../cluster/metadata/admission-world.ts';
-import { fourNodes } from '../cluster/metadata/controller-world.ts';
-import { FakeGroup, promotionLagMax, viewOf } from '../cluster/metadata/move-world.ts';
+import { AdmissionWorld } from '../cluster/controller/admission-world.ts';
+import { fourNodes } from '../cluster/controller/controller-world.ts';
+import { FakeGroup, promotionLagMax, viewOf } from '../cluster/controller/move-world.ts';
 import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';

@@ -47,7 +47,7 @@ export interface BackupHeader {
   readonly archive?: unknown;
 }
 
-/** The fields of `Policy` in `cluster/auth/policy.ts`, which decodes the optional ones. Omits built-in roles. */
+/** The fields of `Policy` in `cluster/map/policy.ts`, which decodes the optional ones. Omits built-in roles. */
 export interface BackupCredentials {
   /** `read` and `write` are key prefixes in base64. */
   readonly roles: readonly {

@@ -4,7 +4,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { isNodeId } from '../../network/rpc/shapes.ts';
 import { fieldsOf, isCount, isFields, isListOf } from '../../base/shapes.ts';
-import { decodePenalties } from '../metadata/leader-fitness-messages.ts';
+import { decodePenalties } from '../fitness/leader-fitness-messages.ts';
 
 /** The fields that `GET /v1/cluster/stats` returns unchanged take their types from its schema. */
 type Reported = OutgoingBody<'clusterStats'>['nodes'][number];

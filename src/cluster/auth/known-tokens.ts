@@ -7,7 +7,7 @@
  */
 import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import type { AuthStats } from '../admin/node-stats.ts';
-import { decodeToken, idOf, indexBySecret, isExpired, type TokenRecord } from './policy.ts';
+import { decodeToken, idOf, indexBySecret, isExpired, type TokenRecord } from '../map/policy.ts';
 
 /** Bounds the series of the expiry metric. */
 const expiringTokensMax = 50;

@@ -10,7 +10,7 @@ import { fieldsOf } from '../../base/shapes.ts';
 import { farthestMs } from '../map/distance.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { PolicyCache } from './policy-cache.ts';
-import { areTexts } from './policy.ts';
+import { areTexts } from '../map/policy.ts';
 
 export interface MemberReport {
   readonly required: boolean;

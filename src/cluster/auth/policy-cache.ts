@@ -17,7 +17,7 @@ import type { Revised } from '../map/records.ts';
 import { KnownTokens } from './known-tokens.ts';
 import type { Bootstrap } from './policy-changes.ts';
 import type { Confirmation, ConfirmRequest } from './policy-leader.ts';
-import { emptyPolicy, isLiveAdmin, type Policy } from './policy.ts';
+import { emptyPolicy, isLiveAdmin, type Policy } from '../map/policy.ts';
 
 export interface PolicyCachePorts {
   readonly config: AuthConfig;

@@ -22,7 +22,7 @@ import {
   type Policy,
   type RoleRecord,
   type TokenRecord,
-} from './policy.ts';
+} from '../map/policy.ts';
 import { limitObstacle, limitRoleOf, withoutUnusedLimits } from './token-limits.ts';
 
 export type PolicyChange =

@@ -34,7 +34,7 @@ import {
   type ChangeRefusal,
   type PolicyChange,
 } from './policy-changes.ts';
-import { decodePolicy, emptyPolicy, isHash, type Policy, type TokenRecord } from './policy.ts';
+import { decodePolicy, emptyPolicy, isHash, type Policy, type TokenRecord } from '../map/policy.ts';
 
 export interface PolicyLeaderPorts {
   readonly map: Pick<PartitionMap, 'nodes'>;

@@ -9,7 +9,7 @@ import {
   rememberRevoked,
   type Policy,
   type TokenRecord,
-} from './policy.ts';
+} from '../map/policy.ts';
 
 /**
  * Safety: a token that either side has revoked, and a secret that either side has replaced, is not valid afterwards.

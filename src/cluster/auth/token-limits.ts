@@ -2,7 +2,7 @@
  * The rate of a single token. It is stored as a role without grants that only this token has, so nodes of earlier
  * releases enforce it, and keep it when they rewrite the policy. Pure.
  */
-import { idOf, isBuiltIn, isTokenId, type Policy, type RoleRecord, type TokenRecord } from './policy.ts';
+import { idOf, isBuiltIn, isTokenId, type Policy, type RoleRecord, type TokenRecord } from '../map/policy.ts';
 
 const limitRolePrefix = 'limit-';
 

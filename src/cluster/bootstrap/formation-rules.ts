@@ -2,7 +2,7 @@
 import type { FormationState } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { InitialMemberState } from './formation-messages.ts';
-import { bootstrapListDifference, describesSameCluster } from './bootstrap-list.ts';
+import { bootstrapListDifference, describesSameCluster } from '../map/bootstrap-list.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
 export type BootstrapDecision =

@@ -2,7 +2,7 @@
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
-import type { Controller } from '../metadata/controller.ts';
+import type { Controller } from '../controller/controller.ts';
 import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import type { LevelExchange } from './level-exchange.ts';
 import { isLevel } from './level-report.ts';

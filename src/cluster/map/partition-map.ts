@@ -4,7 +4,7 @@ import type { BootstrapConfig } from '../../config/config.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
-import { bootstrapProblems } from '../bootstrap/bootstrap-list.ts';
+import { bootstrapProblems } from './bootstrap-list.ts';
 import { textHash } from '../../base/key-hash.ts';
 import { balanceLeaders, balanceReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';

@@ -9,7 +9,7 @@ import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/id
 import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
-import { decodePolicy, type Policy } from '../auth/policy.ts';
+import { decodePolicy, type Policy } from './policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 import { toReplicas } from './replica-lists.ts';
 import {

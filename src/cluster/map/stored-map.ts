@@ -1,6 +1,6 @@
 /** The partition map that a data directory holds, for decisions that a node makes before it starts. */
 import type { IdentityStore } from '../../core/ports/identity.ts';
-import { parseBootstrapList } from '../bootstrap/bootstrap-list.ts';
+import { parseBootstrapList } from './bootstrap-list.ts';
 import { LiveMap } from './live-map.ts';
 import { buildPartitionMap } from './partition-map.ts';
 import { decodeMapChange } from './records.ts';

@@ -5,7 +5,7 @@
 import type { StateWrite } from '../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
-import type { Policy } from '../auth/policy.ts';
+import type { Policy } from '../map/policy.ts';
 import {
   decodeRecord,
   metadataPartition,

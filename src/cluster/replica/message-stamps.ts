@@ -4,7 +4,7 @@
  * - Heartbeats and vote responses carry log time (`expiry/log-clock.ts`).
  * - Heartbeats carry a quorum-confirmed index and time, which bound the age of stale reads (`read/freshness.ts`).
  * - Heartbeat responses carry the node's term stamp, which confirms linearizable reads
- *   (`server/node/groups/term-stamps.ts`).
+ *   (`cluster/stamps/term-stamps.ts`).
  */
 import type { Raft } from '../../core/raft/raft.ts';
 import type { Heartbeat, HeartbeatResponse, Message, Term } from '../../core/raft/types.ts';

@@ -114,7 +114,7 @@ export interface ReplicaQueues {
   readonly reads: number;
 }
 
-/** Confirms leadership for all groups of a node at once. See `server/node/groups/term-stamps.ts`. */
+/** Confirms leadership for all groups of a node at once. See `cluster/stamps/term-stamps.ts`. */
 export interface TermStampService {
   /** This node's term stamp, never 0. */
   readonly current: number;

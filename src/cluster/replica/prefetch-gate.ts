@@ -14,7 +14,7 @@ import type { Prefetcher } from '../../core/ports/storage.ts';
 import { EntryKind, type Entry } from '../../core/raft/types.ts';
 import type { ReplicaOutcome } from './options.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
-import type { PeerStamp } from './read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import { slotsFor } from './write/key-queues.ts';
 import type { LockQueue, WriteOptions } from './write/lock-queue.ts';
 

@@ -34,7 +34,7 @@ import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
 import { observe, type Observation } from './read/collections.ts';
-import type { PeerStamp } from './read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';

@@ -11,7 +11,7 @@ import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
-import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
 import { beginSearch, neverSent } from './leader-search.ts';

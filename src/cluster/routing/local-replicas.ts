@@ -1,6 +1,6 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from './requests.ts';
 import type { ReadRequest } from './shared-read-messages.ts';

@@ -5,7 +5,7 @@ import type { RangeRefusal, UnchangedQuery, Verdict } from '../../core/kv/range-
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
-import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery, Tentative } from '../replica/pending.ts';

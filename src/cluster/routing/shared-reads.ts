@@ -1,7 +1,7 @@
 /**
  * Runs the linearizable reads of one call with one request per node, `read.many`, and usually no confirmation round.
  * The request carries the caller's term stamp, which confirms the receiver's leaders. The response carries the
- * receiver's, which confirms the caller's (`server/node/groups/term-stamps.ts`).
+ * receiver's, which confirms the caller's (`cluster/stamps/term-stamps.ts`).
  *
  * This is a single attempt. A read whose leader is unknown or wrong, whose outcome does not fit, or whose request fails
  * is left to the caller, who sends it through the router.
@@ -20,7 +20,7 @@ import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import type { PeerStamp } from '../replica/read/confirmers.ts';
+import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
 import { Deadlines } from './deadlines.ts';

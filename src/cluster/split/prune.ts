@@ -3,7 +3,7 @@ import { containsKey } from '../../core/kv/range-record.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { GroupView, MemberProgress } from '../admin/group-members.ts';
-import { Headway, type Marks } from '../metadata/headway.ts';
+import { Headway, type Marks } from '../admin/headway.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import { OldRows, ratePollMs } from './old-rows.ts';
 import type { Parent } from './parent.ts';

@@ -8,7 +8,7 @@ import type { NodeId, PartitionId } from './ids.ts';
  */
 export type Lane = 'main' | 'bulk';
 
-/** Covers all replicas of a node (`server/node/groups/term-stamps.ts`). The partition it is sent with is ignored. */
+/** Covers all replicas of a node (`cluster/stamps/term-stamps.ts`). The partition it is sent with is ignored. */
 export interface TermStampRequest {
   readonly type: 'TermStampRequest';
   /** The caller's start counter. Its rounds are numbered separately in each start. */

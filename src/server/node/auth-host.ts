@@ -4,7 +4,7 @@ import type { AuthStats } from '../../cluster/admin/node-stats.ts';
 import { AuthMembers, type MemberReports } from '../../cluster/auth/members.ts';
 import { PolicyCache } from '../../cluster/auth/policy-cache.ts';
 import { PolicyLeader, type PolicyChangeResponse, type ChangeRequest } from '../../cluster/auth/policy-leader.ts';
-import type { Policy } from '../../cluster/auth/policy.ts';
+import type { Policy } from '../../cluster/map/policy.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';

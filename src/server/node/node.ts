@@ -7,7 +7,7 @@ import { canonicalSerial } from '../../base/serial-numbers.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
 import { dialList } from '../../cluster/addresses/dial-list.ts';
 import type { NodeAddresses } from '../../cluster/map/descriptors.ts';
-import type { SplitDelay } from '../../cluster/metadata/partitioning.ts';
+import type { SplitDelay } from '../../cluster/controller/splits/partitioning.ts';
 import { storedMap } from '../../cluster/map/stored-map.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';

@@ -1,5 +1,5 @@
 /** The file format in which surveys are copied between survivors, so that all decide from the same input. */
-import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
+import { parseBootstrapList } from '../../cluster/map/bootstrap-list.ts';
 import { decodeMapChange, encodeMapChange } from '../../cluster/map/records.ts';
 import { toSplitRecord } from '../../cluster/map/split-records.ts';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';

@@ -1,5 +1,5 @@
 /** A survey lists the replicas and the cluster map in a stopped node's directory. It is the input of a recovery. */
-import { parseBootstrapList } from '../../cluster/bootstrap/bootstrap-list.ts';
+import { parseBootstrapList } from '../../cluster/map/bootstrap-list.ts';
 import { LiveMap } from '../../cluster/map/live-map.ts';
 import {
   decodeMapChange,

@@ -18,8 +18,8 @@ import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import type { FinalizeOutcome, Upgrade } from '../../cluster/features/upgrade.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { membersDigest } from '../../cluster/map/partition-map.ts';
-import type { Control } from '../../cluster/metadata/control.ts';
-import type { Revocations } from '../../cluster/metadata/revocations.ts';
+import type { Control } from '../../cluster/controller/control.ts';
+import type { Revocations } from '../../cluster/controller/members/revocations.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 

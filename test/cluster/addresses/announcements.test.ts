@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { formatAddress } from '../../../src/base/addresses.ts';
 import { dialList } from '../../../src/cluster/addresses/dial-list.ts';
-import { ControllerWorld } from '../metadata/controller-world.ts';
+import { ControllerWorld } from '../controller/controller-world.ts';
 import { founders } from '../../server/node/quarantine/identities.ts';
 import { nodeRecord, ofNodes } from '../metadata/samples.ts';
 import { AnnouncementWorld, n2 } from './world.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { editedLabels, labelsAtAdmission, type Labels } from '../../../src/cluster/addresses/label-edits.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { fourNodes, type ControllerWorld } from '../metadata/controller-world.ts';
+import { fourNodes, type ControllerWorld } from '../controller/controller-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';
 
 function announce(world: ControllerWorld, name: string, labelEdits: Labels): void {

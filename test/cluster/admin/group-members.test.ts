@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
-import { viewOf } from '../metadata/move-world.ts';
+import { viewOf } from '../controller/move-world.ts';
 import { QuestionsWorld } from '../routing/leader-calls-world.ts';
 import { failure, limits, partition } from '../routing/router-world.ts';
 import { serve } from '../../network/rpc/serve.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { restoreSaved } from '../../../src/cluster/auth/policy-changes.ts';
-import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
+import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { AuthWorld } from './world.ts';
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { authLimits } from '../../../src/api/limits.ts';
 import { tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
-import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
+import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { decodeRecord, encodeRecord, keyOfRecord } from '../../../src/cluster/map/records.ts';
 
 const nowMs = 1000;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { isToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
-import { emptyPolicy, type TokenRecord } from '../../../src/cluster/auth/policy.ts';
+import { emptyPolicy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { rotate } from '../../../src/server/service/auth/rotation.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';

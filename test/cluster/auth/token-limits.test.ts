@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { authLimits } from '../../../src/api/limits.ts';
 import { tokenHash } from '../../../src/base/tokens.ts';
 import { changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
-import { emptyPolicy, idOf, type Policy } from '../../../src/cluster/auth/policy.ts';
+import { emptyPolicy, idOf, type Policy } from '../../../src/cluster/map/policy.ts';
 
 const app = { name: 'app', read: [''], write: [] };
 const token = { hash: tokenHash('a'), name: 'a', roles: ['app'], createdAt: 1, expiresAt: 100 };

@@ -1,7 +1,7 @@
 /** Initial members with disks, processes that crash, and a network that a test can delay, cut or tamper with. */
 import { decode, encode } from '@msgpack/msgpack';
 import { Formation, type FormationResult } from '../../../src/cluster/bootstrap/formation.ts';
-import { encodeBootstrapList } from '../../../src/cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 import type { FormationState, IdentityStore, NodeIdentity, StoredLevels } from '../../../src/core/ports/identity.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

@@ -1,7 +1,7 @@
 /** Bootstrap agrees on one cluster id despite any crashes, and wiped members stay out. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { encodeBootstrapList } from '../../../src/cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from './initial-members.ts';
 import { FoundingWorld, type CrashPoint } from './formation-world.ts';

@@ -3,9 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
-import type { CheckedNode } from '../../../src/cluster/metadata/admission.ts';
+import type { CheckedNode } from '../../../src/cluster/controller/members/admission.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { addition, AdmissionWorld } from '../metadata/admission-world.ts';
+import { addition, AdmissionWorld } from '../controller/admission-world.ts';
 import type { Joiner } from '../metadata/metadata-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';
 

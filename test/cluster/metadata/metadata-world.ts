@@ -7,7 +7,11 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { decodeAdmission, type Admission, type JoinState } from '../../../src/cluster/metadata/join-messages.ts';
+import {
+  decodeAdmission,
+  type Admission,
+  type JoinState,
+} from '../../../src/cluster/controller/members/join-messages.ts';
 import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
@@ -24,7 +28,7 @@ import { Partition } from '../../core/kv/partition.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
 import { failure, hint, limits, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { FakeGroup, promotionLagMax } from './move-world.ts';
+import { FakeGroup, promotionLagMax } from '../controller/move-world.ts';
 import { id } from './samples.ts';
 import { NodeLevels } from '../../../src/cluster/features/node-levels.ts';
 import { newIdentity, SimIdentity } from '../../../src/testing/sim/world/disk-identity.ts';

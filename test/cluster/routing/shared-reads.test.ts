@@ -3,7 +3,7 @@ import { encode } from '@msgpack/msgpack';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { PeerStamp } from '../../../src/cluster/replica/read/confirmers.ts';
+import type { PeerStamp } from '../../../src/cluster/stamps/confirmers.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import type { LocalOutcome, StampedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import { readManyRpc, type ReadRequest } from '../../../src/cluster/routing/shared-read-messages.ts';

@@ -2,7 +2,7 @@
 import { statusRpc } from '../../../src/cluster/admin/status.ts';
 import { transferRpc } from '../../../src/cluster/admin/transfer-messages.ts';
 import { formationPrepareRpc } from '../../../src/cluster/bootstrap/formation-messages.ts';
-import { joinAdmitRpc } from '../../../src/cluster/metadata/join-messages.ts';
+import { joinAdmitRpc } from '../../../src/cluster/controller/members/join-messages.ts';
 import { forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import * as digest from '../../../src/cluster/scrub/digest-messages.ts';

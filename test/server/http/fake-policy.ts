@@ -3,7 +3,7 @@ import { KnownTokens } from '../../../src/cluster/auth/known-tokens.ts';
 import type { MemberReports } from '../../../src/cluster/auth/members.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
 import type { PolicyChangeResponse, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
-import { emptyPolicy, type Policy } from '../../../src/cluster/auth/policy.ts';
+import { emptyPolicy, type Policy } from '../../../src/cluster/map/policy.ts';
 import { authLimits } from '../../../src/api/limits.ts';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

@@ -3,7 +3,7 @@
  * the controller, the source, the destination and the leader are four different nodes.
  */
 import { metadataPartition, moveKey, nodeKey, type MoveRecord } from '../../../src/cluster/map/records.ts';
-import { nextStep } from '../../../src/cluster/metadata/move.ts';
+import { nextStep } from '../../../src/cluster/controller/moves/move.ts';
 import type { PlacementConfig } from '../../../src/config/config.ts';
 import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import type { ClusterChange, MoveStep } from '../../../src/cluster/admin/change-types.ts';

@@ -1,6 +1,6 @@
 /** A new cluster forms teams without an operator. */
 import { expect, test } from 'vitest';
-import { mostPeers } from '../../cluster/placement/planner-world.ts';
+import { mostPeers } from '../../cluster/planner/planner-world.ts';
 import { SplitWorld } from './split-world.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 

@@ -1,6 +1,6 @@
 /** Whole nodes, of which one keeps failing or is slow. Leaders must stay off it, and off no healthy node. */
 import { expect, test } from 'vitest';
-import { penaltyMsMax, penaltyMsMin } from '../../../src/cluster/metadata/leader-penalties.ts';
+import { penaltyMsMax, penaltyMsMin } from '../../../src/cluster/fitness/leader-penalties.ts';
 import type { Config } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { Random } from '../../../src/testing/sim/random.ts';

@@ -1,5 +1,5 @@
 /** Surveys of a cluster of three nodes whose only partition is being split, and what a recovery makes of them. */
-import { encodeBootstrapList } from '../../../src/cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts';
 import type { SplitPhase } from '../../../src/cluster/map/split-records.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

@@ -1,5 +1,5 @@
 /** Survey builders. The default is five initial members and four partitions of three replicas. */
-import { encodeBootstrapList } from '../../../src/cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts';
 import type { MapChange, NodeRecord, PartitionRecord } from '../../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';

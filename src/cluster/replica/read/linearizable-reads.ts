@@ -7,7 +7,7 @@
  */
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
-import { type Confirmer, Confirmers, type PeerStamp } from './confirmers.ts';
+import { type Confirmer, Confirmers, type PeerStamp } from '../../stamps/confirmers.ts';
 import type { ReplicaLimits, ReplicaOutcome, TermStampService } from '../options.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';

@@ -3,10 +3,10 @@ import { farthestMs } from '../../../cluster/map/distance.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
-import type { UnlinkedByPeer } from '../../../cluster/metadata/bad-links.ts';
-import { LeaderFitness } from '../../../cluster/metadata/leader-fitness.ts';
-import { keepsLeadersTogether } from '../../../cluster/metadata/leader-host.ts';
-import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';
+import type { UnlinkedByPeer } from '../../../cluster/fitness/bad-links.ts';
+import { LeaderFitness } from '../../../cluster/fitness/leader-fitness.ts';
+import { keepsLeadersTogether } from '../../../cluster/controller/leaders/leader-host.ts';
+import { preferredNodes } from '../../../cluster/controller/leaders/leader-zones.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -39,7 +39,7 @@ import { ReplicaFactory } from './replica-factory.ts';
 import { ReplicaLifecycle } from './replica-lifecycle.ts';
 import { ReplicationWatch } from './replication-watch.ts';
 import { SpentLoads } from './spent-loads.ts';
-import { TermStamps } from './term-stamps.ts';
+import { TermStamps } from '../../../cluster/stamps/term-stamps.ts';
 import { Ticker } from './ticker.ts';
 
 export interface GroupHostOptions {

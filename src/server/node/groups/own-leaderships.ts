@@ -1,11 +1,11 @@
 /**
- * This node's part in keeping leaders off unfit nodes (`cluster/metadata/leader-fitness.ts`). It reports the
+ * This node's part in keeping leaders off unfit nodes (`cluster/fitness/leader-fitness.ts`). It reports the
  * leaderships that it loses, and while it is unfit itself, it transfers those that it holds or wins.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
-import type { LeaderFitness } from '../../../cluster/metadata/leader-fitness.ts';
-import { preferredNodes } from '../../../cluster/metadata/leader-zones.ts';
+import type { LeaderFitness } from '../../../cluster/fitness/leader-fitness.ts';
+import { preferredNodes } from '../../../cluster/controller/leaders/leader-zones.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import { preferredLagMax } from '../../../cluster/replica/transferee.ts';
 import type { Config } from '../../../config/config.ts';

@@ -11,7 +11,7 @@ import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { LogBudget } from './log-budget.ts';
 import type { PeerLiveness } from './peer-liveness.ts';
 import type { SpentLoads } from './spent-loads.ts';
-import type { TermStamps } from './term-stamps.ts';
+import type { TermStamps } from '../../../cluster/stamps/term-stamps.ts';
 
 type TickedReplica = Pick<Replica, 'tick' | 'stalled' | 'leader' | 'peerChanged' | 'peerGone'>;
 

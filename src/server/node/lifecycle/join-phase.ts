@@ -7,14 +7,14 @@
  */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { parseBootstrapList } from '../../../cluster/bootstrap/bootstrap-list.ts';
+import { parseBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import {
   joinAdmitRpc,
   joinStateRpc,
   type Admission,
   type AdmissionResponse,
   type JoinState,
-} from '../../../cluster/metadata/join-messages.ts';
+} from '../../../cluster/controller/members/join-messages.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';

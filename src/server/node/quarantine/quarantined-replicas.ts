@@ -11,7 +11,7 @@
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { lackingReplicas } from '../../../cluster/map/partition-map.ts';
-import type { EncodedLeaveResponse, LeaveRequest } from '../../../cluster/metadata/replica-removal.ts';
+import type { EncodedLeaveResponse, LeaveRequest } from '../../../cluster/controller/members/replica-removal.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';

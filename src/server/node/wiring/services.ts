@@ -2,7 +2,7 @@
 import { shareReports } from '../../../cluster/admin/shared-reports.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
-import { groupsOn } from '../../../cluster/metadata/placements.ts';
+import { groupsOn } from '../../../cluster/controller/moves/placements.ts';
 import { Delegation } from '../../../cluster/routing/delegation.ts';
 import { limitAdvice } from '../../../base/feature-levels.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';

@@ -13,7 +13,7 @@ import {
   isExpired,
   type Policy,
   type TokenRecord,
-} from '../../../cluster/auth/policy.ts';
+} from '../../../cluster/map/policy.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { AccessKind, Authorize, KeyAccess, KeyBounds, Permission, Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';

@@ -16,7 +16,7 @@ import {
   type AuthState,
   type Policy,
   type TokenRecord,
-} from '../../../cluster/auth/policy.ts';
+} from '../../../cluster/map/policy.ts';
 import { rateOf } from '../../../cluster/auth/token-limits.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';

@@ -3,7 +3,7 @@
  * request needs a full bucket and leaves a debt, so that it is neither refused forever nor cheaper.
  */
 import type { Quotas } from '../../../base/quotas.ts';
-import { idOf, type Policy } from '../../../cluster/auth/policy.ts';
+import { idOf, type Policy } from '../../../cluster/map/policy.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';

@@ -8,7 +8,7 @@ import {
   isExpired,
   type Policy,
   type TokenRecord,
-} from '../../../cluster/auth/policy.ts';
+} from '../../../cluster/map/policy.ts';
 import type { Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 

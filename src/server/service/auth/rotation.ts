@@ -1,13 +1,6 @@
 /** Gives a token a new secret. Its id stays, and with it the leases and idempotency records that it owns. */
 import { authLimits } from '../../../api/limits.ts';
-import {
-  idOf,
-  isExpired,
-  isLiveAdmin,
-  secretsOf,
-  type Policy,
-  type TokenRecord,
-} from '../../../cluster/auth/policy.ts';
+import { idOf, isExpired, isLiveAdmin, secretsOf, type Policy, type TokenRecord } from '../../../cluster/map/policy.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 
 export interface RotationRequest {

@@ -3,7 +3,7 @@
  * values whatever the grants, so each needs the admin role.
  */
 import { topLimits } from '../../../api/limits.ts';
-import { idOf, type Policy } from '../../../cluster/auth/policy.ts';
+import { idOf, type Policy } from '../../../cluster/map/policy.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';

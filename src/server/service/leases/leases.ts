@@ -4,7 +4,7 @@
  */
 import { leaseTtlMsMax, leaseTtlMsMin, operationsMax } from '../../../api/limits.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
-import { isTokenId } from '../../../cluster/auth/policy.ts';
+import { isTokenId } from '../../../cluster/map/policy.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import { formatLeaseId, isStub, unknownLease, type LeaseId, type LeaseRecord } from '../../../core/kv/leases.ts';
 import type { KeyAccess } from '../access.ts';

@@ -3,7 +3,7 @@
  * the delete confirms the listing (`Tentative`). Other nodes delegate both steps to the leader.
  */
 import type { LogEnd } from '../../../cluster/replica/options.ts';
-import type { PeerStamp } from '../../../cluster/replica/read/confirmers.ts';
+import type { PeerStamp } from '../../../cluster/stamps/confirmers.ts';
 import type { TaskScope } from '../../../cluster/routing/delegation.ts';
 import { isSameLeadership, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';

@@ -1,6 +1,6 @@
 /** The part of a restore that concerns roles and tokens, and its warnings for the operator. */
 import type { BackupHeader } from '../../../api/backup/format.ts';
-import { decodePolicy, idOf, isLiveAdmin, type Policy, type TokenRecord } from '../../../cluster/auth/policy.ts';
+import { decodePolicy, idOf, isLiveAdmin, type Policy, type TokenRecord } from '../../../cluster/map/policy.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Principal } from '../access.ts';
 import type { AccessControl } from '../auth/access-control.ts';

@@ -1,6 +1,6 @@
 /** Checks that a settled cluster is balanced. It looks at the Raft groups themselves, not at the controller's plan. */
 import { decodeRecord, metadataPartition, nodeKey } from '../../../cluster/map/records.ts';
-import { quotasOf } from '../../../cluster/placement/planner-quotas.ts';
+import { quotasOf } from '../../../cluster/planner/quotas.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';

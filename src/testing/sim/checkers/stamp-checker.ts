@@ -1,6 +1,6 @@
 /**
  * Checks that a node's term stamp changes whenever one of its replicas enters a new term. Reads rely on that
- * (`server/node/groups/term-stamps.ts`). A client would notice a violation only by reading from a leader that was
+ * (`cluster/stamps/term-stamps.ts`). A client would notice a violation only by reading from a leader that was
  * deposed in the last 100 ms and does not know it yet. One instance covers one start of a node.
  */
 import type { Term } from '../../../core/raft/types.ts';

@@ -19,8 +19,12 @@ export const clusterMutants = {
       'A wiped node is admitted as new while its old replicas are still members, so they vote again with no record ' +
       'of their earlier votes.',
     edits: [
-      { file: 'cluster/metadata/admission', find: 'const wasHere = stay > 0;', replace: 'const wasHere = false;' },
-      { file: 'cluster/metadata/admission', find: 'node.record.stay > 0', replace: 'false' },
+      {
+        file: 'cluster/controller/members/admission',
+        find: 'const wasHere = stay > 0;',
+        replace: 'const wasHere = false;',
+      },
+      { file: 'cluster/controller/members/admission', find: 'node.record.stay > 0', replace: 'false' },
     ],
   },
   'emptied-not-buried': {
@@ -39,7 +43,7 @@ export const clusterMutants = {
       'leaves it permanently wrong.',
     edits: [
       {
-        file: 'cluster/metadata/move',
+        file: 'cluster/controller/moves/move',
         find: "waits('leave', 'the change of voters is being committed')",
         replace: "{ type: 'done' }",
       },
@@ -49,7 +53,7 @@ export const clusterMutants = {
     description: 'A move removes the source replica before adding the target replica.',
     edits: [
       {
-        file: 'cluster/metadata/move',
+        file: 'cluster/controller/moves/move',
         find: 'if (next !== undefined)',
         replace: 'if (next !== undefined && staying.length === voters.size)',
       },
@@ -59,18 +63,24 @@ export const clusterMutants = {
     description:
       'A drained node is removed from the cluster before it learns that its replicas were removed, so its data is ' +
       'never deleted.',
-    edits: [{ file: 'cluster/metadata/removals', find: 'reports.get(nodeId)?.length === 0', replace: 'true' }],
+    edits: [
+      { file: 'cluster/controller/members/removals', find: 'reports.get(nodeId)?.length === 0', replace: 'true' },
+    ],
   },
   'removed-while-voting': {
     description:
       'A dead, draining node is removed although a stalled move has made it a voter, so its return cannot restore the ' +
       "group's majority.",
     storyOnly: true,
-    edits: [{ file: 'cluster/metadata/removals', find: '!isEmpty && moving !== undefined', replace: 'false' }],
+    edits: [
+      { file: 'cluster/controller/members/removals', find: '!isEmpty && moving !== undefined', replace: 'false' },
+    ],
   },
   'shrink-to-dead': {
     description: 'A group shrinks to voters that are down, and its joint configuration then commits nothing.',
-    edits: [{ file: 'cluster/metadata/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' }],
+    edits: [
+      { file: 'cluster/controller/moves/move', find: '2 * live > wanted.length && live >= needed', replace: 'true' },
+    ],
   },
   'doubt-by-target': {
     description: 'A node trusts the target replication factor, and quarantines the only copy of a partition.',

@@ -2,7 +2,7 @@
  * A cluster with default settings whose traffic is counted. It runs on virtual time without faults. It has no checkers
  * and keeps no history, so that a hundred nodes with thousands of partitions fit in one process.
  */
-import { encodeBootstrapList } from '../../../cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import {
   encodeRecord,
   keyOfRecord,

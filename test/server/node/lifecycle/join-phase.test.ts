@@ -1,6 +1,6 @@
 /** A joining node makes its admission durable before acknowledging it, and accepts only one for its current start. */
 import { describe, expect, test } from 'vitest';
-import { encodeAdmission } from '../../../../src/cluster/metadata/join-messages.ts';
+import { encodeAdmission } from '../../../../src/cluster/controller/members/join-messages.ts';
 import { incarnationOf } from '../../../../src/cluster/map/records.ts';
 import { decodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import type { ReplicaId } from '../../../../src/core/raft/types.ts';

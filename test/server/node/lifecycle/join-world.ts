@@ -1,6 +1,6 @@
 /** A joining node, with a disk and a clock that tests can inspect. */
-import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/bootstrap-list.ts';
-import { encodeAdmission, type Admission } from '../../../../src/cluster/metadata/join-messages.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
+import { encodeAdmission, type Admission } from '../../../../src/cluster/controller/members/join-messages.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
 import { awaitAdmission } from '../../../../src/server/node/lifecycle/join-phase.ts';

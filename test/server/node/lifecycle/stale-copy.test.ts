@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { supportedLevel } from '../../../../src/base/feature-levels.ts';
 import { hostAndPort } from '../../../../src/base/addresses.ts';
-import { encodeBootstrapList } from '../../../../src/cluster/bootstrap/bootstrap-list.ts';
+import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { TransportBinding } from '../../../../src/server/node/composition.ts';

@@ -1,0 +1,109 @@
+/**
+ * Finds a way around a stalled move. A required move goes to another node, if one can take the replica. A move that
+ * the group can do without is given up, so that it does not block a split or the rejoin of a node for good.
+ *
+ * Safety: a detour only gives the move a new target, which the usual steps then reach from any configuration.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { MoveObstacle } from './move-progress.ts';
+import type { StalledMove } from './move-tracker.ts';
+import { destinationsOf, isLeaving, placementOf, planFor, targetsOf, type Cluster, type Target } from './placements.ts';
+
+/** Long enough for a destination to restart. */
+const badDestinationMsMax = 60_000;
+/** Without a clear cause, a large copy may only have started over after an election. */
+const stalledMsMax = 5 * 60_000;
+/** How long a partition's moves avoid a destination that has failed. */
+const avoidedMs = 5 * 60_000;
+/** A plan is expensive, so a move without a detour is not planned again in every pass. */
+const searchEveryMs = 10_000;
+
+interface Avoidance {
+  readonly nodes: readonly NodeId[];
+  readonly obstacle: MoveObstacle;
+  /** On the monotonic clock. */
+  readonly until: number;
+}
+
+export class Detours {
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #avoided = new Map<PartitionId, Avoidance>();
+  /** The monotonic time of each partition's next search. */
+  readonly #searchAt = new Map<PartitionId, number>();
+
+  constructor(clock: Pick<Clock, 'monotonicMs'>) {
+    this.#clock = clock;
+  }
+
+  /** The new target of the first move that has stalled for long enough and has one. It plans for one move at most. */
+  next(cluster: Cluster, stalled: readonly StalledMove[]): Target | undefined {
+    const now = this.#clock.monotonicMs();
+    const searchAt = ({ record }: StalledMove): number => this.#searchAt.get(record.partition) ?? -Infinity;
+    const [move] = stalled
+      .filter((one) => isDue(one) && now >= searchAt(one))
+      .toSorted((one, other) => Math.sign(searchAt(one) - searchAt(other)) || 0);
+    if (move === undefined) return undefined;
+    const { record, obstacle } = move;
+    this.#searchAt.set(record.partition, now + searchEveryMs);
+    const failed = obstacle.destination === undefined ? destinationsOf(cluster, record) : [obstacle.destination];
+    if (failed.length === 0) return undefined;
+    // Two bad destinations must not take turns while a third would work.
+    const nodes = [...new Set([...failed, ...(this.#avoidance(record.partition)?.nodes ?? [])])];
+    const target = detourOf(cluster, record, nodes);
+    if (target !== undefined) this.#avoided.set(record.partition, { nodes, obstacle, until: now + avoidedMs });
+    return target;
+  }
+
+  /** Why the planned move should wait, if it leads to a destination that has just failed. */
+  obstacleTo(cluster: Cluster, { partition, target }: Target): MoveObstacle | undefined {
+    const avoided = this.#avoidance(partition);
+    const leadsBack = (nodeId: NodeId): boolean =>
+      target.includes(nodeId) && !placementOf(cluster, partition).includes(nodeId);
+    if (avoided?.nodes.some(leadsBack) !== true) return undefined;
+    // A detour in flight is not turned back, even if the first destination has recovered.
+    return cluster.moves.has(partition) || !hasPassed(cluster, avoided) ? avoided.obstacle : undefined;
+  }
+
+  forget(selects: (partition: PartitionId) => boolean): void {
+    for (const partition of this.#avoided.keys()) if (selects(partition)) this.#avoided.delete(partition);
+  }
+
+  /** Call it in every pass for each move that advances, so that a long detour is not turned back. */
+  prolong(partition: PartitionId): void {
+    const avoided = this.#avoidance(partition);
+    if (avoided !== undefined)
+      this.#avoided.set(partition, { ...avoided, until: this.#clock.monotonicMs() + avoidedMs });
+  }
+
+  #avoidance(partition: PartitionId): Avoidance | undefined {
+    const avoided = this.#avoided.get(partition);
+    return avoided !== undefined && this.#clock.monotonicMs() < avoided.until ? avoided : undefined;
+  }
+}
+
+/** The controller can see the end of only these causes. */
+function hasPassed({ isUp, isLow }: Cluster, { nodes, obstacle: { cause } }: Avoidance): boolean {
+  return (cause === 'node_down' || cause === 'disk_space') && nodes.every((nodeId) => isUp(nodeId) && !isLow(nodeId));
+}
+
+function isDue({ obstacle, idleMs, mayBeCopying }: StalledMove): boolean {
+  if (obstacle.destination !== undefined) return idleMs >= badDestinationMsMax;
+  return obstacle.cause !== 'no_leader' && !mayBeCopying && idleMs >= stalledMsMax;
+}
+
+/** Undefined if the move is needed and no other node can take the replica. */
+function detourOf(cluster: Cluster, move: Target, avoided: readonly NodeId[]): Target | undefined {
+  const { partition, reason } = move;
+  const moves = new Map([...cluster.moves].filter(([id]) => id !== partition));
+  const held = placementOf({ ...cluster, moves }, partition);
+  if (reason === 'purge') {
+    // The purged replica must still leave. A repair follows.
+    const target = move.target.filter((nodeId) => held.includes(nodeId) || !avoided.includes(nodeId));
+    return target.length > 0 && target.length < move.target.length ? { partition, target, reason } : undefined;
+  }
+  const without: Cluster = { ...cluster, moves, isLow: (nodeId) => cluster.isLow(nodeId) || avoided.includes(nodeId) };
+  const planned = targetsOf(without, planFor(without, { balance: false })).find((one) => one.partition === partition);
+  const isComplete = held.length === cluster.replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId));
+  return planned ?? (isComplete ? { partition, target: held, reason: 'balance' } : undefined);
+}

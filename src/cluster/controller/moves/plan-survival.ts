@@ -1,0 +1,77 @@
+/** Adds to a plan what the cluster will survive once its moves have finished. Pure, and used only for display. */
+import type { Voters } from '../../../base/group-survival.ts';
+import { decodeAll, fieldsOf, isCount } from '../../../base/shapes.ts';
+import {
+  nameZones,
+  reportSurvival,
+  type Layout,
+  type SurvivalReport,
+  type ZoneSurvival,
+} from '../../../base/survival.ts';
+import { criticalZones, spansZones, zoneAdvice } from '../../../base/zone-advice.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
+import type { PlanSummary } from '../../admin/change-types.ts';
+import type { PartitionDescriptor } from '../../map/descriptors.ts';
+import { memberNodes } from '../../map/partition-map.ts';
+import { allPartitions, placementOf, planFor, summaryOf, type Cluster, type PlanOptions } from './placements.ts';
+
+type MemberChange = Pick<PlanOptions, 'leaving' | 'joining'>;
+
+/** The plan for a change of the members, or for a rebalance, as the operator sees it. */
+export function describePlan(cluster: Cluster, options: PlanOptions): PlanSummary {
+  return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
+}
+
+export function withSurvival(cluster: Cluster, plan: PlanSummary, change: MemberChange = {}): PlanSummary {
+  const { map, replicationFactor } = cluster;
+  const layout = layoutAfter(cluster, plan, change);
+  const survival = reportSurvival(layout);
+  const critical = criticalZones(survival);
+  // The present members count too, so that a drain that leaves one zone warns. A single copy has its own warning.
+  const isZoned = spansZones([...memberNodes(map), ...layout.nodes]) && replicationFactor > 1;
+  if (!isZoned || critical.length === 0) return { ...plan, survival };
+  const risk = `the cluster will not survive the loss of ${nameZones(critical, 'or')}. ${zoneAdvice(layout, replicationFactor)}`;
+  return { ...plan, survival, risks: [...plan.risks, risk] };
+}
+
+/** Nodes that are down now are assumed to stay down. */
+function layoutAfter(cluster: Cluster, { moves }: PlanSummary, { leaving, joining }: MemberChange): Layout {
+  const { map } = cluster;
+  const holders = new Map(allPartitions(cluster).map((id) => [id, new Set(placementOf(cluster, id))]));
+  for (const { partition, from, to } of moves) {
+    if (from !== undefined) holders.get(partition)?.delete(from);
+    if (to !== undefined) holders.get(partition)?.add(to);
+  }
+  const isUp = (nodeId: NodeId): boolean => nodeId === joining?.nodeId || cluster.isUp(nodeId);
+  const votersOf = ({ id }: PartitionDescriptor): Voters => {
+    const voters = [...(holders.get(id) ?? [])];
+    return { voters, healthy: voters.filter(isUp) };
+  };
+  const others = memberNodes(map).filter(({ nodeId }) => nodeId !== joining?.nodeId);
+  const nodes = (joining === undefined ? others : [...others, joining]).map(({ nodeId, labels, standing }) => {
+    return { nodeId, labels, isDown: !isUp(nodeId), isDraining: standing === 'draining' || nodeId === leaving };
+  });
+  const used = new Set([...holders.values()].flatMap((group) => [...group]));
+  return {
+    // A draining node stays while no other can take one of its replicas.
+    nodes: nodes.filter(({ nodeId, isDraining }) => !isDraining || used.has(nodeId)),
+    partitions: map.partitions.map(votersOf),
+    metadata: votersOf(map.metadata),
+  };
+}
+
+/** Undefined if the controller runs a release that does not report it. */
+export function decodeSurvival(payload: unknown): SurvivalReport | undefined {
+  const { nodes, zones: reported, summary } = fieldsOf(payload);
+  const zones = decodeAll(reported, decodeZone);
+  if (!(nodes === -1 || isCount(nodes)) || zones === undefined || typeof summary !== 'string') return undefined;
+  return { nodes, zones, summary };
+}
+
+function decodeZone(payload: unknown): ZoneSurvival | undefined {
+  const { zone, down, mayFail, stops } = fieldsOf(payload);
+  const { partitions, metadata } = fieldsOf(stops);
+  if (typeof zone !== 'string' || typeof down !== 'boolean' || typeof mayFail !== 'boolean') return undefined;
+  if (!isCount(partitions) || typeof metadata !== 'boolean') return undefined;
+  return { zone, down, mayFail, stops: { partitions, metadata } };
+}
