@@ -4,6 +4,7 @@ import type { SurvivalReport } from '../../base/survival.ts';
 import type { AbandonCause } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
+import type { RevokedCertificate, MoveReason } from '../map/records.ts';
 
 export interface NodeAddition extends NodeDescriptor {
   /** The node's share of replicas relative to other nodes. Greater than 0, and usually 1. */
@@ -15,14 +16,6 @@ export interface Revocation {
   readonly serial: string;
   /** Revokes the certificate even if a partition loses its majority. */
   readonly force: boolean;
-}
-
-export interface RevokedCertificate {
-  readonly serial: string;
-  /** The member that used it when it was revoked, if one did. */
-  readonly nodeId: NodeId | null;
-  /** In ms since 1970. */
-  readonly revokedAtMs: number;
 }
 
 export interface CertificateStatus {
@@ -100,9 +93,6 @@ export type ClusterChangeOutcome =
   /** The metadata group has no leader. Nothing was started. */
   | { readonly type: 'no_leader'; readonly detail: string }
   | { readonly type: 'unknown'; readonly detail: string };
-
-/** `join` and `balance` rebalance, `repair` restores the replication factor, and `purge` removes a lost replica. */
-export type MoveReason = ResponseBody<'operations'>['operations'][number]['reason'];
 
 /** The current step of a move. `record` is the last. */
 export type MoveStep = ResponseBody<'operations'>['operations'][number]['step'];

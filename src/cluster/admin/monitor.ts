@@ -9,7 +9,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
-import { joinStateRpc } from '../controller/members/join-messages.ts';
+import { joinStateRpc } from '../features/join-state.ts';
 import type { EventLog } from './event-log.ts';
 import { eventsRpc, mergeEvents, onLocalClock, type ClusterEvent } from './events.ts';
 import type { HistoryBuffer } from './history-buffer.ts';

@@ -9,7 +9,6 @@ import type {
   ChangeOptions,
   ClusterChange,
   ClusterChangeOutcome,
-  MoveReason,
   MoveStep,
   NodeAddition,
   Operations,
@@ -19,6 +18,7 @@ import type {
   PlanSummary,
   WaitingChange,
 } from '../admin/change-types.ts';
+import { type MoveReason, metadataPartition } from '../map/records.ts';
 import type { Controller } from './controller.ts';
 import {
   decodeLeaveResponse,
@@ -27,7 +27,6 @@ import {
   type EncodedLeaveResponse,
   type LeaveRequest,
 } from './members/replica-removal.ts';
-import { metadataPartition } from '../map/records.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { decodePartitioning, decodePartitioningChange, decodePlannedSplits } from './splits/split-messages.ts';
 import { decodeSurvival } from './moves/plan-survival.ts';

@@ -13,7 +13,7 @@ import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { fieldsOf, isFields } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
-import { joinStateRpc } from '../controller/members/join-messages.ts';
+import { joinStateRpc } from './join-state.ts';
 import { decodeLevelReport, decodeLevels, type LevelReport } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
 

@@ -2,7 +2,6 @@
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
-import type { Controller } from '../controller/controller.ts';
 import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import type { LevelExchange } from './level-exchange.ts';
 import { isLevel } from './level-report.ts';
@@ -13,7 +12,10 @@ export interface UpgradePorts {
   readonly levels: NodeLevels;
   readonly levelExchange: LevelExchange;
   readonly questions: LeaderCalls;
-  readonly controller: Pick<Controller, 'leads' | 'raiseLevel'>;
+  readonly controller: {
+    leads(): boolean;
+    raiseLevel(level: number, deadlineAt: number): Promise<boolean>;
+  };
 }
 
 export type FinalizeOutcome =

@@ -8,7 +8,6 @@ import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
-import type { MoveReason, RevokedCertificate } from '../admin/change-types.ts';
 import { decodePolicy, type Policy } from './policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
 import { toReplicas } from './replica-lists.ts';
@@ -20,6 +19,7 @@ import {
   type PartitioningRecord,
   type SplitRecord,
 } from './split-records.ts';
+import type { ResponseBody } from '../../api/schemas.ts';
 
 /** The metadata group is an ordinary Raft group that holds no user keys. */
 export const metadataPartition = 0 as PartitionId;
@@ -54,6 +54,17 @@ export interface PartitionRecord {
   /** The node that should lead, to keep leaders balanced. */
   readonly preferredLeader: NodeId;
 }
+
+export interface RevokedCertificate {
+  readonly serial: string;
+  /** The member that used it when it was revoked, if one did. */
+  readonly nodeId: NodeId | null;
+  /** In ms since 1970. */
+  readonly revokedAtMs: number;
+}
+
+/** `join` and `balance` rebalance, `repair` restores the replication factor, and `purge` removes a lost replica. */
+export type MoveReason = ResponseBody<'operations'>['operations'][number]['reason'];
 
 /** The target nodes of a partition. Progress is not stored, but derived from the group's configuration. */
 export interface MoveRecord {

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts';
 import { countsByHost, minority, replicasThatFit } from '../../base/hosts.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { textHash } from '../../base/key-hash.ts';
-import type { PlanNode, PlanPartition, PlanRequest } from './planner.ts';
+import type { PlanNode, PlanPartition, PlanRequest } from './types.ts';
 import { quotasOf } from './quotas.ts';
 import { buildRing, compareText, replicasFor, type Ring } from '../placement/ring.ts';
 

@@ -1,6 +1,6 @@
 /** Turns a draft into moves, and computes a lower bound on their number. */
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Planned } from './planner.ts';
+import type { Planned } from './types.ts';
 import type { Draft, DraftPartition, NodeIndex } from './draft.ts';
 
 /** The moves from the partition's current placement to the planned one. Leaving nodes are replaced first. */

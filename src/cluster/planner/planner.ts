@@ -5,7 +5,6 @@
  * balances, and moves no more than necessary. The ring breaks ties, so a node that joins or leaves affects only its own
  * share. Plans are deterministic and independent of input order, and planning again from a result yields no moves.
  */
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { balance } from './balance.ts';
 import { balanceLoads } from './chains.ts';
 import { Draft } from './draft.ts';
@@ -15,63 +14,7 @@ import { placeRequired } from './placing.ts';
 import { problemsOf } from './problems.ts';
 import { allowsTeams, formTeams } from './teams.ts';
 import { spreadOverZones } from './zones.ts';
-
-export interface PlanNode {
-  readonly nodeId: NodeId;
-  readonly labels: Readonly<Record<string, string>>;
-  /** The node's relative share of replicas. Greater than 0, and normally 1. */
-  readonly weight: number;
-  /**
-   * `takes`: may receive replicas. `keeps`: down, low on disk space or about to join; it receives none, and loses only
-   * those above the replication factor. `leaves`: draining or lost; it must give up all its replicas.
-   */
-  readonly standing: 'takes' | 'keeps' | 'leaves';
-}
-
-export interface PlanPartition {
-  readonly id: PartitionId;
-  /** The holders once the moves in flight have finished. A node that is not in the request counts as leaving. */
-  readonly replicas: readonly NodeId[];
-  /** Not used for planning, which counts replicas regardless of their size. */
-  readonly bytes: number;
-}
-
-export interface PlanRequest {
-  readonly nodes: readonly PlanNode[];
-  readonly partitions: readonly PlanPartition[];
-  readonly replicationFactor: number;
-  /** The most replicas of a partition on nodes with the same `host` label. It outranks zones and balance. */
-  readonly perHostMax?: number;
-  /** Points on the ring of a node of weight 1. */
-  readonly virtualNodes: number;
-  /** Also rebalance, beyond the required moves. */
-  readonly balance: boolean;
-  /** With `balance`, also regroup the replicas into few distinct sets. */
-  readonly teams?: boolean;
-}
-
-/** The move of one replica. Without `from` it adds a replica, and without `to` it removes one. */
-export interface Planned {
-  readonly partition: PartitionId;
-  readonly from: NodeId | undefined;
-  readonly to: NodeId | undefined;
-  readonly reason: 'drain' | 'repair' | 'balance';
-}
-
-export interface Plan {
-  /** Sorted by partition. The moves of one partition are meant to be executed together. */
-  readonly moves: readonly Planned[];
-  /** The number of new replicas, as a fraction of all replicas. */
-  readonly fraction: number;
-  /**
-   * A lower bound on `fraction`. It counts the leaving and missing replicas that can be placed and, with `balance`, how
-   * far nodes are outside their rounded quotas. If labels keep a node from its quota, its planned load is used instead.
-   * Moves that only separate zones and hosts, or form teams, are not counted.
-   */
-  readonly ideal: number;
-  /** Describes what could not be placed, and why. */
-  readonly problems: readonly string[];
-}
+import type { PlanRequest, Plan } from './types.ts';
 
 /**
  * - Replicas of leaving nodes are moved, missing ones are added and surplus ones dropped. The choices minimize shared

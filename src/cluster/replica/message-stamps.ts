@@ -11,7 +11,7 @@ import type { Heartbeat, HeartbeatResponse, Message, Term } from '../../core/raf
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { MemberHosts } from './member-hosts.ts';
-import type { TermStampService } from './options.ts';
+import type { TermStampService } from '../stamps/term-stamps.ts';
 import type { Freshness } from './read/freshness.ts';
 import type { LinearizableReads } from './read/linearizable-reads.ts';
 

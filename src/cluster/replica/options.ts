@@ -19,6 +19,7 @@ import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../c
 import type { Storage } from '../../core/ports/storage.ts';
 import type { RangeSlots } from '../scheduler/range-queue.ts';
 import type { TakeTurn } from '../scheduler/request-queue.ts';
+import type { TermStampService } from '../stamps/term-stamps.ts';
 
 export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits, ProposalBatchLimits {
   /** A sweep that is not applied within this time is abandoned, and its items are looked up again. */
@@ -112,19 +113,6 @@ export interface ReplicaQueues {
   readonly messages: number;
   readonly writes: number;
   readonly reads: number;
-}
-
-/** Confirms leadership for all groups of a node at once. See `cluster/stamps/term-stamps.ts`. */
-export interface TermStampService {
-  /** This node's term stamp, never 0. */
-  readonly current: number;
-  /** A replica of this node has entered a new term or stopped. */
-  termEntered(): void;
-  /**
-   * Asks whether the term stamp of `nodeId` is still `termStamp`. Calls `settle` once, never synchronously, with true
-   * if the stamp matched at some time after this call. Returns false without asking if no response can be expected.
-   */
-  ask(nodeId: NodeId, termStamp: number, settle: (isSame: boolean) => void): boolean;
 }
 
 export interface StateObserver {

@@ -1,4 +1,4 @@
-/** The followers whose nodes can confirm a leader's reads by term stamp. See `cluster/stamps/term-stamps.ts`. */
+/** The followers whose nodes can confirm a leader's reads by term stamp. See `term-stamps.ts`. */
 import { isNearer, nearest, nearestFirst } from '../../base/round-trips.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';

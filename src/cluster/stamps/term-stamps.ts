@@ -20,7 +20,19 @@
 import { unreachable } from '../../base/assert.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { NodeMessage, TermStampRequest, TermStampResponse, Transport } from '../../core/ports/transport.ts';
-import type { Driven, TermStampService } from '../replica/options.ts';
+
+/** The part of `TermStamps` that replicas use. */
+export interface TermStampService {
+  /** This node's term stamp, never 0. */
+  readonly current: number;
+  /** A replica of this node has entered a new term or stopped. */
+  termEntered(): void;
+  /**
+   * Asks whether the term stamp of `nodeId` is still `termStamp`. Calls `settle` once, never synchronously, with true
+   * if the stamp matched at some time after this call. Returns false without asking if no response can be expected.
+   */
+  ask(nodeId: NodeId, termStamp: number, settle: (isSame: boolean) => void): boolean;
+}
 
 export interface TermStampsOptions {
   /** The node's start counter. */
@@ -58,7 +70,8 @@ const incarnationsMax = 2 ** 29;
 /** These messages are addressed to a node, so their partition is ignored. */
 const noPartition = 0 as PartitionId;
 
-export class TermStamps implements TermStampService, Driven {
+export class TermStamps implements TermStampService {
+  /** Owned by the drive loop. */
   isWaiting = false;
   readonly #options: TermStampsOptions;
   readonly #peers = new Map<NodeId, Peer>();

@@ -30,7 +30,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { clusterIdOf } from './lifecycle/exclusions.ts';
 import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { RemovalNotices, type RemovalNoticesPorts } from './lifecycle/removal-notices.ts';
-import { joinStateRpc } from '../../cluster/controller/members/join-messages.ts';
+import { joinStateRpc } from '../../cluster/features/join-state.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { LevelExchange } from '../../cluster/features/level-exchange.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';

@@ -7,11 +7,8 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import {
-  decodeAdmission,
-  type Admission,
-  type JoinState,
-} from '../../../src/cluster/controller/members/join-messages.ts';
+import { decodeAdmission, type Admission } from '../../../src/cluster/controller/members/join-messages.ts';
+import type { JoinState } from '../../../src/cluster/features/join-state.ts';
 import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';

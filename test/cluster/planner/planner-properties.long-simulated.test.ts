@@ -1,12 +1,8 @@
 /** Properties of every plan, on random clusters that can be replayed. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  planMoves,
-  type PlanNode,
-  type PlanPartition,
-  type PlanRequest,
-} from '../../../src/cluster/planner/planner.ts';
+import { planMoves } from '../../../src/cluster/planner/planner.ts';
+import type { PlanNode, PlanPartition, PlanRequest } from '../../../src/cluster/planner/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { after, loads, node, nodes, request, settled, sharing, spread, standing, worse } from './planner-world.ts';
 

@@ -1,6 +1,7 @@
 /** With 100 nodes and 4,096 partitions, plans take bounded work and move at most a fifth more than the lower bound. */
 import { expect, test } from 'vitest';
-import { planMoves, type Plan, type PlanRequest } from '../../../src/cluster/planner/planner.ts';
+import { planMoves } from '../../../src/cluster/planner/planner.ts';
+import type { Plan, PlanRequest } from '../../../src/cluster/planner/types.ts';
 import { planLeaderTransfers } from '../../../src/cluster/planner/leaders.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { countSteps } from './planner-work.ts';

@@ -1,7 +1,8 @@
 /** Teams give a node few peers, at no cost in balance or separation. The first partition stands for the metadata group. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { planMoves, type PlanNode, type PlanPartition } from '../../../src/cluster/planner/planner.ts';
+import { planMoves } from '../../../src/cluster/planner/planner.ts';
+import type { PlanNode, PlanPartition } from '../../../src/cluster/planner/types.ts';
 import { planLeaderTransfers } from '../../../src/cluster/planner/leaders.ts';
 import { quotasOf } from '../../../src/cluster/planner/quotas.ts';
 import {

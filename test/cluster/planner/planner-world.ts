@@ -1,12 +1,6 @@
 /** Clusters to plan for, and the placements that plans lead to. */
-import {
-  planMoves,
-  type Plan,
-  type Planned,
-  type PlanNode,
-  type PlanPartition,
-  type PlanRequest,
-} from '../../../src/cluster/planner/planner.ts';
+import { planMoves } from '../../../src/cluster/planner/planner.ts';
+import type { Plan, Planned, PlanNode, PlanPartition, PlanRequest } from '../../../src/cluster/planner/types.ts';
 import { compareSharing, labelSharing, type LabelSharing } from '../../../src/cluster/placement/ring.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 

@@ -1,7 +1,8 @@
 /** No zone keeps a majority of a partition if the nodes allow it. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { planMoves, type PlanNode, type PlanRequest } from '../../../src/cluster/planner/planner.ts';
+import { planMoves } from '../../../src/cluster/planner/planner.ts';
+import type { PlanNode, PlanRequest } from '../../../src/cluster/planner/types.ts';
 import { after, loads, node, partitions, request, settled, standing, zoned } from './planner-world.ts';
 
 test.each([false, true])('a lost zone is rebuilt elsewhere, and repaired on its return (balance: %s)', (balance) => {

@@ -7,16 +7,8 @@ import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from '../../map/records.ts';
 import { typeOrRefusal, type Refused } from '../../../network/rpc/refusal.ts';
 import type { Rpc } from '../../../network/rpc/rpc.ts';
-import { decodeLevelReport, decodeLevels, type LevelReport } from '../../features/level-report.ts';
+import { decodeLevels } from '../../features/level-report.ts';
 import type { StoredLevels } from '../../../core/ports/identity.ts';
-
-/** The state that a prospective member reports. */
-export type JoinState = { readonly levels: LevelReport } &
-  /** `joining`: the node has no data and waits to be admitted. */
-  (
-    | { readonly phase: 'joining'; readonly nonce: string; readonly clusterName: string }
-    | { readonly phase: 'member'; readonly clusterId: string; readonly incarnation: number }
-  );
 
 /** Everything that a node needs to become a member. */
 export interface Admission {
@@ -42,12 +34,6 @@ export interface Tombstone {
 
 export type AdmissionResponse = { readonly type: 'admitted' } | Refused;
 
-export const joinStateRpc: Rpc<null, JoinState> = {
-  name: 'join.state',
-  decodeRequest: () => null,
-  decodeResponse: decodeJoinState,
-};
-
 export const joinAdmitRpc: Rpc<Admission, AdmissionResponse> = {
   name: 'join.admit',
   encodeRequest: encodeAdmission,
@@ -55,19 +41,6 @@ export const joinAdmitRpc: Rpc<Admission, AdmissionResponse> = {
   decodeResponse: typeOrRefusal(['admitted'], Infinity),
   malformedReply: { type: 'refused', reason: 'the admission is malformed' },
 };
-
-function decodeJoinState(payload: unknown): JoinState | undefined {
-  if (!isFields(payload)) return undefined;
-  const { phase, nonce, clusterName, clusterId, incarnation } = payload;
-  const levels = decodeLevelReport(payload['levels']);
-  if (phase === 'joining') {
-    return typeof nonce === 'string' && typeof clusterName === 'string'
-      ? { phase, nonce, clusterName, levels }
-      : undefined;
-  }
-  if (phase !== 'member' || typeof clusterId !== 'string' || !isCount(incarnation)) return undefined;
-  return { phase, clusterId, incarnation, levels };
-}
 
 export function encodeAdmission(admission: Admission): Fields {
   return {

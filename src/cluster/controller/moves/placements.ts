@@ -4,9 +4,10 @@ import { nameGroup } from '../../../base/replication.ts';
 import type { Configuration } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { allGroups, type MapNode, type PartitionMap } from '../../map/partition-map.ts';
-import { planMoves, type Plan, type PlanNode } from '../../planner/planner.ts';
-import type { MoveReason, PlanSummary } from '../../admin/change-types.ts';
-import type { MoveRecord } from '../../map/records.ts';
+import { planMoves } from '../../planner/planner.ts';
+import type { Plan, PlanNode } from '../../planner/types.ts';
+import type { PlanSummary } from '../../admin/change-types.ts';
+import type { MoveReason, MoveRecord } from '../../map/records.ts';
 
 export interface Cluster {
   readonly map: Pick<PartitionMap, 'nodes' | 'node' | 'partitions' | 'forming' | 'metadata' | 'partition'>;

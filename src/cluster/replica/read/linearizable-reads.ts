@@ -8,7 +8,8 @@
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
 import { type Confirmer, Confirmers, type PeerStamp } from '../../stamps/confirmers.ts';
-import type { ReplicaLimits, ReplicaOutcome, TermStampService } from '../options.ts';
+import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { TermStampService } from '../../stamps/term-stamps.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 

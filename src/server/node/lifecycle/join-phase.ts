@@ -10,11 +10,10 @@ import type { Logger } from '../../../base/logger.ts';
 import { parseBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import {
   joinAdmitRpc,
-  joinStateRpc,
   type Admission,
   type AdmissionResponse,
-  type JoinState,
 } from '../../../cluster/controller/members/join-messages.ts';
+import { joinStateRpc, type JoinState } from '../../../cluster/features/join-state.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
