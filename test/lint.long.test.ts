@@ -105,6 +105,12 @@ describe('imports', () => {
     ['client/watch/mirror.ts', '../transactions/update.ts'],
     ['client/leases/lock.ts', '../connection.ts'],
     ['client/store.ts', './attic/old.ts'],
+    // So has the cluster.
+    ['cluster/metadata/state.ts', '../controller/controller.ts'],
+    ['cluster/map/records.ts', '../admin/change-types.ts'],
+    ['cluster/stamps/term-stamps.ts', '../replica/options.ts'],
+    ['cluster/planner/draft.ts', '../map/live-map.ts'],
+    ['cluster/controller/controller.ts', '../attic/old.ts'],
   ] as const) {
     check(`${path} may not import ${source}`, `src/${path}`, uses(source), ['flotilla(imports)']);
   }
@@ -128,7 +134,8 @@ describe('imports', () => {
     ['storage/database.ts', '../core/raft/types.ts'],
     ['storage/database.ts', 'classic-level'],
     ['network/transport/wire.ts', '../../config/config.ts'],
-    ['cluster/placement/ring.ts', '../replica/replica.ts'],
+    ['cluster/routing/router.ts', '../replica/replica.ts'],
+    ['cluster/controller/moves/moves.ts', '../../metadata/state.ts'],
     ['server/node/node.ts', '../../network/transport/wire.ts'],
     ['server/http/routes/keys.ts', '../../../api/errors.ts'],
     ['server/http/application.ts', 'express'],
@@ -165,6 +172,9 @@ describe('import cycles', () => {
   check('are allowed for types, which are erased', path, usesType('./machine.ts'), [], others);
   check('are refused for types in the client', 'src/client/keys/page.ts', usesType('./scan.ts'), ['import(no-cycle)'], {
     'src/client/keys/scan.ts': usesType('./page.ts'),
+  });
+  check('and in the planner', 'src/cluster/planner/draft.ts', usesType('./planner.ts'), ['import(no-cycle)'], {
+    'src/cluster/planner/planner.ts': uses('./draft.ts'),
   });
 });
 

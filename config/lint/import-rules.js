@@ -1,6 +1,6 @@
 /**
  * What each part of `src/` may import, and the lint rule that enforces it. `docs/internals/contributing.md` gives the
- * reasons. An import must pass every table: the layers, those of the client, and the finer rules of the modules.
+ * reasons. An import must pass every table: the layers, those within a folder, and the finer rules of the modules.
  */
 
 /** From the bottom up. A folder imports only itself and the folders of lower layers. */
@@ -41,6 +41,23 @@ const clientLayers = [
   ['adapters', 'import-export', 'collections'],
   ['queue'],
 ];
+
+/** The folders of `cluster/`, by the same rule. */
+const clusterLayers = [
+  ['scheduler', 'stamps', 'placement'],
+  // One group on this node, and the description of all groups.
+  ['replica', 'map', 'planner'],
+  // Between nodes.
+  ['routing', 'snapshot', 'scrub', 'fitness'],
+  // The records of the metadata group, and what builds on them.
+  ['metadata'],
+  ['features', 'addresses'],
+  ['admin', 'bootstrap'],
+  ['auth', 'split'],
+  ['controller'],
+];
+
+const innerLayers = { client: clientLayers, cluster: clusterLayers };
 
 /**
  * A module is a folder without the modules nested in it. Its lists name other modules, or folders and files in them.
@@ -303,20 +320,23 @@ function importProblem(from, source, typesOnly) {
   if (folderOf(to) !== folderOf(from) && layerOf(to) >= layerOf(from)) {
     return `"${folderOf(from)}" may not import "${folderOf(to)}", which is not in a lower layer`;
   }
-  const clientProblem = isWithin(from, 'client') && isWithin(to, 'client') ? clientLayerProblem(from, to) : undefined;
-  if (clientProblem !== undefined) return clientProblem;
+  const innerProblem = folderOf(to) === folderOf(from) ? innerLayerProblem(from, to) : undefined;
+  if (innerProblem !== undefined) return innerProblem;
   const covers = (entry) => isWithin(to, entry) && moduleOf(entry) === moduleOf(to);
   if (moduleOf(to) === name || values.some(covers)) return undefined;
   if (!types.some(covers)) return `"${name}" may not import "${to}"`;
   return typesOnly ? undefined : `"${name}" may import only types from "${to}": write "import type"`;
 }
 
-function clientLayerProblem(from, to) {
+function innerLayerProblem(from, to) {
+  const folder = folderOf(from);
+  const table = innerLayers[folder];
+  if (table === undefined) return undefined;
   const [importer, imported] = [from, to].map((path) => path.split('/')[1]);
-  const [upper, lower] = [importer, imported].map((part) => clientLayers.findIndex((parts) => parts.includes(part)));
-  if (upper === -1 || lower === -1) return `"client/${upper === -1 ? importer : imported}" belongs to no layer`;
+  const [upper, lower] = [importer, imported].map((part) => table.findIndex((parts) => parts.includes(part)));
+  if (upper === -1 || lower === -1) return `"${folder}/${upper === -1 ? importer : imported}" belongs to no layer`;
   if (importer === imported || lower < upper) return undefined;
-  return `"client/${importer}" may not import "client/${imported}", which is not in a lower layer`;
+  return `"${folder}/${importer}" may not import "${folder}/${imported}", which is not in a lower layer`;
 }
 
 /** The path below `src/` without the extension. */
