@@ -136,7 +136,7 @@ export const raftMutants = {
   'pre-vote-refreshes-contact': {
     description: 'A pre-vote request counts as contact with the leader, so a dead leader appears alive.',
     edits: [
-      { file: 'core/raft/raft', find: 'return !isLeaderAlive(member);', replace: 'member.electionElapsed = 0; $&' },
+      { file: 'core/raft/receive', find: 'return !isLeaderAlive(member);', replace: 'member.electionElapsed = 0; $&' },
     ],
   },
   'change-before-noop': {
