@@ -18,7 +18,7 @@ import { prepareDirectory } from './directory/data-directory.ts';
 import { storedLogStore } from './directory/identity.ts';
 import { readAheadBytes } from './directory/read-ahead.ts';
 import type { Database, DatabaseName, Databases, LogStoreName } from './database.ts';
-import { openGroupCommit } from './group-commit.ts';
+import { openNodeStorage } from './node-storage.ts';
 import { openHighWaterFile } from './high-water.ts';
 import { openLevelStore, type LevelStoreOptions } from './leveldb/level-store.ts';
 import { CompactionCycle } from './leveldb/compaction-cycle.ts';
@@ -43,7 +43,7 @@ export interface LevelStorageOptions {
   readonly incarnation: number;
   /** Called once, if a batch cannot be made durable. The node must stop. */
   readonly onFailure: (error: unknown) => void;
-  /** See `GroupCommitOptions`. */
+  /** See `NodeStorageOptions`. */
   readonly snapshotResumeMs?: number;
   readonly logger?: Logger;
   readonly meter?: StorageMeter | undefined;
@@ -54,7 +54,7 @@ export interface LevelStorage extends OfflineStorage {
   saveSpace(isLow: boolean): void;
   /** Rejects with a FileLost if a restart would not find the files of the log or the state. */
   checkFiles(): Promise<void>;
-  /** See `GroupCommit.fail`. */
+  /** See `NodeStorage.fail`. */
   fail(error: unknown): void;
   /** The compaction cycle of the state database. */
   readonly compactionCycle: CompactionCycle;
@@ -118,7 +118,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
     const databases: Databases = { log: log.database, state: { ...state.database, close: closeState } };
     syncDirectory(directory);
     const onSynced = (name: DatabaseName): void => recordSyncPoints(path.join(directory, name));
-    const storage = await openGroupCommit({
+    const storage = await openNodeStorage({
       databases,
       highWater,
       config,

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { Storage } from '../../src/core/ports/storage.ts';
-import { openGroupCommit } from '../../src/storage/group-commit.ts';
+import { openNodeStorage } from '../../src/storage/node-storage.ts';
 import type { Mark } from '../../src/storage/high-water.ts';
 import { areaEnd, indexKey, RecordKind, valueKey } from '../../src/storage/format/keys.ts';
 import {
@@ -32,7 +32,7 @@ let mark: Mark | undefined;
 let storage: Storage;
 
 async function open(): Promise<Storage> {
-  return openGroupCommit({
+  return openNodeStorage({
     databases,
     highWater: {
       read: () => mark,

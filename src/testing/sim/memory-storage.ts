@@ -14,7 +14,7 @@ import {
   type ScanRange,
   type StateDatabase,
 } from '../../storage/database.ts';
-import { type GroupCommitOptions, openGroupCommit } from '../../storage/group-commit.ts';
+import { type NodeStorageOptions, openNodeStorage } from '../../storage/node-storage.ts';
 import type { HighWaterMark, Mark } from '../../storage/high-water.ts';
 import type { OfflineStorage } from '../../storage/forced-recovery.ts';
 
@@ -35,10 +35,10 @@ export interface MemoryStorageOptions {
   readonly incarnation?: number;
   /** Default: real timers. */
   readonly after?: Clock['after'];
-  readonly afterTurn?: GroupCommitOptions['afterTurn'];
+  readonly afterTurn?: NodeStorageOptions['afterTurn'];
   readonly snapshotResumeMs?: number;
   readonly onFailure?: (error: unknown) => void;
-  readonly prefetch?: GroupCommitOptions['prefetch'];
+  readonly prefetch?: NodeStorageOptions['prefetch'];
 }
 
 /** Keys are Latin-1, one character per byte. */
@@ -80,7 +80,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     },
     close: () => undefined,
   };
-  const storage = await openGroupCommit({
+  const storage = await openNodeStorage({
     databases,
     highWater,
     config: options.config ?? smallCacheConfig,

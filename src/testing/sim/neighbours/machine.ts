@@ -6,7 +6,7 @@ import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import { messageBytes } from '../../../network/transport/messages.ts';
 import { encodeInPlace, payloadBytes } from '../../../network/transport/payloads.ts';
 import type { NodeTransport } from '../../../server/node/composition.ts';
-import { openGroupCommit } from '../../../storage/group-commit.ts';
+import { openNodeStorage } from '../../../storage/node-storage.ts';
 import { smallCacheConfig } from '../memory-storage.ts';
 import type { Machine } from '../traffic/world.ts';
 import { costs } from './costs.ts';
@@ -19,7 +19,7 @@ const valueCacheBytes = 256 * 1024;
 export async function timedMachine(processor: Processor, onFailure: (error: unknown) => void): Promise<Machine> {
   const { clock, schedule } = processor;
   const admission = new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() });
-  const storage = await openGroupCommit({
+  const storage = await openNodeStorage({
     databases: { log: timedDatabase(processor), state: timedDatabase(processor) },
     highWater: { read: () => undefined, write: () => undefined, close: () => undefined },
     config: { ...smallCacheConfig, valueCacheBytes },

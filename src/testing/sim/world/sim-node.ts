@@ -30,7 +30,7 @@ import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 import { StorageCorruption } from '../../../storage/corruption.ts';
-import { openGroupCommit } from '../../../storage/group-commit.ts';
+import { openNodeStorage } from '../../../storage/node-storage.ts';
 import type { SimDisk } from './disk.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
 import type { Random } from '../random.ts';
@@ -305,7 +305,7 @@ export class SimNode {
     const { databases, highWater, identity } = this.disk.open(guarded);
     const level = this.supportedLevel;
     const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
-    const storage = await openGroupCommit({
+    const storage = await openNodeStorage({
       databases,
       highWater,
       config: config.storage,

@@ -8,7 +8,7 @@ import { SimDisk, type DiskEvent, type DiskFaults, type DiskHandles } from '../.
 import { Random } from '../../../../src/testing/sim/random.ts';
 import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { StorageCorruption } from '../../../../src/storage/corruption.ts';
-import { openGroupCommit } from '../../../../src/storage/group-commit.ts';
+import { openNodeStorage } from '../../../../src/storage/node-storage.ts';
 import { entry, hardState, logWrite, machineState, p1, p2, put, value } from '../../../storage/building.ts';
 
 export const goodDisk: DiskFaults = {
@@ -81,7 +81,7 @@ export class DiskDriver {
   async start(): Promise<Found> {
     const { databases, highWater, identity } = this.wrap(this.disk.open());
     try {
-      const storage = await openGroupCommit({
+      const storage = await openNodeStorage({
         databases,
         highWater,
         config: { ...defaults.storage, stateFlushDelayMs: 3, ...caches },

@@ -11,7 +11,7 @@ import {
 import { smallCacheConfig } from '../../../../src/testing/sim/memory-storage.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 import type { DatabaseBatch, StateDatabase } from '../../../../src/storage/database.ts';
-import { openGroupCommit } from '../../../../src/storage/group-commit.ts';
+import { openNodeStorage } from '../../../../src/storage/node-storage.ts';
 import { storageContract } from '../../../storage/contract.ts';
 import { DiskDriver, goodDisk, type Found } from './disk-driver.ts';
 
@@ -23,7 +23,7 @@ storageContract('simulated disk', () => {
   let disk: SimDisk;
   const open = async (config = {}): Promise<Storage> => {
     const { databases, highWater, identity } = disk.open();
-    storage = await openGroupCommit({
+    storage = await openNodeStorage({
       databases,
       highWater,
       config: { ...smallCacheConfig, ...config },

@@ -51,7 +51,7 @@ import { StateBarriers } from './state/state-barriers.ts';
 import { StatePrefetcher, type PrefetchOptions } from './state/prefetcher.ts';
 import { ValueCache } from './state/value-cache.ts';
 
-export interface GroupCommitOptions {
+export interface NodeStorageOptions {
   readonly databases: Databases;
   readonly highWater: HighWaterMark;
   readonly config: StorageConfig;
@@ -109,10 +109,10 @@ interface RecoveredStorage {
  * The same rule makes a snapshot install atomic across both databases. The log batch is the commit point, and the state
  * batch that switches areas follows it. After a crash between the two, `recovery.ts` completes the switch.
  */
-export class GroupCommit implements OfflineStorage {
+export class NodeStorage implements OfflineStorage {
   readonly prefetcher: StatePrefetcher;
   readonly headers: HeaderCache;
-  readonly #options: GroupCommitOptions;
+  readonly #options: NodeStorageOptions;
   readonly #log: CommitQueue<QueuedLogWrite>;
   readonly #state: StateQueue;
   readonly #shared: SharedState;
@@ -132,7 +132,7 @@ export class GroupCommit implements OfflineStorage {
   /** Set by `close`, and called once the queues are idle. */
   #closing: (() => void) | undefined;
 
-  constructor(options: GroupCommitOptions, recovered: RecoveredStorage) {
+  constructor(options: NodeStorageOptions, recovered: RecoveredStorage) {
     const { config, databases, incarnation, meter } = options;
     this.#options = options;
     this.prefetcher = new StatePrefetcher(options.prefetch, (id, read) =>
@@ -553,9 +553,9 @@ function closed(): Error {
 }
 
 /** Verifies the stored data and opens it for writing. If it throws a StorageCorruption, the caller closes the databases. */
-export async function openGroupCommit(options: GroupCommitOptions): Promise<GroupCommit> {
+export async function openNodeStorage(options: NodeStorageOptions): Promise<NodeStorage> {
   const { databases, highWater, incarnation } = options;
   const logSequence = await recoverSequence(databases, 'log', incarnation, highWater.read());
   const stateSequence = await recoverSequence(databases, 'state', incarnation);
-  return new GroupCommit(options, { logSequence, stateSequence, ...(await recoverGroups(databases)) });
+  return new NodeStorage(options, { logSequence, stateSequence, ...(await recoverGroups(databases)) });
 }
