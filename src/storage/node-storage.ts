@@ -1,10 +1,11 @@
+/**
+ * The storage of all Raft groups of a node. It opens, reads and removes the groups, and owns the caches that they share.
+ * Every write goes through `group-commit.ts`, which decides when it is durable.
+ */
 import { assert } from '../base/assert.ts';
 import { IntMap } from '../base/lists.ts';
-import type { StorageMeter } from '../core/ports/meters.ts';
-import type { StorageConfig } from '../config/config.ts';
 import type { ExpiringKey, MachineState, RememberedAt, StateReader, StateWrite } from '../core/kv/types.ts';
 import { noReplica, type LogIndex, type LogReader, type ReplicaId } from '../core/raft/types.ts';
-import type { Clock } from '../base/clock.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type {
   DeadReplicas,
@@ -25,67 +26,38 @@ import type {
   ValuePage,
   ValueRange,
 } from '../core/ports/storage.ts';
-import { BatchSequence, recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
-import { CommitQueue, type Queued } from './commit-queue.ts';
+import { recoverSequence, type RecoveredSequence } from './batch-sequence.ts';
 import { StorageCorruption } from './corruption.ts';
-import type { Databases, DatabaseName } from './database.ts';
-import { noDeadReplicas, type DestructionWrite } from './destruction.ts';
+import type { DatabaseName } from './database.ts';
+import { noDeadReplicas } from './destruction.ts';
 import { Group } from './group.ts';
 import { EntriesInBatch } from './log/group-log.ts';
 import { CountsBudget } from './state/counts-budget.ts';
 import type { SharedState } from './state/group-state.ts';
 import { HeaderCache } from './state/header-cache.ts';
 import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
-import type { HighWaterMark, Mark } from './high-water.ts';
 import { KeyIndexBudget } from './state/key-index.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
-import { indexKeyBytes, nodePartition } from './format/keys.ts';
+import { nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
-import { recordOverheadBytes } from './format/records.ts';
 import type { OfflineStorage, GroupRecovery } from './forced-recovery.ts';
-import type { StagingWrite } from './snapshot/staging-area.ts';
 import { StateHeaders, type StoredStateHeaders } from './state/state-headers.ts';
-import { StateQueue } from './state/state-queue.ts';
 import { OpenSnapshots } from './snapshot/open-snapshots.ts';
 import { StateBarriers } from './state/state-barriers.ts';
 import { StatePrefetcher, type PrefetchOptions } from './state/prefetcher.ts';
 import { ValueCache } from './state/value-cache.ts';
+import { bytesOf, GroupCommit, type GroupCommitOptions } from './group-commit.ts';
 
-export interface NodeStorageOptions {
-  readonly databases: Databases;
-  readonly highWater: HighWaterMark;
-  readonly config: StorageConfig;
-  /** The node's start counter. */
-  readonly incarnation: number;
-  readonly after: Clock['after'];
+export interface NodeStorageOptions extends GroupCommitOptions {
   /** How long a snapshot that the previous run was receiving can be resumed. Default: it is deleted at once. */
   readonly snapshotResumeMs?: number | undefined;
-  /**
-   * Runs its callback after the replicas that were just notified of a durable log batch have run, so that their new
-   * writes join the next batch. If omitted, the next batch starts immediately.
-   */
-  readonly afterTurn?: ((callback: () => void) => void) | undefined;
   /** The secret of the header cache's hash. Random in production; the fixed default keeps tests deterministic. */
   readonly hashSecret?: HashSecret;
-  /** Called once, if a batch cannot be made durable. The node must stop, because its memory is ahead of its disk. */
-  readonly onFailure: (error: unknown) => void;
-  /** Called after each fsync, before any durability callback. For power failure tests. */
-  readonly onSynced?: (database: DatabaseName) => void;
   /** Called when a database has deleted much of a partition, so that it can return the space. */
   readonly onBulkDelete?: (database: DatabaseName, partition: PartitionId) => void;
-  readonly meter?: StorageMeter | undefined;
   /** Without it, nothing is prefetched. */
   readonly prefetch?: PrefetchOptions | undefined;
 }
-
-type QueuedLogWrite =
-  | (Queued & {
-      readonly type: 'append';
-      readonly group: Group;
-      readonly write: LogWrite;
-      readonly onDurable: () => void;
-    })
-  | (Queued & { readonly type: 'destruction'; readonly write: DestructionWrite; readonly onDurable: () => void });
 
 interface RecoveredStorage {
   readonly logSequence: RecoveredSequence;
@@ -94,27 +66,11 @@ interface RecoveredStorage {
   readonly groups: readonly StoredGroup[];
 }
 
-/**
- * Group commit for all Raft groups of a node. The log database and the state database each have one queue and at most
- * one synced batch in flight.
- *
- * Safety: the state is never durable ahead of its log, or a crash would leave an applied index past the end of the log.
- * This needs enforcing because a leader can apply an entry that only its followers have made durable. A replica submits
- * an entry before it stages the entry's changes, both get ordinals from one counter, and a state batch takes only
- * ordinals below that of the oldest log write that is not durable yet.
- *
- * The state may lag, because a restart reapplies the log. Responses wait only for log writes, so only those advance the
- * high-water mark.
- *
- * The same rule makes a snapshot install atomic across both databases. The log batch is the commit point, and the state
- * batch that switches areas follows it. After a crash between the two, `recovery.ts` completes the switch.
- */
 export class NodeStorage implements OfflineStorage {
   readonly prefetcher: StatePrefetcher;
   readonly headers: HeaderCache;
   readonly #options: NodeStorageOptions;
-  readonly #log: CommitQueue<QueuedLogWrite>;
-  readonly #state: StateQueue;
+  readonly #commit: GroupCommit;
   readonly #shared: SharedState;
   readonly #inBatch = new EntriesInBatch();
   readonly #cacheWarmer: HeaderCacheWarmer;
@@ -122,23 +78,16 @@ export class NodeStorage implements OfflineStorage {
   readonly #snapshots: OpenSnapshots;
   readonly #barriers: StateBarriers;
   readonly #reads = new Set<Promise<void>>();
-  /** Replica deletions in progress, and the callbacks that reject their log writes if the storage fails. */
+  /** Replica deletions in progress. */
   readonly #destructions = new Set<Promise<void>>();
-  readonly #destructionFailed = new Set<(error: unknown) => void>();
-  #ordinal = 0;
-  #failed = false;
-  /** True while durability callbacks run. The writes they queue share the next batch. */
-  #runningCallbacks = false;
-  /** Set by `close`, and called once the queues are idle. */
-  #closing: (() => void) | undefined;
 
   constructor(options: NodeStorageOptions, recovered: RecoveredStorage) {
-    const { config, databases, incarnation, meter } = options;
+    const { config, databases } = options;
     this.#options = options;
     this.prefetcher = new StatePrefetcher(options.prefetch, (id, read) =>
       this.#groups.get(id)?.state.uncachedKey(read),
     );
-    const onFailure = (error: unknown): void => this.#fail(error);
+    const onFailure = (error: unknown): void => this.#commit.fail(error);
     this.headers = new HeaderCache(config.headerCacheBytes, options.hashSecret ?? [1, 2]);
     this.#cacheWarmer = new HeaderCacheWarmer({
       headers: this.headers,
@@ -158,40 +107,14 @@ export class NodeStorage implements OfflineStorage {
       stateHeaders: new StateHeaders(recovered.stateHeaders),
       onBulkDelete: (partition) => options.onBulkDelete?.('state', partition),
     };
-    const { batchBytesMax } = config;
-    this.#log = new CommitQueue({
-      database: databases.log,
-      sequence: new BatchSequence({ config, incarnation, recovered: recovered.logSequence }),
-      batchBytesMax,
-      encode: (items, batch, scratch) => {
-        this.#inBatch.clear();
-        const encode = (item: QueuedLogWrite): number =>
-          item.type === 'append'
-            ? item.group.encodeLogWrite(item.write, batch, scratch)
-            : item.write.encode(batch, scratch);
-        return items.reduce((bytes, item) => bytes + encode(item), 0);
-      },
-      onDurable: (items, mark) => this.#logDurable(items, mark),
-      onFailure,
-      onBatch: meter && ((batch) => meter.batchBegun('log', batch)),
-    });
     this.#snapshots = new OpenSnapshots(databases.state, (error) => this.#onCorruption(error));
     this.#barriers = new StateBarriers((partition) => this.#snapshots.openReading(partition));
-    this.#state = new StateQueue({
-      database: databases.state,
-      sequence: new BatchSequence({ config, incarnation, recovered: recovered.stateSequence }),
-      config,
+    this.#commit = new GroupCommit(options, {
+      logSequence: recovered.logSequence,
+      stateSequence: recovered.stateSequence,
       stateHeaders: this.#shared.stateHeaders,
-      after: options.after,
       barriers: this.#barriers,
-      onDue: () => this.flush(),
-      onSynced: () => this.#tryStep(() => this.#synced('state')),
-      onSettled: () => {
-        this.flush();
-        this.#resolveIfIdle();
-      },
-      onFailure,
-      onBatch: meter && ((batch) => meter.batchBegun('state', batch)),
+      inBatch: this.#inBatch,
     });
     const { snapshotResumeMs = 0 } = options;
     const deferSweep = snapshotResumeMs > 0 ? (sweep: () => void) => options.after(snapshotResumeMs, sweep) : undefined;
@@ -202,7 +125,7 @@ export class NodeStorage implements OfflineStorage {
         group.staging.recover(stored, deferSweep);
         if (group.state.hasHeader) this.#cacheWarmer.add(group.state.keys);
       } else
-        this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#pushDestruction)).catch(
+        this.#untilDestroyed(group, group.resumeDestroy(stored.tombstone, this.#commit.pushDestruction)).catch(
           () => undefined,
         );
     }
@@ -226,7 +149,7 @@ export class NodeStorage implements OfflineStorage {
   destroyGroup(partition: PartitionId, removed: RemovedReplica): Promise<void> {
     const group = this.#group(partition);
     this.#barriers.release(partition);
-    return this.#untilDestroyed(group, group.destroy(removed, this.#pushDestruction));
+    return this.#untilDestroyed(group, group.destroy(removed, this.#commit.pushDestruction));
   }
 
   async forceRecovery(groups: readonly GroupRecovery[]): Promise<void> {
@@ -235,7 +158,7 @@ export class NodeStorage implements OfflineStorage {
       return { recovery, group, write: group.queueForcedRecovery(recovery) };
     });
     // A single queue item is never split across batches, whatever its size, so all groups change atomically.
-    await this.#pushDestruction({
+    await this.#commit.pushDestruction({
       bytes: planned.reduce((sum, { write, recovery }) => sum + 2 * bytesOf(write) + recovery.configuration.length, 0),
       encode: (batch, scratch) =>
         planned.reduce(
@@ -299,10 +222,9 @@ export class NodeStorage implements OfflineStorage {
   }
 
   appendLog(write: LogWrite, onDurable: () => void): void {
-    if (this.#failed || this.#closing) return;
+    if (!this.#commit.acceptsWrites) return;
     const group = this.#group(write.partition);
-    const bytes = bytesOf(write) + indexKeyBytes * group.queued(write);
-    this.#log.push({ type: 'append', group, ordinal: this.#nextOrdinal(), bytes, write, onDurable });
+    this.#commit.appendLog(group, write, onDurable);
     // The area switch gets a later ordinal than the log write, so it cannot become durable first.
     if (write.install === undefined) return;
     this.#barriers.release(write.partition);
@@ -317,13 +239,8 @@ export class NodeStorage implements OfflineStorage {
     configuration?: StoredConfiguration,
     kept?: Uint8Array,
   ): void {
-    if (this.#failed || this.#closing) return;
-    const group = this.#group(partition);
-    const ordinal = this.#nextOrdinal();
-    const logStart = group.state.keepsChanges ? group.log.firstIndex() : undefined;
-    const change = group.state.stage(ordinal, writes, machineState, { configuration, kept, logStart });
-    this.#state.push(group.state, change, change.bytes);
-    this.#barriers.staged(partition, machineState.appliedIndex, ordinal);
+    if (!this.#commit.acceptsWrites) return;
+    this.#commit.stageState(this.#group(partition), writes, machineState, configuration, kept);
   }
 
   durableAppliedIndex(partition: PartitionId): LogIndex {
@@ -343,7 +260,7 @@ export class NodeStorage implements OfflineStorage {
   }
 
   openBarrier(partition: PartitionId, index: LogIndex): StateBarrier | undefined {
-    if (this.#failed || this.#closing) return undefined;
+    if (!this.#commit.acceptsWrites) return undefined;
     const barrier = this.#barriers.set(partition, index, this.#group(partition).state);
     this.flush();
     return barrier;
@@ -376,35 +293,25 @@ export class NodeStorage implements OfflineStorage {
   }
 
   flush(): void {
-    if (this.#failed || this.#runningCallbacks) return;
-    this.#log.start();
-    this.#state.flush(this.#log.oldestOrdinal(), this.#closing !== undefined);
+    this.#commit.flush();
   }
 
   pendingBytes(): number {
-    return this.#log.pendingBytes() + this.#state.pendingBytes();
+    return this.#commit.pendingBytes();
   }
 
   stagedBytes(): number {
-    return this.#state.pendingBytes();
+    return this.#commit.stagedBytes();
   }
 
   /** Fails the storage for a cause that was found outside it. No further batch is written or acknowledged. */
   fail(error: unknown): void {
-    this.#fail(error);
+    this.#commit.fail(error);
   }
 
   async close(): Promise<void> {
-    assert(this.#closing === undefined, 'storage is closed once');
-    const idle = new Promise<void>((resolve) => {
-      this.#closing = resolve;
-    });
-    this.#barriers.failed(closed());
     const warmerStopped = this.#cacheWarmer.stop();
-    this.flush();
-    this.#resolveIfIdle();
-    await idle;
-    this.#state.stop();
+    await this.#commit.close();
     await Promise.allSettled(this.#destructions);
     for (const group of this.#groups.values()) await group.staging.settled();
     await this.#snapshots.close();
@@ -413,72 +320,9 @@ export class NodeStorage implements OfflineStorage {
     this.#options.highWater.close();
   }
 
-  #logDurable(items: readonly QueuedLogWrite[], mark: Mark): void {
-    if (!this.#tryStep(() => this.#synced('log', mark))) return;
-    for (const item of items) if (item.type === 'append') item.group.log.durable(item.write);
-    this.#runningCallbacks = true;
-    for (const { onDurable } of items) onDurable();
-    this.#runningCallbacks = false;
-    this.#flushAfterTurn();
-    this.#resolveIfIdle();
-  }
-
-  /** A replica's turn usually ends with a flush, but a batch may not have woken any replica. */
-  #flushAfterTurn(): void {
-    const { afterTurn } = this.#options;
-    if (afterTurn === undefined || this.#closing) this.flush();
-    else afterTurn(() => this.flush());
-  }
-
-  #synced(database: DatabaseName, mark?: Mark): void {
-    this.#options.onSynced?.(database);
-    if (mark !== undefined) this.#options.highWater.write(mark);
-  }
-
-  /** Runs `step` unless the storage has failed. Returns whether it succeeded; if not, acknowledge nothing. */
-  #tryStep(step: () => void): boolean {
-    if (!this.#failed) {
-      try {
-        step();
-        return true;
-      } catch (error) {
-        this.#fail(error);
-      }
-    }
-    this.#resolveIfIdle();
-    return false;
-  }
-
-  /** Never retries: the disk's content is now unknown, and LevelDB may acknowledge later writes and lose them. */
-  #fail(error: unknown): void {
-    if (!this.#failed) {
-      this.#failed = true;
-      this.#options.onFailure(error);
-      this.#state.failed(error);
-      this.#barriers.failed(error);
-      for (const reject of this.#destructionFailed) reject(error);
-    }
-    this.#resolveIfIdle();
-  }
-
   /** Corruption within one partition may cost only that replica, so the reader decides how to handle it. */
   #onCorruption(error: StorageCorruption): void {
-    if (error.partition === undefined) this.#fail(error);
-  }
-
-  /** After a failure the queues never drain, but a batch in flight must still end before its database closes. */
-  #resolveIfIdle(): void {
-    const idle = this.#failed
-      ? !this.#log.hasBatchInFlight() && !this.#state.hasBatchInFlight()
-      : this.#log.isEmpty() && this.#state.isEmpty();
-    if (idle) this.#closing?.();
-  }
-
-  #stage(write: StagingWrite): Promise<void> {
-    if (this.#failed || this.#closing) return Promise.reject(closed());
-    const durable = this.#state.pushStaging(this.#nextOrdinal(), write);
-    this.flush();
-    return durable;
+    if (error.partition === undefined) this.#commit.fail(error);
   }
 
   /** Frees the group for a new replica once `work` is done. An error in `work` fails the storage. */
@@ -487,7 +331,7 @@ export class NodeStorage implements OfflineStorage {
     try {
       await work;
     } catch (error) {
-      if (!this.#closing) this.#fail(error);
+      if (!this.#commit.isClosing) this.#commit.fail(error);
       throw error;
     } finally {
       this.#destructions.delete(work);
@@ -495,24 +339,6 @@ export class NodeStorage implements OfflineStorage {
     const emptied = group.emptied();
     this.reclaimLog(emptied.partition);
     this.#groups.set(emptied.partition, this.#open(emptied, false));
-  }
-
-  readonly #pushDestruction = (write: DestructionWrite): Promise<void> => {
-    if (this.#failed || this.#closing) return Promise.reject(closed());
-    return new Promise((resolve, reject) => {
-      this.#destructionFailed.add(reject);
-      const onDurable = (): void => {
-        this.#destructionFailed.delete(reject);
-        resolve();
-      };
-      this.#log.push({ type: 'destruction', ordinal: this.#nextOrdinal(), bytes: write.bytes, write, onDurable });
-      this.flush();
-    });
-  };
-
-  #nextOrdinal(): number {
-    this.#ordinal += 1;
-    return this.#ordinal;
   }
 
   #group(partition: PartitionId): Group {
@@ -531,25 +357,16 @@ export class NodeStorage implements OfflineStorage {
       shared: this.#shared,
       inBatch: this.#inBatch,
       initialized,
-      queue: { push: (write) => this.#stage(write) },
+      queue: { push: (write) => this.#commit.pushStaging(write) },
       onBackgroundFailure: (error) => {
-        if (!this.#closing) this.#fail(error);
+        if (!this.#commit.isClosing) this.#commit.fail(error);
       },
     });
   }
 }
 
-/** Upper bound on the bytes that a write puts. */
-function bytesOf({ entries }: LogWrite): number {
-  return entries.reduce((bytes, { body }) => bytes + recordOverheadBytes + body.length, 2 * recordOverheadBytes);
-}
-
 function hasLog({ replicaId, dead }: StoredGroup): boolean {
   return dead.through === noReplica || replicaId !== undefined;
-}
-
-function closed(): Error {
-  return new Error('the storage is closing and accepts no more writes');
 }
 
 /** Verifies the stored data and opens it for writing. If it throws a StorageCorruption, the caller closes the databases. */

@@ -8,7 +8,7 @@ export const storageMutants = {
       'them loses the vote.',
     edits: [
       {
-        file: 'storage/node-storage',
+        file: 'storage/group-commit',
         find: "this.#log.push({ type: 'append', group, ordinal: this.#nextOrdinal(), bytes, write, onDurable });",
         replace: `
           if (write.hardState === undefined) $&
@@ -56,7 +56,7 @@ export const storageMutants = {
         replace: 'overtakesLog: true, $&',
       },
       {
-        file: 'storage/node-storage',
+        file: 'storage/group-commit',
         find: 'pushStaging(this.#nextOrdinal(),',
         replace: 'pushStaging(write.overtakesLog ? 0 : this.#nextOrdinal(),',
       },
