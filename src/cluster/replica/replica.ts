@@ -1,10 +1,7 @@
 /**
- * One member of one Raft group: connects the pure core to storage, the network and clients.
- *
- * Inputs wait in a mailbox and wake the replica. The node calls `drive` once per event loop turn on every woken
- * replica, and then flushes the transport and storage once for all of them. `components.ts` builds the parts it calls.
+ * One member of one Raft group, as its node sees it: requests, input and status. `components.ts` builds its parts, and
+ * `driver.ts` runs its turns.
  */
-import { appended, emptyList } from '../../base/lists.ts';
 import { ownsKey, type RangeRecord } from '../../core/kv/range-record.ts';
 import type { RestoreRecord } from '../../core/kv/restore-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
@@ -18,18 +15,13 @@ import type {
   Configuration,
   ConfigurationAt,
   ConfigurationChange,
-  Leadership,
   LogIndex,
   Message,
-  Persist,
   RaftStatus,
-  Ready,
   ReplicaId,
 } from '../../core/raft/types.ts';
-import type { PendingInstall } from './applier.ts';
 import type { ChangeLog } from './change-log.ts';
 import { type Components, createComponents } from './components.ts';
-import { EarlyCampaign } from './early-campaign.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
@@ -42,6 +34,7 @@ import type { WriteOptions } from './write/lock-queue.ts';
 import type { SplitAccess } from './write/split-access.ts';
 import type { TransactionIds } from './write/transaction-ids.ts';
 import type { WriteHold } from './write/write-hold.ts';
+import { ReplicaDriver } from './driver.ts';
 
 export class Replica implements Driven {
   isWaiting = false;
@@ -59,23 +52,10 @@ export class Replica implements Driven {
   readonly guards: Components['guards'];
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
-  readonly #earlyCampaign: EarlyCampaign;
-  #stopped = false;
-  #removalReported = false;
-
-  // The mailbox. Proposals, reads and ticks are queued in their components.
-  #messages: Message[] = emptyList();
-  /** Completed log writes, oldest first. */
-  #durable: Persist[] = emptyList();
-  /** Set when one of the rare events below has arrived, or an early campaign is due. */
-  #hasEvents = false;
-  readonly #snapshotsEnded: ReplicaId[] = [];
-  readonly #installs: PendingInstall[] = [];
-  readonly #gonePeers: NodeId[] = [];
-  #stalled = false;
+  readonly #driver: ReplicaDriver;
 
   constructor(options: ReplicaOptions) {
-    const { partition, self, clock, limits } = options;
+    const { partition, self } = options;
     this.partition = partition;
     this.replicaId = self.replicaId;
     this.#options = options;
@@ -89,58 +69,17 @@ export class Replica implements Driven {
     this.catchUp = this.#parts.catchUp;
     this.transactionIds = this.#parts.transactionIds;
     this.guards = this.#parts.guards;
-    this.#earlyCampaign = new EarlyCampaign({
-      raft: this.#parts.raft,
-      partition,
-      self: self.replicaId,
-      clock,
-      delayMs: limits.earlyCampaignDelayMs,
-      farthestMs: options.farthestMs,
-      wake: () => this.#wakeForEvent(),
-    });
+    this.#driver = new ReplicaDriver(options, this.#parts, () => this.#wake());
   }
 
   /** Runs one turn. Throws on a broken invariant, a corrupt record or a command of an unknown version. */
   drive(): void {
-    if (this.#stopped) return;
-    const { raft, applier, reads, subscriptions, notices, writeHold } = this.#parts;
-    const appliedBefore = applier.state.appliedIndex;
-    this.#takeMail();
-    for (let round = 0; ; round += 1) {
-      applier.checkBackpressure();
-      if (!raft.hasReady() && !raft.maybeSendCommitNotices(notices.isDue)) break;
-      if (round === this.#options.limits.readiesPerTurnMax) {
-        this.#wake();
-        break;
-      }
-      this.#handleReady(raft.ready());
-    }
-    if (reads.hasPending) reads.serveReady();
-    if (applier.state.appliedIndex !== appliedBefore) subscriptions.wake();
-    writeHold.advance();
-    // A removed replica first sends its last messages, which transfer leadership and notify other removed members.
-    if (raft.removed && !this.#removalReported && !raft.hasReady()) {
-      this.#removalReported = true;
-      this.#options.onRemoved();
-    }
+    this.#driver.drive();
   }
 
   /** Stops for good and responds to every waiting request. `detail` explains the writes whose outcome is unknown. */
   stop(detail = 'The node stopped before the write was known to be committed.'): void {
-    const { subscriptions, sweeper, leases, quotas, locks, proposals, reads, gate } = this.#parts;
-    this.#stopped = true;
-    this.#options.stamps?.termEntered();
-    subscriptions.stop();
-    for (const { done } of this.#installs.splice(0)) done('stopped');
-    this.#earlyCampaign.cancel();
-    sweeper.stop();
-    leases.stop();
-    quotas.reset();
-    locks.clear();
-    proposals.stop(detail);
-    reads.stop();
-    gate.stop();
-    this.#parts.catchUp.reset();
+    this.#driver.stop(detail);
   }
 
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
@@ -166,7 +105,7 @@ export class Replica implements Driven {
 
   /** Reads the local state in any role. Undefined if the replica has stopped or has not applied anything yet. */
   staleRead(key: Uint8Array): StaleRead | undefined {
-    if (this.#stopped || this.machineState().appliedIndex === 0) return undefined;
+    if (this.isStopped || this.machineState().appliedIndex === 0) return undefined;
     // A quiesced follower gets no heartbeats. Waking it gives later reads a tighter bound on staleness.
     this.#unquiesce();
     const found = this.#parts.readStale(key);
@@ -179,14 +118,14 @@ export class Replica implements Driven {
     const { gate, largeValues } = this.#parts;
     const prefetching = gate.beforeStaleRead(key, deadlineAt);
     return (
-      prefetching ?? (largeValues.areRead && !this.#stopped ? largeValues.takeTurn([key], { deadlineAt }) : undefined)
+      prefetching ?? (largeValues.areRead && !this.isStopped ? largeValues.takeTurn([key], { deadlineAt }) : undefined)
     );
   }
 
   /** Reads the applied state without confirming leadership. Undefined unless this replica believes it leads. */
   appliedRead(key: Uint8Array, lease: LeaseId): (AppliedRead & { readonly term: number }) | undefined {
     const { leadership, readApplied } = this.#parts;
-    const found = !this.#stopped && leadership.leads ? readApplied(key, lease) : undefined;
+    const found = !this.isStopped && leadership.leads ? readApplied(key, lease) : undefined;
     return found && { ...found, term: leadership.term };
   }
 
@@ -194,7 +133,7 @@ export class Replica implements Driven {
   observe(keys: readonly Uint8Array[]): Observation | undefined {
     const { raft, applier, gate } = this.#parts;
     const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
-    if (this.#stopped || point.index === 0 || keys.some((key) => gate.isHeaderCold(key))) return undefined;
+    if (this.isStopped || point.index === 0 || keys.some((key) => gate.isHeaderCold(key))) return undefined;
     // Safety: what a child holds before it opens was never the state of its keys.
     if (!keys.every((key) => ownsKey(this.range(), key))) return undefined;
     return observe(this.#options.storage.state(this.partition), point, keys);
@@ -211,50 +150,26 @@ export class Replica implements Driven {
 
   /** Drops the message if the mailbox is full, or if `sender` does not host the replica that it claims to be from. */
   receive(sender: NodeId, message: Message): void {
-    if (this.#messages.length >= this.#options.limits.mailboxMessagesMax) return;
-    if (!this.acceptsSender(message.from, sender)) return;
-    this.#messages = appended(this.#messages, message);
-    this.#wake();
+    this.#driver.receive(sender, message);
   }
 
-  /** Runs the tick at once if the mailbox is empty, and otherwise in the next turn, after the mail. */
   tick(): void {
-    if (this.#stopped) return;
-    const { raft, applier, proposals, leases, locks, transactions, ticks, stamps } = this.#parts;
-    if (this.leads) {
-      leases.tick();
-      locks.tick();
-      transactions.tick();
-    }
-    // Storage does not signal when it has caught up, so a paused applier polls.
-    if (applier.isPaused) this.#wake();
-    if (!ticks.areNeeded()) return;
-    ticks.enqueue();
-    const hasMail = this.#messages.length > 0 || this.#durable.length > 0 || this.#hasEvents || proposals.hasQueued;
-    if (hasMail) return this.#wake();
-    ticks.runQueued();
-    stamps.noteTerm();
-    if (raft.hasReady()) this.#wake();
+    this.#driver.tick();
   }
 
   /** Discards what the peer's previous process sent or acknowledged. */
   peerRestarted(nodeId: NodeId): void {
-    const members = this.#membersOn(nodeId);
-    this.#messages = this.#messages.filter(({ from }) => !members.includes(from));
-    for (const replicaId of members) this.#parts.raft.peerRestarted(replicaId);
-    this.#parts.reads.forget(nodeId);
-    this.peerGone(nodeId);
+    this.#driver.peerRestarted(nodeId);
   }
 
   /** The peer's process is gone. If it was the leader, this replica campaigns before its election timeout. */
   peerGone(nodeId: NodeId): void {
-    this.#gonePeers.push(nodeId);
-    this.#wakeForEvent();
+    this.#driver.peerGone(nodeId);
   }
 
   /** The connection to the peer was made or lost, so a request to confirm reads may have been lost too. */
   peerChanged(nodeId: NodeId): void {
-    if (this.#membersOn(nodeId).length === 0) return;
+    if (this.#driver.membersOn(nodeId).length === 0) return;
     this.#unquiesce();
     if (this.#parts.raft.repeatReads()) this.#wake();
   }
@@ -274,9 +189,7 @@ export class Replica implements Driven {
 
   /** The event loop stalled for about an election timeout, so another replica may lead by now. */
   stalled(): void {
-    this.#parts.leases.stalled();
-    this.#stalled = true;
-    this.#wakeForEvent();
+    this.#driver.stalled();
   }
 
   /** The node is about to stop. The replica keeps leading, but campaigns only if no other member can win. */
@@ -286,7 +199,7 @@ export class Replica implements Driven {
 
   /** Compacts the log under tighter limits. A quiesced group stays quiesced. */
   trimLog(limits: LogByteLimits): void {
-    if (this.#stopped) return;
+    if (this.isStopped) return;
     this.#parts.compactor.compactIfDue(limits);
     if (this.#parts.raft.hasReady()) this.#wake();
   }
@@ -294,7 +207,7 @@ export class Replica implements Driven {
   /** Like `trimLog`, for the entries up to a position that no watch reads. One of another generation is ignored. */
   discardLog({ index, incarnation }: { readonly index: number; readonly incarnation?: number }): void {
     const { raft, compactor } = this.#parts;
-    if (this.#stopped || (incarnation !== undefined && incarnation !== raft.incarnation)) return;
+    if (this.isStopped || (incarnation !== undefined && incarnation !== raft.incarnation)) return;
     compactor.discard(index);
     if (raft.hasReady()) this.#wake();
   }
@@ -311,17 +224,12 @@ export class Replica implements Driven {
 
   /** Installs a completely staged snapshot. Resolves when it is durable, or certainly never will be. */
   install(staged: StagedSnapshot): Promise<InstallOutcome> {
-    if (this.#stopped) return Promise.resolve('stopped');
-    return new Promise((done) => {
-      this.#installs.push({ ...staged, done });
-      this.#wakeForEvent();
-    });
+    return this.#driver.install(staged);
   }
 
   /** The transfer of a snapshot to `replica` has succeeded or failed. */
   snapshotEnded(replica: ReplicaId): void {
-    this.#snapshotsEnded.push(replica);
-    this.#wakeForEvent();
+    this.#driver.snapshotEnded(replica);
   }
 
   // Status.
@@ -331,7 +239,7 @@ export class Replica implements Driven {
   }
 
   get isStopped(): boolean {
-    return this.#stopped;
+    return this.#driver.isStopped;
   }
 
   leader(): LeaderHint | undefined {
@@ -403,7 +311,7 @@ export class Replica implements Driven {
 
   queues(): ReplicaQueues {
     const { proposals, reads, gate } = this.#parts;
-    const messages = this.#messages.length;
+    const messages = this.#driver.queuedMessages;
     return { messages, writes: proposals.size + gate.heldWrites, reads: reads.size + gate.heldReads };
   }
 
@@ -426,119 +334,6 @@ export class Replica implements Driven {
     return this.#parts.hosts.accepts(replicaId, nodeId);
   }
 
-  // The phases of a turn.
-
-  #takeMail(): void {
-    const { proposals, ticks, stamps, reads } = this.#parts;
-    // Before the messages, whose responses can depend on how much of the log is durable.
-    if (this.#durable.length > 0) this.#takeDurable();
-    if (this.#messages.length > 0) this.#takeMessages();
-    // After the messages, so that the last message of a dead leader does not make it look alive.
-    if (this.#hasEvents) this.#takeEvents();
-    // Before the ticks, so that a group with work does not quiesce.
-    proposals.proposeQueued();
-    ticks.runQueued();
-    stamps.noteTerm();
-    reads.seal();
-  }
-
-  /** Reports completed log writes to the core and sends the responses that waited for them. */
-  #takeDurable(): void {
-    const durable = this.#durable;
-    this.#durable = emptyList();
-    let released: Message[] = emptyList();
-    for (const persist of durable) {
-      for (const message of this.#parts.raft.persisted(persist)) {
-        if (supersedes(message, released.at(-1))) released.pop();
-        released = appended(released, message);
-      }
-    }
-    this.#send(released);
-  }
-
-  #takeMessages(): void {
-    const { raft, stamps } = this.#parts;
-    const messages = this.#messages;
-    this.#messages = emptyList();
-    for (const message of messages) {
-      stamps.observe(message);
-      raft.step(message);
-    }
-    stamps.noteTerm();
-  }
-
-  #takeEvents(): void {
-    const { raft, applier } = this.#parts;
-    this.#hasEvents = false;
-    for (const replica of this.#snapshotsEnded.splice(0)) raft.snapshotEnded(replica);
-    for (const install of this.#installs.splice(0)) applier.install(install);
-    if (this.#stalled) raft.stalled();
-    this.#stalled = false;
-    for (const nodeId of this.#gonePeers.splice(0)) this.#earlyCampaign.leaderGone(this.#membersOn(nodeId));
-    this.#earlyCampaign.maybeCampaign();
-  }
-
-  #handleReady(ready: Ready): void {
-    const { hosts, applier, reads } = this.#parts;
-    if (ready.leadership !== undefined) this.#changeLeadership(ready.leadership);
-    if (ready.configuration !== undefined) hosts.learn(ready.configuration.configuration);
-    this.#send(ready.messages);
-    if (ready.persist !== undefined) this.#persist(ready.persist);
-    for (const follower of ready.snapshotsDue) this.#sendSnapshot(follower);
-    applier.apply(ready.committed);
-    if (ready.reads.length + ready.readsRefused.length > 0) reads.settle(ready.reads, ready.readsRefused);
-  }
-
-  #changeLeadership(changed: Leadership): void {
-    const { leadership, reads, freshness, logClock, leases, quotas, locks } = this.#parts;
-    leadership.update(changed);
-    reads.leadershipChanged();
-    freshness.leadershipChanged();
-    if (changed.role === 'leader') logClock.lead(changed.term);
-    if (changed.role === 'leader') leases.lead();
-    else leases.stop();
-    quotas.reset();
-    locks.clear();
-    this.#parts.catchUp.reset();
-    this.#options.onRole?.(changed.role);
-    this.#options.onLeader(leadership.leader());
-  }
-
-  #send(messages: readonly Message[]): void {
-    for (const message of messages) {
-      const to = this.hostOf(message.to);
-      if (to !== undefined) this.#options.transport.send(to, this.partition, this.#parts.stamps.stamp(message));
-    }
-  }
-
-  #persist(persist: Persist): void {
-    const { compactor, logClock, applier, gate } = this.#parts;
-    const { partition, storage } = this.#options;
-    const { install, hardState, truncateFrom, entries, compactThrough } = persist;
-    compactor.written(persist);
-    // A leader stamped these entries from its own clock and learns nothing from them.
-    if (!this.leads) logClock.stored(entries);
-    if (!this.leads) gate.appended(entries);
-    const onInstalled = install === undefined ? undefined : applier.onInstalled;
-    storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
-      this.#durable = appended(this.#durable, persist);
-      onInstalled?.();
-      this.#wake();
-    });
-  }
-
-  #sendSnapshot(replicaId: ReplicaId): void {
-    const nodeId = this.hostOf(replicaId);
-    if (nodeId === undefined) return this.snapshotEnded(replicaId);
-    const { term } = this.#parts.leadership;
-    this.#options.onSnapshotDue({ partition: this.partition, from: this.replicaId, to: { replicaId, nodeId }, term });
-    this.#parts.catchUp.snapshotDue();
-  }
-
-  #membersOn(nodeId: NodeId): readonly ReplicaId[] {
-    return this.#parts.hosts.membersOn(nodeId, this.#parts.raft.configuration.configuration);
-  }
-
   /** Restarts the timers of a quiesced replica, so that it notices a lost leader or its own removal. */
   #unquiesce(): void {
     if (!this.#parts.raft.quiesced) return;
@@ -549,15 +344,4 @@ export class Replica implements Driven {
   #wake(): void {
     this.#options.wake(this);
   }
-
-  #wakeForEvent(): void {
-    this.#hasEvents = true;
-    this.#wake();
-  }
-}
-
-/** Append acknowledgements are cumulative, so `next` supersedes an earlier one to the same peer. */
-function supersedes(next: Message, earlier: Message | undefined): boolean {
-  if (earlier?.type !== 'AppendEntriesResponse' || next.type !== 'AppendEntriesResponse') return false;
-  return earlier.success && next.success && earlier.to === next.to && earlier.index <= next.index;
 }
