@@ -1,0 +1,69 @@
+/** The cluster as the controller plans with it: the map, the moves in flight, and what this node has observed. */
+import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import { memberNodes } from '../map/partition-map.ts';
+import type { StatusReports } from '../admin/status.ts';
+import type { Cluster } from './moves/placements.ts';
+import type { TeamsGoal } from './moves/teams-goal.ts';
+import type { ControllerPorts } from './ports.ts';
+
+export class ClusterView {
+  readonly #ports: ControllerPorts;
+  readonly #teams: TeamsGoal;
+  /** Unreachable members, and the monotonic time at which each was first seen to be so in this term. */
+  #downSince = new Map<NodeId, number>();
+  #bytes: ReadonlyMap<PartitionId, number> = new Map();
+
+  constructor(ports: ControllerPorts, teams: TeamsGoal) {
+    this.#ports = ports;
+    this.#teams = teams;
+  }
+
+  current(): Cluster {
+    const { map, state, transport, nodeId, config, clock, isLow } = this.#ports;
+    const { virtualNodes, replaceDownAfterMs } = config.placement;
+    const isUp = (other: NodeId): boolean => other === nodeId || transport.linked(other);
+    const now = clock.monotonicMs();
+    return {
+      map,
+      moves: state.moves,
+      isUp,
+      isLost: (other) => !isUp(other) && now - (this.#downSince.get(other) ?? now) >= replaceDownAfterMs,
+      isLow,
+      replicationFactor: map.replicationFactor,
+      virtualNodes,
+      teams: this.#teams.isWanted,
+      bytesOf: (partition) => this.#bytes.get(partition) ?? 0,
+    };
+  }
+
+  /** Notes which members are unreachable. Returns whether one of them is not lost yet, and so may be restarting. */
+  observeNodes(): boolean {
+    const { map, clock } = this.#ports;
+    const { isUp, isLost } = this.current();
+    const down = memberNodes(map).flatMap(({ nodeId }) => (isUp(nodeId) ? [] : [nodeId]));
+    this.#downSince = new Map(down.map((nodeId) => [nodeId, this.#downSince.get(nodeId) ?? clock.monotonicMs()]));
+    return !down.every(isLost);
+  }
+
+  observeSizes(reports: StatusReports): void {
+    this.#bytes = bytesIn(reports);
+  }
+
+  /** Negative for a node that was not seen to be down. */
+  downMs(nodeId: NodeId): number {
+    return this.#ports.clock.monotonicMs() - (this.#downSince.get(nodeId) ?? Infinity);
+  }
+
+  /** Call it in each new term. A node that was down in an earlier one may have been up since. */
+  reset(): void {
+    this.#downSince.clear();
+  }
+}
+
+function bytesIn(reports: StatusReports): ReadonlyMap<PartitionId, number> {
+  const bytes = new Map<PartitionId, number>();
+  for (const report of [...reports.values()].flat()) {
+    bytes.set(report.partition, Math.max(bytes.get(report.partition) ?? 0, report.bytes));
+  }
+  return bytes;
+}
