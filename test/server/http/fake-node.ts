@@ -119,6 +119,7 @@ export class FakeNode implements KvBackend, Admin {
     const audit = new AuditLog({ logger, clock: kv.clock, linesMax: config.auth.auditLinesMax });
     const backup = { backend: this.backups, limits: config.backup };
     const watchBalance = new WatchBalance({
+      nodeId: this.nodeId,
       ...kv,
       random: () => 0,
       survey: () => Promise.resolve([...this.peerStreams]),

@@ -58,7 +58,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   connection.closing = true;
   const begin = (): WatchSink => {
     const type = format === asLines ? ndjson : eventStream;
-    const counted = watchBalance.open();
+    const counted = watchBalance.open(() => kv.leaderOfWatch(target));
     connection.whenClosed(counted.close);
     connection.whenClosed(usage.openWatch());
     // Proxies must neither buffer nor cache the stream.
@@ -81,9 +81,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     const problemOf = (end: WatchEnd): object => problem({ ...failureOf(end), requestId });
     const sink = sinkOf({ exchange, stream, format, bodies: bodiesOf(kv), problemOf });
     const bookmark = (cursor: string): void => {
-      // A crowded node names no leader, because all its watches would try to move there at once.
-      const best = watchBalance.isCrowded ? undefined : kv.leaderOfWatch(target);
-      const leader = best === config.nodeId ? undefined : best;
+      const leader = counted.leader();
       const quieter = wantsBalance ? counted.quieterNode() : undefined;
       stream.send(`${JSON.stringify({ event: 'bookmark', cursor, leader, quieter })}\n`);
     };

@@ -114,7 +114,12 @@ export function buildServices(
     onCorruption: (error) => host.fail(error),
   });
   restore.register(server);
-  const watchBalance = new WatchBalance({ clock, random: parts.random, survey: () => surveyStreams(ports) });
+  const watchBalance = new WatchBalance({
+    nodeId: ports.nodeId,
+    clock,
+    random: parts.random,
+    survey: () => surveyStreams(ports),
+  });
   server.register(streamCountRpc, () => (health.readiness().ready ? watchBalance.streams : null));
   const policy = auth.cache;
   const { scheduler } = host;

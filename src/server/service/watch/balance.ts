@@ -16,6 +16,7 @@ export interface PeerStreams {
 }
 
 export interface WatchBalancePorts {
+  readonly nodeId: NodeId;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly random: () => number;
   /** The peers that can take more streams. Never rejects. */
@@ -23,6 +24,8 @@ export interface WatchBalancePorts {
 }
 
 export interface CountedStream {
+  /** The leader to which the stream should move, if any. */
+  readonly leader: () => NodeId | undefined;
   /** A node to which the stream should move, if any. Call it for each bookmark that can name one. */
   readonly quieterNode: () => NodeId | undefined;
   readonly close: () => void;
@@ -56,11 +59,17 @@ export class WatchBalance {
     return this.#streams > uncrowdedStreamsMax;
   }
 
-  open(): CountedStream {
+  /** `leaderOfKeys` finds the node that leads the watched keys. */
+  open(leaderOfKeys: () => NodeId | undefined): CountedStream {
     this.#streams += 1;
     // A stream waits for the next survey, because its client has just chosen this node.
     let drawnFrom = this.#peers;
     return {
+      leader: () => {
+        // A crowded node names no leader, because all its watches would try to move there at once.
+        const leader = this.isCrowded ? undefined : leaderOfKeys();
+        return leader === this.#ports.nodeId ? undefined : leader;
+      },
       quieterNode: () => {
         const isDue = this.isCrowded && drawnFrom !== this.#peers;
         drawnFrom = this.#peers;

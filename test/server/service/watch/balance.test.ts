@@ -27,10 +27,10 @@ function model(initial: readonly number[], { far = [], delay = 0, bookmarkMs = 2
       const all = nodes.map(({ streams }, at) => ({ nodeId: String(at) as NodeId, streams }));
       return Promise.resolve(all.toSpliced(self, 1));
     };
-    return new WatchBalance({ clock, random, survey });
+    return new WatchBalance({ nodeId: String(self) as NodeId, clock, random, survey });
   });
   const streams = initial.flatMap((count, at) =>
-    Array.from({ length: count }, (): ModelStream => ({ counted: nodes[at]!.open() })),
+    Array.from({ length: count }, (): ModelStream => ({ counted: nodes[at]!.open(() => undefined) })),
   );
   /** Returns whether the stream has moved. */
   const bookmark = (stream: ModelStream): boolean => {
@@ -38,7 +38,7 @@ function model(initial: readonly number[], { far = [], delay = 0, bookmarkMs = 2
     if (named !== undefined && !far.includes(Number(named))) stream.move = { to: Number(named), bookmarksLeft: delay };
     if (stream.move === undefined || stream.move.bookmarksLeft-- > 0) return false;
     stream.counted.close();
-    stream.counted = nodes[stream.move.to]!.open();
+    stream.counted = nodes[stream.move.to]!.open(() => undefined);
     stream.move = undefined;
     return true;
   };
