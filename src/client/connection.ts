@@ -7,8 +7,8 @@ import { ClusterCalls } from './admin/cluster.ts';
 import type { LeaseConnection } from './leases/connection.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
-import { Revocations } from './leases/revocations.ts';
-import { SharedRenewals } from './leases/shared-renewals.ts';
+import { LeaseRevocations } from './leases/revocations.ts';
+import { SharedKeepAlives } from './leases/shared-renewals.ts';
 import { SpareLeases } from './leases/spare-leases.ts';
 import { WaitingLines } from './leases/waiting-lines.ts';
 import { leaseLimits } from './leases/limits.ts';
@@ -35,7 +35,7 @@ export class Connection implements LeaseConnection {
   readonly auth: AuthCalls;
   readonly keeper: LeaseKeeper;
   readonly renewals: LeaseConnection['renewals'];
-  readonly revocations: Revocations;
+  readonly revocations: LeaseRevocations;
   readonly spareLeases = new SpareLeases((lease) => this.#discardSpare(lease));
   readonly waitingLines = new WaitingLines();
   readonly nestedCalls = new NestedCalls();
@@ -53,8 +53,8 @@ export class Connection implements LeaseConnection {
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
     this.keeper = new LeaseKeeper(caller);
-    this.revocations = new Revocations(this.keeper);
-    this.renewals = options.autoBatch === false ? this.keeper : new SharedRenewals(caller, this.keeper);
+    this.revocations = new LeaseRevocations(this.keeper);
+    this.renewals = options.autoBatch === false ? this.keeper : new SharedKeepAlives(caller, this.keeper);
     this.#timeoutMs = options.timeoutMs;
   }
 

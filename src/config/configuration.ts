@@ -9,7 +9,7 @@ import { isSameAddress, withScheme } from '../base/url-scheme.ts';
 import type { AdvertiseOrigins, Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
 import { isSection } from './declaration.ts';
-import { Draft, type Setting } from './draft.ts';
+import { ConfigDraft, type Setting } from './draft.ts';
 import { readEnvironment, type Environment } from './environment.ts';
 import { readConfigFile } from './file.ts';
 import { normalizeOrigins } from './origins.ts';
@@ -50,7 +50,7 @@ export type ConfigurationResult =
 const bootstrapKeys = [...configKeys.keys()].filter((path) => path.startsWith('bootstrap.'));
 
 export function loadConfiguration(input: ConfigurationInput): ConfigurationResult {
-  const draft = new Draft();
+  const draft = new ConfigDraft();
   addDefaults(draft);
   if (input.file !== undefined && !addFile(draft, input.file)) return bad(draft);
   const environment = readEnvironment(input.environment);
@@ -75,7 +75,7 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, setsLabels, notices };
 }
 
-function advertiseOrigin(draft: Draft, listener: 'http' | 'peer'): AdvertiseOrigins['http'] {
+function advertiseOrigin(draft: ConfigDraft, listener: 'http' | 'peer'): AdvertiseOrigins['http'] {
   const source = draft.sourceOf(`${listener}.advertise`) ?? 'derived';
   if (source === 'derived') return source;
   const others = ['host', 'port'].map((key) => draft.sourceOf(`${listener}.${key}`));
@@ -93,16 +93,16 @@ function bootstrapMismatches(config: Config): string[] {
   });
 }
 
-function bad(draft: Draft): ConfigurationResult {
+function bad(draft: ConfigDraft): ConfigurationResult {
   return { type: 'bad', problems: draft.problemLines() };
 }
 
-function addDefaults(draft: Draft): void {
+function addDefaults(draft: ConfigDraft): void {
   for (const [path, declaration] of configKeys) draft.set(path, declaration.default, 'default');
 }
 
 /** Returns false if the file could not be parsed. */
-function addFile(draft: Draft, file: string): boolean {
+function addFile(draft: ConfigDraft, file: string): boolean {
   const source = `file ${file}`;
   const read = readConfigFile(file);
   if (read.type === 'bad') {
@@ -123,7 +123,7 @@ function addFile(draft: Draft, file: string): boolean {
 }
 
 /** Lets a configuration file and the files that it names move together. */
-function resolveFiles(draft: Draft, directory: string, source: string): void {
+function resolveFiles(draft: ConfigDraft, directory: string, source: string): void {
   for (const [path, { reads }] of configKeys) {
     const value = draft.get(path);
     if (reads === 'file' && typeof value === 'string' && value !== '')
@@ -135,7 +135,7 @@ function resolveFiles(draft: Draft, directory: string, source: string): void {
   if (within !== null) draft.set('dataDir', resolve(directory, `.${within[1] ?? ''}`), source);
 }
 
-function addFlag(draft: Draft, { name, path, text }: Flag): void {
+function addFlag(draft: ConfigDraft, { name, path, text }: Flag): void {
   if (path.startsWith('labels.') && path !== 'labels.') {
     const before = draft.get('labels');
     draft.set('labels', { ...(isPlainObject(before) ? before : {}), [path.slice('labels.'.length)]: text }, name);
@@ -157,7 +157,7 @@ interface GivenValue {
 /** PEM, PEM in base64, or a token. Taken for a path, it would appear in errors and in `flotilla config`. */
 const inlineSecret = /-----BEGIN |LS0tLS1CRUdJT|flt_[\w-]{43}/;
 
-function addValue(draft: Draft, { path, given, source }: GivenValue): void {
+function addValue(draft: ConfigDraft, { path, given, source }: GivenValue): void {
   const declaration = configKeys.get(path);
   if (declaration === undefined) return draft.add({ path, expected: undefined, found: undefined, source });
   if (declaration.reads === 'file' && inlineSecret.test(JSON.stringify(given))) {
@@ -175,7 +175,7 @@ function addValue(draft: Draft, { path, given, source }: GivenValue): void {
  * An empty variable counts as unset, unless the fallback would choose the node's identity, directory or cluster. A
  * template that failed to expand must not start a new, empty store that reports ready.
  */
-function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): void {
+function refuseAccidentalStore(draft: ConfigDraft, emptyPaths: readonly string[]): void {
   for (const path of emptyPaths) {
     if (!['nodeId', 'dataDir', 'bootstrap.nodes', 'join'].includes(path)) continue;
     if (draft.sourceOf(path === 'join' ? 'bootstrap.nodes' : path) !== 'derived') continue;
@@ -185,7 +185,7 @@ function refuseAccidentalStore(draft: Draft, emptyPaths: readonly string[]): voi
 }
 
 /** Accepts `host:port` and a trailing slash. A bare address uses TLS if this node or another address does. */
-function completeJoinUrls(draft: Draft): void {
+function completeJoinUrls(draft: ConfigDraft): void {
   const given = draft.get('join');
   if (!Array.isArray(given) || !given.every((address) => typeof address === 'string')) return;
   const usesTls = draft.get('tls.http') !== 'off' || given.some((address) => address.startsWith('https://'));
@@ -197,7 +197,7 @@ function completeJoinUrls(draft: Draft): void {
 }
 
 /** Fills in defaults that depend on other settings. With no file, `bootstrap` or `join`, the node runs alone. */
-function derive(draft: Draft, file: string | undefined): void {
+function derive(draft: ConfigDraft, file: string | undefined): void {
   const isQuickStart = file === undefined && !draft.has('bootstrap.nodes');
   const alone = isQuickStart && !draft.has('join');
   const fill = (path: string, value: unknown): void => {
@@ -241,14 +241,14 @@ function derive(draft: Draft, file: string | undefined): void {
   );
 }
 
-function ownEntry(draft: Draft): Record<string, unknown> | undefined {
+function ownEntry(draft: ConfigDraft): Record<string, unknown> | undefined {
   const members = draft.get('bootstrap.nodes');
   if (!Array.isArray(members)) return undefined;
   return (members as unknown[]).filter(isPlainObject).find((member) => member['nodeId'] === draft.get('nodeId'));
 }
 
 /** The bind address in advertised form. Undefined for a wildcard, which other hosts cannot connect to. */
-function reachable(draft: Draft, listener: 'http' | 'peer', scheme: string): string | undefined {
+function reachable(draft: ConfigDraft, listener: 'http' | 'peer', scheme: string): string | undefined {
   const host = draft.get(`${listener}.host`);
   const port = draft.get(`${listener}.port`);
   if (typeof host !== 'string' || typeof port !== 'number' || isWildcard(host)) return undefined;

@@ -13,7 +13,7 @@ export interface Setting {
 }
 
 /** A configuration being assembled. Only the schema's settings are stored, so `__proto__` is just an unknown one. */
-export class Draft {
+export class ConfigDraft {
   readonly notices: string[] = [];
   readonly #problems: Problem[] = [];
   readonly #values = new Map<string, { readonly value: unknown; readonly source: string }>();

@@ -1,5 +1,5 @@
 /** Converts `cors.origins` to the form that browsers send in `Origin`, so that a node can compare them as text. */
-import type { Draft } from './draft.ts';
+import type { ConfigDraft } from './draft.ts';
 
 const path = 'cors.origins';
 /** Besides HTTP, an app or a browser extension has a scheme of its own, as in `capacitor://localhost`. */
@@ -7,7 +7,7 @@ const schemeAndHost = /^[a-z][a-z0-9+.-]*:\/\/[^\s/\\?#@,]+\/?$/i;
 /** No page sends an origin with one of these schemes. */
 const schemeWithoutPages = /^(?:file|ftp|wss?):/i;
 
-export function normalizeOrigins(draft: Draft): void {
+export function normalizeOrigins(draft: ConfigDraft): void {
   const given = draft.get(path);
   if (!Array.isArray(given) || !given.every((item) => typeof item === 'string')) return;
   const origins: string[] = [];

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FileLost } from '../storage/directory/pinned-file.ts';
-import type { Link } from './link.ts';
+import type { EmbeddedLink } from './link.ts';
 import { PortSocket } from './port-socket.ts';
 
 /** How long a request waits for a takeover. */
@@ -14,19 +14,19 @@ const hostTimeoutMs = 15_000;
 const retryMs = 20;
 
 /** For the client, which retries by itself. */
-export function agentOn(link: Link): Agent {
+export function agentOn(link: EmbeddedLink): Agent {
   return Object.assign(new Agent(), { createConnection: () => withoutEmptyWrites(link.dial()) });
 }
 
 /** Its requests wait while the directory has no host. */
-export function waitingAgentOn(link: Link): Agent {
+export function waitingAgentOn(link: EmbeddedLink): Agent {
   const createConnection = (_options: unknown, done: (error: unknown, socket?: Socket) => void): void => {
     reachHost(link).then((socket) => done(null, withoutEmptyWrites(socket)), done);
   };
   return Object.assign(new Agent(), { createConnection });
 }
 
-async function reachHost(link: Link): Promise<Socket> {
+async function reachHost(link: EmbeddedLink): Promise<Socket> {
   const deadlineMs = performance.now() + hostTimeoutMs;
   for (;;) {
     const socket = link.dial();

@@ -24,7 +24,7 @@ const restMs = { min: 125, max: 2000 };
 /** After this wait, a store contends out of turn, because the store that has the turn may be frozen. */
 const turnTimeoutMs = 3000;
 
-export class Link {
+export class EmbeddedLink {
   readonly opening: Opening;
   /** Resolves if the store cannot go on. */
   readonly failed: Promise<Failure>;

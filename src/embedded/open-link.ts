@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { FlotillaError } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
-import type { Link } from './link.ts';
+import type { EmbeddedLink } from './link.ts';
 import { failureOf, type Failure, type Opening } from './messages.ts';
 
 /** Rejects with a FlotillaError, after closing the link. */
-export async function openLink(link: Link, options: ConnectOptions): Promise<Store> {
+export async function openLink(link: EmbeddedLink, options: ConnectOptions): Promise<Store> {
   try {
     // The client loads while the thread starts.
     const [failure, { storeOn }] = await Promise.all([link.open(), import('./store.ts')]);

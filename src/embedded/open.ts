@@ -20,7 +20,7 @@ import { FlotillaError, invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
 import { buildFolderAround } from './build-folders.ts';
-import { Link } from './link.ts';
+import { EmbeddedLink } from './link.ts';
 import { openLink, temporaryOpening } from './open-link.ts';
 
 export { FlotillaError, type Store };
@@ -48,11 +48,11 @@ export async function open(directory?: string | URL, options: OpenOptions = {}):
   const isTemporary = directory === undefined;
   // `open()` asks for a temporary store. `open(process.env.DATA_DIR)` may not mean to.
   if (isTemporary && arguments.length > 0) checkTemporary(options);
-  if (isTemporary) return openLink(new Link(await temporaryOpening()), options);
+  if (isTemporary) return openLink(new EmbeddedLink(await temporaryOpening()), options);
   const role = options.shared === true ? 'shared' : 'exclusive';
   const path = pathOf(directory);
   const isNew = !existsSync(join(path, 'identity.json'));
-  const store = await openLink(new Link({ directory: path, role }), options);
+  const store = await openLink(new EmbeddedLink({ directory: path, role }), options);
   if (isNew) checkPlace(await realpath(path).catch(() => path));
   return store;
 }

@@ -6,19 +6,19 @@ import type { ConnectOptions } from '../client/options.ts';
 import { Store } from '../client/store.ts';
 import { agentOn } from './agent.ts';
 import { LeaseJournal } from './lease-journal.ts';
-import type { Link } from './link.ts';
+import type { EmbeddedLink } from './link.ts';
 import { nodeUrl, type Failure } from './messages.ts';
 
 /** Closing the store closes the link. Throws a FlotillaError (`invalid_argument`) for a malformed token. */
-export function storeOn(link: Link, options: ConnectOptions): Store {
+export function storeOn(link: EmbeddedLink, options: ConnectOptions): Store {
   return new Store(new LinkConnection(link, options));
 }
 
 class LinkConnection extends Connection {
-  readonly #link: Link;
+  readonly #link: EmbeddedLink;
   readonly #journal: LeaseJournal | undefined;
 
-  constructor(link: Link, { timeoutMs, autoBatch, token }: ConnectOptions) {
+  constructor(link: EmbeddedLink, { timeoutMs, autoBatch, token }: ConnectOptions) {
     super({
       ...{ servers: [nodeUrl], connectionsPerNode: clientLimits.connectionsPerNodeDefault, failFast: false },
       ...{ timeoutMs, autoBatch, token },
@@ -59,7 +59,7 @@ class LinkConnection extends Connection {
 }
 
 /** Names the host instead of an address at which nothing listens, and says why a takeover has failed. */
-function explained(refusal: Refusal, link: Link): Refusal {
+function explained(refusal: Refusal, link: EmbeddedLink): Refusal {
   const { obstacle } = link;
   const isWithoutHost = refusal.code === 'unreachable' || refusal.code === 'deadline_exceeded';
   if (isWithoutHost && obstacle !== undefined) {

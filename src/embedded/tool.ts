@@ -6,7 +6,7 @@ import { invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
 import { waitingAgentOn } from './agent.ts';
-import { Link } from './link.ts';
+import { EmbeddedLink } from './link.ts';
 import { openLink, temporaryOpening } from './open-link.ts';
 import { guardName } from './rendezvous.ts';
 
@@ -26,7 +26,7 @@ const namesOfEmpty = new Set(['lost+found', guardName, 'lock', 'anchor', 'identi
 export async function openForTool(path: string, options: ToolOptions): Promise<{ store: Store; agent: Agent }> {
   const directory = resolve(path);
   const isEmpty = checkDirectory(directory, options) === 'empty';
-  const link = new Link(
+  const link = new EmbeddedLink(
     isEmpty && options.isDryRun === true
       ? await temporaryOpening()
       : { directory, role: 'tool', needsOneHost: options.needsOneHost },

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { formatBytes, Progress, type ProgressOptions } from '../../src/cli/terminal/progress.ts';
+import { formatBytes, ProgressBar, type ProgressOptions } from '../../src/cli/terminal/progress.ts';
 
 function screen(options: ProgressOptions, terminal: { isTTY?: boolean; columns?: number } = { isTTY: true }) {
   const writes: string[] = [];
-  return { writes, progress: new Progress(options, { ...terminal, write: (text) => writes.push(text) }) };
+  return { writes, progress: new ProgressBar(options, { ...terminal, write: (text) => writes.push(text) }) };
 }
 
 describe('the progress bar', () => {

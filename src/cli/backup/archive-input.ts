@@ -9,7 +9,7 @@ import { isAddress } from '../../archive/stores/open-store.ts';
 import { errorMessage } from '../../base/errors.ts';
 import { exitCodes, printNotice } from '../session/session.ts';
 import { removedAtSignal } from '../terminal/output-file.ts';
-import { Progress } from '../terminal/progress.ts';
+import { ProgressBar } from '../terminal/progress.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import type { PointFlags } from './archive-options.ts';
 
@@ -33,7 +33,7 @@ export async function withPoint(
     );
   }
   const { savePoint } = await import('../../archive/read/save-point.ts');
-  const progress = new Progress({ label: 'Reading', unit: 'files' });
+  const progress = new ProgressBar({ label: 'Reading', unit: 'files' });
   const onFile = (read: number, total: number): void => {
     progress.total = total;
     progress.add(read === 0 ? 0 : 1);

@@ -10,7 +10,7 @@ import { FlotillaError, type Store } from '../../client/connect.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
-import { formatBytes, Progress } from '../terminal/progress.ts';
+import { formatBytes, ProgressBar } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
@@ -89,7 +89,7 @@ async function confirmOrWarn(store: Store): Promise<void> {
 /** Unlike `readWithProgress`, this accepts an increment. */
 async function verifyWithProgress(source: AsyncIterable<Uint8Array>): Promise<BackupSummary> {
   const file = await openBackup(source);
-  const progress = new Progress({ label: 'Verifying', unit: 'keys', total: file.header.keysMax });
+  const progress = new ProgressBar({ label: 'Verifying', unit: 'keys', total: file.header.keysMax });
   try {
     for await (const records of file.batches) progress.add(records.length);
     return file.summary();
@@ -109,7 +109,7 @@ function download(store: Store, { credentials, maxPause }: BackupFlags, write: W
 }
 
 export async function readWithProgress(source: AsyncIterable<Uint8Array>, label: string): Promise<BackupSummary> {
-  const progress = new Progress({ label, unit: 'keys' });
+  const progress = new ProgressBar({ label, unit: 'keys' });
   try {
     return await readBackup(source, {
       onHeader: ({ keysMax }) => void (progress.total = keysMax),

@@ -4,7 +4,7 @@ import { listPoints, type ListedRow } from '../../archive/read/list.ts';
 import { onlyCluster, ArchiveContents, withArchive } from '../../archive/read/contents.ts';
 import { restorableAdvice, verify } from '../../archive/read/verify.ts';
 import { exitCodes, line, print, printNotice, type ClientFlags } from '../session/session.ts';
-import { formatCount, Progress } from '../terminal/progress.ts';
+import { formatCount, ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { reportingArchiveErrors } from './archive-input.ts';
 
@@ -34,7 +34,7 @@ export function runVerifyArchive(location: string, { cluster, json }: InspectFla
     withArchive(location, cluster, async ({ chosen }) => {
       for (const folder of chosen) {
         const contents = await ArchiveContents.of(folder);
-        const progress = new Progress({ label: 'Verifying', unit: 'files', total: contents.catalog.files.length });
+        const progress = new ProgressBar({ label: 'Verifying', unit: 'files', total: contents.catalog.files.length });
         const { errors, strays, points } = await verify(contents, () => progress.add(1)).finally(() =>
           progress.clear(),
         );

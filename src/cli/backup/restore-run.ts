@@ -7,7 +7,7 @@ import type { PointFlags } from './archive-options.ts';
 import { fail, misused, readWithProgress } from './backup-run.ts';
 import { definedOnly } from '../keys/run.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { formatBytes, Progress } from '../terminal/progress.ts';
+import { formatBytes, ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 
@@ -54,7 +54,7 @@ async function upload(
   total: number | undefined,
   { credentials, credentialsOnly, generation }: RestoreFlags,
 ): Promise<Restored> {
-  const progress = new Progress({ label: 'Restoring', unit: 'bytes', total });
+  const progress = new ProgressBar({ label: 'Restoring', unit: 'bytes', total });
   let input: Readable | undefined;
   async function* chunks(): AsyncGenerator<Buffer> {
     input = open();

@@ -4,7 +4,7 @@ import { describeAbandoned } from '../../base/abandoned-splits.ts';
 import type { AbandonedSplit, Partitioning, Store } from '../../client/connect.ts';
 import { waitsForApplication } from '../../base/split-holdups.ts';
 import { printNotice } from '../session/session.ts';
-import { Progress } from '../terminal/progress.ts';
+import { ProgressBar } from '../terminal/progress.ts';
 import { Poller, pollMs } from './poller.ts';
 import { finishCommand } from './split-lines.ts';
 
@@ -77,7 +77,7 @@ function endlessDelay({ directory }: AwaitedSplits, now: Partitioning): SplitsEn
 
 /** Shows the progress, and reports each new obstacle or notice once. */
 class SplitDisplay {
-  readonly #progress = new Progress({ label: 'Splitting', unit: 'partitions' });
+  readonly #progress = new ProgressBar({ label: 'Splitting', unit: 'partitions' });
   readonly #reported = new Set<string>();
   #shown = 0;
 

@@ -1,7 +1,7 @@
 /** Runs `flotilla du`. */
 import type { SizesReport } from '../../client/connect.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { Progress } from '../terminal/progress.ts';
+import { ProgressBar } from '../terminal/progress.ts';
 import { table } from '../terminal/table.ts';
 import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
 
@@ -12,7 +12,7 @@ export interface DuFlags extends ClientFlags {
 
 export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
-    const progress = new Progress({ label: 'Measuring', unit: 'keys' });
+    const progress = new ProgressBar({ label: 'Measuring', unit: 'keys' });
     let shown = 0;
     const onProgress = (keys: number): void => {
       progress.add(keys - shown);

@@ -4,7 +4,7 @@ import { ExportWriter } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
 import { print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
-import { Progress } from '../terminal/progress.ts';
+import { ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
 
@@ -43,7 +43,7 @@ async function exportTo(
 ): Promise<Counts> {
   const writer = new ExportWriter();
   // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
-  const progress = write === print ? undefined : new Progress({ label: 'Exporting', unit: 'keys' });
+  const progress = write === print ? undefined : new ProgressBar({ label: 'Exporting', unit: 'keys' });
   let text = writer.header();
   let leasedKeys = 0;
   try {

@@ -16,7 +16,7 @@ import type { PointFlags } from '../backup/archive-options.ts';
 import { deleteShown } from '../keys/delete-run.ts';
 import { definedOnly } from '../keys/run.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { formatCount, Progress } from '../terminal/progress.ts';
+import { formatCount, ProgressBar } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 import { confirmPrune } from './prune-run.ts';
 
@@ -73,7 +73,7 @@ async function apply(
 }
 
 async function check(file: InputFile, cluster: ClusterCheck, flags: ImportFlags): Promise<CheckedDump> {
-  const progress = new Progress({ label: 'Checking', unit: 'bytes', total: file.bytes });
+  const progress = new ProgressBar({ label: 'Checking', unit: 'bytes', total: file.bytes });
   let passes = 0;
   // A backup is read once more, for its checksum.
   const read = (): AsyncIterable<Buffer> => file.read(passes++ === 0 ? (bytes) => progress.add(bytes) : undefined);
@@ -82,7 +82,7 @@ async function check(file: InputFile, cluster: ClusterCheck, flags: ImportFlags)
 
 async function write(file: InputFile, store: Store, dump: CheckedDump, flags: ImportFlags): Promise<ImportCounts> {
   const label = flags.dryRun === true ? 'Comparing' : 'Importing';
-  const progress = new Progress({ label, unit: 'keys', total: dump.records });
+  const progress = new ProgressBar({ label, unit: 'keys', total: dump.records });
   const counts: ImportCounts = { created: 0, replaced: 0, existing: 0, expired: 0, leased: 0 };
   const onDone = (outcome: keyof ImportCounts): void => {
     counts[outcome] += 1;

@@ -19,7 +19,7 @@ const redrawIntervalMs = 100;
 const barWidth = 24;
 const eraseToEnd = '\x1b[K';
 
-export class Progress {
+export class ProgressBar {
   /** May be set later, once it is known. */
   total: number | undefined;
   readonly #options: ProgressOptions;

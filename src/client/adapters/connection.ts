@@ -5,7 +5,7 @@ export type Source = string | readonly string[] | Pick<Store, 'get' | 'getMany' 
 import { connect, type ConnectOptions, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
-export class Connection {
+export class AdapterConnection {
   readonly #store: Store;
   /** A store that the application passed stays open. */
   readonly #ownsStore: boolean;

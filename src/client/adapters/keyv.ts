@@ -13,7 +13,7 @@ import { ttlMsMax } from '../../api/ttl.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import type { ConnectOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { Connection, type Source } from './connection.ts';
+import { AdapterConnection, type Source } from './connection.ts';
 import { hasExpired, Keyv5Layout, Keyv6Layout, type Layout, type Place } from './keyv-layouts.ts';
 import { PendingWrites } from './pending-writes.ts';
 
@@ -36,7 +36,7 @@ const writesInFlightMax = 256;
 export class KeyvFlotilla extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for a fixed list of dialects. It uses the name for nothing else. */
   readonly opts: Record<string, unknown> = { dialect: 'redis' };
-  readonly #connection: Connection;
+  readonly #connection: AdapterConnection;
   readonly #pending = new PendingWrites();
   readonly #keyv5 = new Keyv5Layout();
   #layout: Layout = this.#keyv5;
@@ -47,7 +47,7 @@ export class KeyvFlotilla extends EventEmitter {
     if (Object.hasOwn(Object(options) as object, 'namespace')) {
       throw invalidArgument('Pass the namespace to Keyv, as in new Keyv(store, { namespace }), and not to the store.');
     }
-    this.#connection = new Connection(servers, options);
+    this.#connection = new AdapterConnection(servers, options);
   }
 
   /** Assigned by Keyv 5. */

@@ -1,6 +1,6 @@
 /** The iterator of `FlotillaLevel`. `abstract-level` derives `keys()` and `values()` from it. */
 import { AbstractIterator } from 'abstract-level';
-import type { Connection } from './connection.ts';
+import type { AdapterConnection } from './connection.ts';
 import { toLevelError } from './level-errors.ts';
 import {
   contains,
@@ -26,7 +26,7 @@ const pageSizeMax = 1000;
 
 /** `abstract-level` runs one read at a time, and never seeks during one. */
 export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffer, Buffer> {
-  readonly #connection: Connection;
+  readonly #connection: AdapterConnection;
   readonly #prefix: Buffer;
   readonly #options: IteratorOptions;
   readonly #range: Range;
@@ -39,7 +39,7 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
   /** The entries that were returned since the last seek. */
   #sinceSeek = 0;
 
-  constructor(db: Database, connection: Connection, prefix: Buffer, options: IteratorOptions) {
+  constructor(db: Database, connection: AdapterConnection, prefix: Buffer, options: IteratorOptions) {
     super(db, options);
     this.#connection = connection;
     this.#prefix = prefix;

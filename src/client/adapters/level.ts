@@ -9,7 +9,7 @@ import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } fro
 import { operationsMax } from '../../api/limits.ts';
 import { FlotillaError, type ConnectOptions, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
-import { Connection, type Source } from './connection.ts';
+import { AdapterConnection, type Source } from './connection.ts';
 import { batchTooLarge, toLevelError } from './level-errors.ts';
 import { FlotillaIterator, type IteratorOptions } from './level-iterator.ts';
 import { bufferOf, rangeOf, readRange, type RangeOptions } from './level-range.ts';
@@ -60,9 +60,9 @@ const clearBytesMax = 1024 * 1024;
 export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {
   readonly namespace: string;
   readonly #prefix: Buffer;
-  readonly #connect: () => Connection;
+  readonly #connect: () => AdapterConnection;
   /** Replaced on close, because the database can be reopened. */
-  #connection: Connection;
+  #connection: AdapterConnection;
 
   /**
    * `servers` and the other options are those of `connect`. It may instead be a store, which `close` leaves open. Throws
@@ -73,7 +73,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     // Arguments are checked first, because the base constructor schedules `open()`.
     const prefix = prefixOf(options);
     const connectOptions = without(options, levelOptions);
-    const connect = (): Connection => new Connection(servers, connectOptions);
+    const connect = (): AdapterConnection => new AdapterConnection(servers, connectOptions);
     const connection = connect();
     super(manifest, without(options, clusterOptions));
     this.namespace = options.namespace;

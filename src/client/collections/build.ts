@@ -24,7 +24,7 @@ import {
   type BuildState,
 } from './build-state.ts';
 import type { Definition } from './definition.ts';
-import { Pace } from './groups.ts';
+import { GroupPace } from './groups.ts';
 import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
 import { normalizeRecords } from './normalize.ts';
@@ -68,8 +68,8 @@ class IndexBuild {
   readonly #index: IndexKeys;
   readonly #call: CallOptions;
   readonly #findings: Findings;
-  readonly #recordPace = new Pace(recordsPerStepMax, recordsPerStepMax);
-  readonly #entryPace = new Pace(entriesPerSweepMax);
+  readonly #recordPace = new GroupPace(recordsPerStepMax, recordsPerStepMax);
+  readonly #entryPace = new GroupPace(entriesPerSweepMax);
 
   constructor(definition: Definition, index: IndexKeys, call: CallOptions, findings: Findings) {
     this.#definition = definition;

@@ -10,7 +10,7 @@ import { maybeJson } from '../library/json.ts';
 import { flexibleSize } from '../library-hooks.ts';
 import { allOf } from './change.ts';
 import { encodeRecord, type Definition } from './definition.ts';
-import { Pace, writeInGroups, type GroupedWrite } from './groups.ts';
+import { GroupPace, writeInGroups, type GroupedWrite } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 import { writeCall } from './options.ts';
 import { isPlainData } from './plain-data.ts';
@@ -106,7 +106,7 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
 
 /** Deletes the entries that records have left behind, such as those that have just expired. */
 async function sweepAll(definition: Definition, index: IndexKeys, call: CallOptions): Promise<void> {
-  const pace = new Pace(entriesPerSweepMax);
+  const pace = new GroupPace(entriesPerSweepMax);
   let after: string | undefined;
   do {
     after = (await sweepEntries({ definition, index, call }, pace, after)).last;

@@ -9,7 +9,7 @@ import type { FlotillaError } from '../flotilla-error.ts';
 import { refusal } from '../library/errors.ts';
 import { maybeJson } from '../library/json.ts';
 import type { Definition, StoredRecord } from './definition.ts';
-import { Draft, type EntryReader, type SeenEntry } from './draft.ts';
+import { WriteDraft, type EntryReader, type SeenEntry } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import type { IndexKeys } from './layout.ts';
 
@@ -29,12 +29,12 @@ interface EntryChanges {
 
 /** Buffers nothing if it fails. */
 export async function applyChange(definition: Definition, tx: Tx, change: RecordChange): Promise<void> {
-  const draft = new Draft(tx);
+  const draft = new WriteDraft(tx);
   await draftChange(definition, draft, change);
   draft.apply();
 }
 
-export async function draftChange(definition: Definition, draft: Draft, change: RecordChange): Promise<void> {
+export async function draftChange(definition: Definition, draft: WriteDraft, change: RecordChange): Promise<void> {
   const { id, stored, text, ttlMs } = change;
   const key = definition.records.keyOf(id);
   const { added, removed } = await planChange(definition, draft, change);

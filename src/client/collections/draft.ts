@@ -25,7 +25,7 @@ interface DraftWrite {
   readonly keepTtl?: boolean;
 }
 
-export class Draft implements EntryReader {
+export class WriteDraft implements EntryReader {
   readonly tx: Tx;
   readonly #writes: DraftWrite[] = [];
   readonly #latest = new Map<string, DraftWrite>();

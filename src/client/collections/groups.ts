@@ -25,7 +25,7 @@ const readBytesMax = 8 * 1024 * 1024;
 const firstCount = 32;
 
 /** The number of records to take at once. It grows while that goes well, and shrinks for large records. */
-export class Pace {
+export class GroupPace {
   #count: number;
   readonly #countMax: number;
 
@@ -58,7 +58,7 @@ export async function writeInGroups<Result>(
   writes: readonly GroupedWrite<Result>[],
   call: CallOptions,
 ): Promise<GroupsOutcome<Result>> {
-  const pace = new Pace(operationsMax);
+  const pace = new GroupPace(operationsMax);
   const results: Result[] = [];
   while (results.length < writes.length) {
     const group = fittingWrites(writes.slice(results.length, results.length + pace.count));
@@ -91,7 +91,7 @@ function fittingWrites<Write extends GroupedWrite<unknown>>(writes: readonly Wri
 async function maybeCommit<Result>(
   { store, records }: Definition,
   group: readonly GroupedWrite<Result>[],
-  pace: Pace,
+  pace: GroupPace,
   call: CallOptions,
 ): Promise<Result[] | undefined> {
   let runs = 0;

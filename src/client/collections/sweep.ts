@@ -11,7 +11,7 @@ import { isId } from '../library/arguments.ts';
 import { maybeJson } from '../library/json.ts';
 import { flexibleSize } from '../library-hooks.ts';
 import type { Definition, StoredRecord } from './definition.ts';
-import type { Pace } from './groups.ts';
+import type { GroupPace } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 import { collect } from './scope.ts';
 
@@ -32,7 +32,7 @@ interface Swept {
 export const entriesPerSweepMax = operationsMax;
 
 /** Visits the next entries after the key `after`. */
-export async function sweepEntries(sweep: Sweep, pace: Pace, after: string | undefined): Promise<Swept> {
+export async function sweepEntries(sweep: Sweep, pace: GroupPace, after: string | undefined): Promise<Swept> {
   const { definition, index, call } = sweep;
   const limit = pace.count;
   const range = { prefix: index.prefix, ...(after !== undefined && { after }) };

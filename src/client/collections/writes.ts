@@ -14,7 +14,7 @@ import { inOrderUntil } from '../library/in-order.ts';
 import { isObject, isThenable, maybeJson } from '../library/json.ts';
 import { draftChange, planChange, type RecordChange } from './change.ts';
 import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
-import { Draft } from './draft.ts';
+import { WriteDraft } from './draft.ts';
 import { writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inTurn } from './turns.ts';
@@ -38,7 +38,7 @@ export interface RecordWrite<Result> {
   readonly key: string;
   /** Fetches what the write needs, before its turn. */
   readonly read: (tx: Tx) => Promise<void>;
-  readonly write: (draft: Draft) => Promise<Result>;
+  readonly write: (draft: WriteDraft) => Promise<Result>;
 }
 
 interface RecordUpdate<Value> {
@@ -102,7 +102,7 @@ export function writeRecords<Result>(
   const keys = writes.map(({ key }) => key);
   const reading = Promise.allSettled(writes.map(({ read }) => read(tx)));
   return inTurn({ tx, keys, deadline, reading }, async () => {
-    const draft = new Draft(tx);
+    const draft = new WriteDraft(tx);
     const results: Result[] = [];
     for (const { write } of writes) results.push(await deadline.wait(write(draft)));
     draft.apply();
@@ -166,7 +166,7 @@ async function updateRecord<Value>(
 
   async function write(stored: Entry | undefined, input: unknown): Promise<Value> {
     const { value, text } = await deadline.wait(encodeRecord(definition, id, input));
-    const draft = new Draft(tx);
+    const draft = new WriteDraft(tx);
     const newTtlMs = stored === undefined ? ttlMs : (ttlMs ?? 'keep');
     await deadline.wait(draftChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
     draft.apply();

@@ -17,7 +17,7 @@ export interface Carrier {
   destroy(error: Error): void;
 }
 
-export class Attempt {
+export class HttpAttempt {
   readonly request: HttpRequest;
   readonly carrier: Carrier;
   /** Safety: set before the first write, because a request that was never sent counts as not applied. */
@@ -27,7 +27,7 @@ export class Attempt {
   startedAtMs = performance.now();
   /** When the request was written, which is after the handshakes. */
   sentAtMs = 0;
-  readonly #onSuspect: ((attempt: Attempt) => void) | undefined;
+  readonly #onSuspect: ((attempt: HttpAttempt) => void) | undefined;
   readonly #timers: NodeJS.Timeout[] = [];
   #abandoned = false;
   #ended = false;
@@ -38,7 +38,7 @@ export class Attempt {
   #connectedTo: string | undefined;
 
   /** `onSuspect` is called if the request has no response within `suspectSilenceMs`. */
-  constructor(request: HttpRequest, carrier: Carrier, onSuspect?: (attempt: Attempt) => void) {
+  constructor(request: HttpRequest, carrier: Carrier, onSuspect?: (attempt: HttpAttempt) => void) {
     this.request = request;
     this.carrier = carrier;
     this.#onSuspect = onSuspect;

@@ -3,7 +3,7 @@ import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { suitsFastPath } from '../../api/fast-path.ts';
 import { setImmediate } from '../../base/real-timers.ts';
-import { Attempt } from './attempt.ts';
+import { HttpAttempt } from './attempt.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
 import { failureOf, turnsAway, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
 import { LoopStalls } from './loop-stalls.ts';
@@ -23,7 +23,7 @@ export class HttpExchanger {
   onSuspect: ((node: string) => void) | undefined;
   /** Called at the end of each request. For a response, `ms` is the time since the request was written. */
   onResult: ((request: HttpRequest, result: NodeResponse | HttpFailure, ms: number) => void) | undefined;
-  readonly #open = new Set<Attempt>();
+  readonly #open = new Set<HttpAttempt>();
   #closed = false;
 
   constructor(connectionsPerNode: number, { dial, streamAgent }: Transport) {
@@ -68,7 +68,7 @@ export class HttpExchanger {
       return Promise.resolve({ ...failureOf('the request has a character that HTTP forbids'), neverSent: true });
     }
     return new Promise((resolve) => {
-      let attempt: Attempt;
+      let attempt: HttpAttempt;
       const finish = (result: NodeResponse | HttpFailure): void => {
         if (!this.#open.delete(attempt)) return;
         this.onResult?.(request, result, performance.now() - attempt.sentAtMs);
@@ -80,7 +80,7 @@ export class HttpExchanger {
       };
       if (upload === undefined) {
         const connection = this.pooled.take(node, suitsFastPath(method, path, body?.length ?? 0));
-        attempt = new Attempt(request, connection, this.#suspect);
+        attempt = new HttpAttempt(request, connection, this.#suspect);
         new PlainExchange(connection, attempt, finish).start();
       } else {
         attempt = startUpload({ ...request, upload }, this.streamAgent, finish);
@@ -89,14 +89,14 @@ export class HttpExchanger {
     });
   }
 
-  readonly #suspect = ({ request, carrier, startedAtMs }: Attempt): void => {
+  readonly #suspect = ({ request, carrier, startedAtMs }: HttpAttempt): void => {
     // A request that bypasses the queue may be a long poll, so a late response is no sign of a dead connection.
     if (request.unqueued === true) return;
     if (carrier.isReused) this.pooled.discardIdle(startedAtMs, request.node);
     if (request.abandonable === true && request.background !== true) this.onSuspect?.(request.node);
   };
 
-  #failed({ request: { node }, startedAtMs }: Attempt, failure: HttpFailure, givesBack: boolean): void {
+  #failed({ request: { node }, startedAtMs }: HttpAttempt, failure: HttpFailure, givesBack: boolean): void {
     if (failure.wasSilent === true) this.pooled.discardIdle(startedAtMs);
     if (failure.wasSilent === true || failure.onReusedConnection) this.pooled.discardIdle(Infinity, node);
     // Deferred, so that the caller records the failure before a queued call chooses its node.

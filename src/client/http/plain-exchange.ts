@@ -4,7 +4,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
-import type { Attempt } from './attempt.ts';
+import type { HttpAttempt } from './attempt.ts';
 import type { HttpFailure, HttpRequest, NodeResponse, WholeReceiver, WholeSender } from './exchange.ts';
 import type { PooledConnection, Receiver } from './pooled-connections.ts';
 import { ResponseParser, type ResponseSink } from './response-parser.ts';
@@ -17,7 +17,7 @@ export function isSendable({ path, headers }: HttpRequest): boolean {
 
 export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
   readonly #connection: PooledConnection;
-  readonly #attempt: Attempt;
+  readonly #attempt: HttpAttempt;
   readonly #finish: (result: NodeResponse | HttpFailure) => void;
   readonly #parser: ResponseParser;
   readonly #chunks: Buffer[] = [];
@@ -27,7 +27,11 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
   #readLines: ((bytes: Buffer) => void) | undefined;
 
   /** The request must be sendable. `finish` is called once, after the connection has been released or closed. */
-  constructor(connection: PooledConnection, attempt: Attempt, finish: (result: NodeResponse | HttpFailure) => void) {
+  constructor(
+    connection: PooledConnection,
+    attempt: HttpAttempt,
+    finish: (result: NodeResponse | HttpFailure) => void,
+  ) {
     this.#connection = connection;
     this.#attempt = attempt;
     this.#finish = finish;

@@ -8,7 +8,7 @@ import {
 } from 'node:http';
 import { hostNames } from '../../base/host-names.ts';
 import { addressOf, usesTls } from './addresses.ts';
-import { Attempt } from './attempt.ts';
+import { HttpAttempt } from './attempt.ts';
 import { BodyReader } from './body-reader.ts';
 import { turnsAway, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
@@ -74,7 +74,7 @@ export function openLines(
 }
 
 /** Begins a request on `node:http`. The agent provides TLS, must match the node's scheme, and reuses no connection. */
-export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: ClientRequest; attempt: Attempt } {
+export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: ClientRequest; attempt: HttpAttempt } {
   const { method, node, path, headers, body } = request;
   const { host, port, prefix } = addressOf(node);
   const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
@@ -82,7 +82,7 @@ export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: Cl
     ...{ method, protocol: usesTls(node) ? 'https:' : 'http:', host, port, path: prefix + path, agent },
     headers: { ...headers, ...length },
   });
-  const attempt = new Attempt(request, { host, isReused: false, destroy: (error) => outgoing.destroy(error) });
+  const attempt = new HttpAttempt(request, { host, isReused: false, destroy: (error) => outgoing.destroy(error) });
   // Node.js too holds the request back until it has verified the certificate.
   outgoing.once('socket', (socket) => attempt.start(socket));
   outgoing.once('response', ({ statusCode = 0, socket }) => {

@@ -1,6 +1,6 @@
 /** Sends a request body of any size, once the node has agreed to take it (`Expect: 100-continue`). */
 import type { Agent, ClientRequest } from 'node:http';
-import type { Attempt } from './attempt.ts';
+import type { HttpAttempt } from './attempt.ts';
 import type { HttpFailure, HttpRequest, NodeResponse } from './exchange.ts';
 import { clientLimits } from '../limits.ts';
 import { beginRequest } from './stream-exchange.ts';
@@ -13,7 +13,7 @@ export function startUpload(
   request: HttpRequest & { readonly upload: AsyncIterable<Uint8Array> },
   agent: Agent,
   finish: (result: NodeResponse | HttpFailure) => void,
-): Attempt {
+): HttpAttempt {
   // With `Connection: close`, a server that refuses the body could reset the connection before its reason is read.
   const headers = { ...request.headers, Connection: 'keep-alive' };
   const { outgoing, attempt } = beginRequest({ ...request, headers }, agent);

@@ -10,7 +10,7 @@ import type { LeaseKeeper } from './keeper.ts';
 import type { LeaseState } from './lease-state.ts';
 import { leaseLimits } from './limits.ts';
 
-export class Revocations {
+export class LeaseRevocations {
   readonly #keeper: LeaseKeeper;
   readonly #pending = new Map<string, LeaseState>();
   /** Set from when a round is scheduled until it has ended. */

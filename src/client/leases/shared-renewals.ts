@@ -40,7 +40,7 @@ const withoutEffect: ReadonlySet<string | undefined> = new Set(
   Object.entries(errorTable).flatMap(([code, { outcome }]) => (outcome === 'not_applied' ? code : [])),
 );
 
-export class SharedRenewals {
+export class SharedKeepAlives {
   readonly #caller: Caller;
   readonly #keeper: LeaseKeeper;
   readonly #queued: Renewal[] = [];

@@ -18,7 +18,7 @@ import type { Entry, Key, TransactionFunction, Tx, TxIncrementOptions, TxSetOpti
 import type { ConflictRetries } from './conflict-retries.ts';
 import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
-import { RangeReads, type ScannedRange } from './range-reads.ts';
+import { TransactionScans, type ScannedRange } from './range-reads.ts';
 import { tooManyKeys, WriteBuffer, type Write } from './write-buffer.ts';
 
 /** The ETag of each key that was read, by name, or null if it was absent. */
@@ -30,13 +30,13 @@ export interface EndedAttempt {
   readonly writes: readonly Write[];
 }
 
-export class Attempt implements Tx {
+export class TransactionAttempt implements Tx {
   readonly #keys: KeySpace;
   readonly #connection: TransactionConnection;
   readonly #retries: ConflictRetries;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #buffer = new WriteBuffer();
-  #ranges: RangeReads | undefined;
+  #ranges: TransactionScans | undefined;
   #included: IncludedCalls | undefined;
   #ended = false;
 
@@ -83,7 +83,7 @@ export class Attempt implements Tx {
     this.#checkOpen();
     const range = withoutAfter(withPrefix(optionCheckers.txScan, first, second));
     checkedPageSize(range);
-    this.#ranges ??= new RangeReads({
+    this.#ranges ??= new TransactionScans({
       keys: this.#keys,
       buffer: this.#buffer,
       fetch: (whole, part, request) => this.#fetch(whole, part, request),

@@ -7,7 +7,7 @@
  */
 import { optionCheckers } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';
-import { Attempt, type EndedAttempt, type Versions } from './attempt.ts';
+import { TransactionAttempt, type EndedAttempt, type Versions } from './attempt.ts';
 import { ConflictRetries } from './conflict-retries.ts';
 import type { TransactionConnection } from './connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -59,7 +59,7 @@ async function attemptUntilDone<Result>(
 ): Promise<Result> {
   let earlier: Versions = new Map();
   for (let runs = 1; ; runs += 1) {
-    const attempt = new Attempt(keys, connection, retries);
+    const attempt = new TransactionAttempt(keys, connection, retries);
     const [ran] = await Promise.allSettled([retries.run(() => connection.nestedCalls.run(() => attempt.run(run)))]);
     const ended = await attempt.end();
     const { versions, scans } = ended;

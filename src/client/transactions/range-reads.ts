@@ -54,7 +54,7 @@ interface Scan {
   isComplete: boolean;
 }
 
-export class RangeReads {
+export class TransactionScans {
   readonly #source: RangeSource;
   readonly #scans: Scan[] = [];
   readonly #requests: Promise<unknown>[] = [];

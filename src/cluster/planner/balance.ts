@@ -2,12 +2,12 @@
 import { balanceLoads } from './chains.ts';
 import { firstBy } from './choice.ts';
 import type { Draft, DraftPartition, NodeIndex } from './draft.ts';
-import { Links } from './links.ts';
+import { MoveLinks } from './links.ts';
 import { maybeSeparate } from './separation.ts';
 
 /** Terminates because each round but the last reduces label sharing, and balancing loads never increases it. */
 export function balance(draft: Draft): void {
-  const links = new Links(draft, 'any');
+  const links = new MoveLinks(draft, 'any');
   maybeSeparate(draft, links);
   followRing(draft);
   do {

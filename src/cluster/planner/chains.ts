@@ -1,7 +1,7 @@
 /** Balances loads by moving replicas from the heaviest nodes to the lightest, through other nodes if necessary. */
 import { firstBy } from './choice.ts';
 import type { Draft, DraftPartition, NodeIndex, Step } from './draft.ts';
-import type { Links } from './links.ts';
+import type { MoveLinks } from './links.ts';
 
 /**
  * Starting with the heaviest node, moves replicas along a chain of nodes to a lighter one. Each step moves one replica
@@ -10,7 +10,7 @@ import type { Links } from './links.ts';
  * Terminates because each chain lowers the sum of squared differences from the quotas. Without labels, that sum is
  * minimal when no chain is left, because it is convex and augmenting paths reach every placement.
  */
-export function balanceLoads(draft: Draft, links: Links): void {
+export function balanceLoads(draft: Draft, links: MoveLinks): void {
   for (let passed = true; passed;) {
     passed = false;
     const stuck = new Set<NodeIndex>();
@@ -36,7 +36,7 @@ interface Search {
 }
 
 /** Breadth-first search, lightest nodes first. An edge means that some replica may move between two nodes. */
-function findChain(draft: Draft, heavy: NodeIndex, links: Links): Search {
+function findChain(draft: Draft, heavy: NodeIndex, links: MoveLinks): Search {
   const reachedFrom = new Map<NodeIndex, NodeIndex | undefined>([[heavy, undefined]]);
   const lightestFirst = draft.takers.toSorted((a, b) => draft.excess(a) - draft.excess(b) || a - b);
   const lightest = lightestFirst[0] as NodeIndex;
@@ -70,7 +70,7 @@ function chainTo(end: NodeIndex, reachedFrom: ReadonlyMap<NodeIndex, NodeIndex |
 }
 
 /** Applies the chain from its light end. Rolls back if two steps need the same partition and there is no other. */
-function maybePass(draft: Draft, chain: readonly Step[], links: Links): boolean {
+function maybePass(draft: Draft, chain: readonly Step[], links: MoveLinks): boolean {
   const done: { readonly partition: DraftPartition; readonly step: Step }[] = [];
   for (const step of chain.toReversed()) {
     const partition = links.best(step);

@@ -1,6 +1,6 @@
 /** Plans leadership transfers: leaders become as balanced as the replicas allow, with the fewest transfers. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { Leaderships, type LeadershipMove } from './leaderships.ts';
+import { LeadershipDraft, type LeadershipMove } from './leaderships.ts';
 import { compareText } from '../placement/ring.ts';
 
 export interface LedPartition {
@@ -29,7 +29,7 @@ export function planLeaderTransfers({ partitions, mayLead }: LeadersRequest): Re
   const eligible = sorted.map(({ replicas }) => [...new Set(replicas)].filter((nodeId) => mayLead.has(nodeId)));
   const nodes = [...new Set(eligible.flat())].toSorted(compareText);
   const indexes = new Map(nodes.map((nodeId, node) => [nodeId, node]));
-  const leaderships = new Leaderships(
+  const leaderships = new LeadershipDraft(
     nodes.length,
     sorted.map(({ leader }, i) => {
       const candidates = (eligible[i] ?? []).map((nodeId) => indexes.get(nodeId) as number).toSorted((a, b) => a - b);
@@ -53,7 +53,7 @@ export function planLeaderTransfers({ partitions, mayLead }: LeadersRequest): Re
  * transfer. Bellman-Ford, in which each node starts with the gain from taking one leadership off it. One unit of
  * imbalance outweighs any number of transfers.
  */
-function cheapestChain(leaderships: Leaderships): readonly LeadershipMove[] {
+function cheapestChain(leaderships: LeadershipDraft): readonly LeadershipMove[] {
   const { count, loads } = leaderships;
   const imbalanceCost = 2 * count + 1;
   const costs = Int32Array.from(loads, (load) => -imbalanceCost * load);

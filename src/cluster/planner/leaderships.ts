@@ -22,7 +22,7 @@ interface Led extends LeaderChoice {
 /** The cost of an impossible transfer. It exceeds any sum of real costs, and is far from overflowing 32 bits. */
 const impossible = 1 << 28;
 
-export class Leaderships {
+export class LeadershipDraft {
   /** The number of nodes. */
   readonly count: number;
   readonly loads: Int32Array;

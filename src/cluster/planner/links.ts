@@ -27,7 +27,7 @@ interface Route {
   touched: number;
 }
 
-export class Links {
+export class MoveLinks {
   readonly #draft: Draft;
   readonly #cost: Cost;
   readonly #found = new Map<number, Found>();

@@ -8,7 +8,7 @@
 import { balance } from './balance.ts';
 import { balanceLoads } from './chains.ts';
 import { Draft } from './draft.ts';
-import { Links } from './links.ts';
+import { MoveLinks } from './links.ts';
 import { changesOf, isArrival, leastArrivals } from './outcome.ts';
 import { placeRequired } from './placing.ts';
 import { problemsOf } from './problems.ts';
@@ -34,7 +34,7 @@ export function planMoves(request: PlanRequest): Plan {
   placeRequired(draft);
   spreadOverZones(draft);
   // Redirect the required moves to the nodes where they improve the balance most.
-  balanceLoads(draft, new Links(draft, 'free'));
+  balanceLoads(draft, new MoveLinks(draft, 'free'));
   const regroups = mayRegroup(request, draft);
   if (request.balance) balance(draft);
   if (regroups) formTeams(draft);

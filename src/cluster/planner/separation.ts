@@ -1,13 +1,13 @@
 /** Separates replicas of a partition that share a zone or host. */
 import { againstRing, firstBy } from './choice.ts';
 import type { Draft, DraftPartition, NodeIndex, Step } from './draft.ts';
-import type { Links } from './links.ts';
+import type { MoveLinks } from './links.ts';
 
 /**
  * Moves replicas to reduce label sharing: to a node below its quota, or in exchange for a partition whose sharing does
  * not increase. Terminates because each step reduces the total sharing. Returns whether anything moved.
  */
-export function maybeSeparate(draft: Draft, links: Links): boolean {
+export function maybeSeparate(draft: Draft, links: MoveLinks): boolean {
   let separated = false;
   for (;;) {
     const gains = draft.partitions.map((partition) => separationsOf(draft, links, partition).gain);
@@ -18,7 +18,7 @@ export function maybeSeparate(draft: Draft, links: Links): boolean {
 }
 
 /** Handles the largest gains first, so that smaller ones do not use up the quotas. `gains` has one per partition. */
-function separateByGain(draft: Draft, links: Links, gains: number[]): void {
+function separateByGain(draft: Draft, links: MoveLinks, gains: number[]): void {
   for (let most = Math.max(...gains); most > 0; most = Math.max(...gains)) {
     for (const [i, partition] of draft.partitions.entries()) {
       if (gains[i] !== most) continue;
@@ -37,7 +37,7 @@ interface Separations {
   readonly steps: readonly Step[];
 }
 
-function separationsOf(draft: Draft, links: Links, partition: DraftPartition): Separations {
+function separationsOf(draft: Draft, links: MoveLinks, partition: DraftPartition): Separations {
   let gain = 0;
   let steps: Step[] = [];
   for (const from of partition.holders) {
@@ -66,7 +66,7 @@ interface Choice {
 }
 
 /** Prefers a step without an exchange, then a source above its quota, the ring's proposal, and heavy to light. */
-function separate(draft: Draft, links: Links, { partition, steps }: Choice): void {
+function separate(draft: Draft, links: MoveLinks, { partition, steps }: Choice): void {
   const step = firstBy(steps, [
     ({ to }) => Number(!isBelowQuota(draft, to)),
     ({ from }) => Number(draft.load(from) <= draft.quotaOf(from).most),

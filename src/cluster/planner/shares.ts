@@ -14,7 +14,7 @@ interface Domain {
 
 export type Members = readonly NodeIndex[];
 
-export class Shares {
+export class TeamShares {
   readonly #draft: Draft;
   readonly #loads: number[];
   /** For each node: itself, its host and its zone. */

@@ -16,7 +16,7 @@ import {
   type Layout,
   type Team,
 } from './layout.ts';
-import { Shares, type Members } from './shares.ts';
+import { TeamShares, type Members } from './shares.ts';
 
 /** The most copies for a ring, as a multiple of those for separate teams. */
 const ringCostMax = 1.5;
@@ -77,7 +77,7 @@ function isFarBetter(draft: Draft, layout: Layout): boolean {
  */
 function chooseTeams(draft: Draft, origin: Layout, shape: 'separate' | 'ring'): Team[] | undefined {
   // The metadata group serves no keys, so its nodes can best afford one more replica.
-  const shares = new Shares(draft, origin[0] ?? []);
+  const shares = new TeamShares(draft, origin[0] ?? []);
   const existing = teamsIn(origin);
   const teamsOf = byMember(existing);
   const chosen: Team[] = [];
@@ -113,7 +113,7 @@ function closestFirst(teams: readonly Team[]): readonly Members[] {
 }
 
 interface TeamSearch {
-  readonly shares: Shares;
+  readonly shares: TeamShares;
   /** The existing teams of each node. */
   readonly teamsOf: ReadonlyMap<NodeIndex, readonly Team[]>;
   /** The members of the previous team that should be in this one too. */

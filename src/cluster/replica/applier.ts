@@ -16,7 +16,7 @@ import { type LogClock, timeOf } from './expiry/log-clock.ts';
 import type { Sweeper } from './expiry/sweeper.ts';
 import type { ReplicaLimits, ReplicaOptions, StateObserver } from './options.ts';
 import type { WatchedEvents } from './subscriptions.ts';
-import type { LockQueue } from './write/lock-queue.ts';
+import type { KeyLockQueue } from './write/lock-queue.ts';
 import type { OwnerQuotas } from './write/owner-quotas.ts';
 import type { Proposals } from './write/proposals.ts';
 import type { SplitAccess } from './write/split-access.ts';
@@ -36,7 +36,7 @@ export interface ApplierOptions {
   readonly sweeper: Pick<Sweeper, 'applied' | 'installed'>;
   readonly leases: Pick<LeaseTimers, 'applied'>;
   readonly quotas: Pick<OwnerQuotas, 'applied'>;
-  readonly locks: Pick<LockQueue, 'applied'>;
+  readonly locks: Pick<KeyLockQueue, 'applied'>;
   readonly split: Pick<SplitAccess, 'applied'>;
   readonly onSplitStep: ReplicaOptions['onSplitStep'];
   readonly onEvents: (entry: Entry, events: WatchedEvents) => void;

@@ -27,7 +27,7 @@ import { ReadResponder } from './read/read-responder.ts';
 import { readStale } from './read/stale-read.ts';
 import { Subscriptions } from './subscriptions.ts';
 import { Ticks } from './ticks.ts';
-import { LockQueue } from './write/lock-queue.ts';
+import { KeyLockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
 import { Proposals } from './write/proposals.ts';
@@ -47,7 +47,7 @@ export interface Components {
   readonly quotas: OwnerQuotas;
   readonly sweeper: Sweeper;
   readonly leases: LeaseTimers;
-  readonly locks: LockQueue;
+  readonly locks: KeyLockQueue;
   readonly transactions: TransactionTimers;
   readonly transactionIds: TransactionIds;
   readonly applier: Applier;
@@ -124,7 +124,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     wake,
   });
   const now = (): number => logClock.now();
-  const locks = new LockQueue({
+  const locks = new KeyLockQueue({
     state: reader,
     clock,
     now,

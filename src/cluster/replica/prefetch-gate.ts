@@ -16,7 +16,7 @@ import type { ReplicaOutcome } from './options.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import { slotsFor } from './write/key-queues.ts';
-import type { LockQueue, WriteOptions } from './write/lock-queue.ts';
+import type { KeyLockQueue, WriteOptions } from './write/lock-queue.ts';
 
 export interface PrefetchGateOptions {
   readonly partition: PartitionId;
@@ -24,7 +24,7 @@ export interface PrefetchGateOptions {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
   readonly leads: () => boolean;
   readonly reads: { add(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void };
-  readonly locks: Pick<LockQueue, 'write'>;
+  readonly locks: Pick<KeyLockQueue, 'write'>;
   readonly onFailure: (error: unknown) => void;
 }
 

@@ -56,7 +56,7 @@ export type SendResult = 'queued' | 'queue_full' | 'too_large' | 'closed';
 /** For the large frames of all connections, which are needed only until they are decoded or written. */
 const spare = new FrameMemory(2 * 1024 * 1024);
 
-export class Connection {
+export class PeerConnection {
   readonly socket: Socket;
   readonly #config: TransportConfig;
   readonly #sent: SentTotals;

@@ -27,7 +27,7 @@ export interface TransportContext extends ConnectionContext {
   readonly verifyHello: (hello: Hello) => string | undefined;
   /** The IP address from which `peer` is connected to this node, if it is. */
   readonly inboundAddress: (peer: NodeId) => string | undefined;
-  /** See `Listener.hears`. */
+  /** See `PeerListener.hears`. */
   readonly hears: (peer: NodeId) => boolean;
   readonly exclusions?: Exclusions | undefined;
   readonly clock: Clock;

@@ -9,7 +9,7 @@ import { readInPlace } from '../sockets/read-in-place.ts';
 import type { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Hello, Lane } from '../../core/ports/transport.ts';
-import { Connection } from './connection.ts';
+import { PeerConnection } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { congestionReasons } from '../../core/ports/failure-reasons.ts';
@@ -42,7 +42,7 @@ interface Inbound {
   readonly lane: Lane;
   readonly incarnation: number;
   readonly clusterId: string | undefined;
-  readonly connection: Connection;
+  readonly connection: PeerConnection;
   readonly carriesRaft: boolean;
   /** At the handshake, the peer named no cluster and was unknown here. */
   readonly isStranger: boolean;
@@ -60,13 +60,13 @@ export interface ListenerPeers {
   readonly onHandshake: (peer: NodeId) => void;
 }
 
-export class Listener {
+export class PeerListener {
   readonly #context: TransportContext;
   readonly #peers: ListenerPeers;
   readonly #server: Server;
   readonly #acceptor: TlsAcceptor | undefined;
   readonly #sockets = new Set<Socket>();
-  readonly #pending = new Set<Connection>();
+  readonly #pending = new Set<PeerConnection>();
   readonly #established = new Set<Inbound>();
   /** The established connections that deliver Raft messages. */
   readonly #raftSources = new Map<NodeId, Inbound>();
@@ -156,7 +156,7 @@ export class Listener {
     }
     let inbound: Inbound | undefined;
     const cancelTimeout = clock.after(config.handshakeTimeoutMs, () => connection.close('handshake timeout'));
-    const connection = new Connection((onBytes) => readInPlace(accepted, onBytes), this.#context, {
+    const connection = new PeerConnection((onBytes) => readInPlace(accepted, onBytes), this.#context, {
       onFrame: (frame, body) => {
         if (inbound !== undefined) return this.#onFrame(inbound, frame, body);
         cancelTimeout();
@@ -179,7 +179,7 @@ export class Listener {
     this.#pending.add(connection);
   }
 
-  #finishHandshake(connection: Connection, frame: Frame, remote: string): Inbound | undefined {
+  #finishHandshake(connection: PeerConnection, frame: Frame, remote: string): Inbound | undefined {
     const hello = frame.type === 'hello' ? frame.hello : undefined;
     if (hello !== undefined && this.#isStranger(hello) && !this.#acceptsStrangers()) {
       const reason = 'too many connections from nodes that are not members';
@@ -213,7 +213,7 @@ export class Listener {
     return strangers.length < this.#context.config.pendingConnectionsMax;
   }
 
-  #establish(connection: Connection, hello: Hello): Inbound {
+  #establish(connection: PeerConnection, hello: Hello): Inbound {
     const peer = hello.nodeId;
     const { lane, incarnation } = hello;
     // A peer has one outbound connection per lane, so any older one on this lane is stale. So are all connections from

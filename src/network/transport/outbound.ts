@@ -5,7 +5,7 @@ import { dialTls, type Address } from '../sockets/dial.ts';
 import type { OnBytes } from '../sockets/read-in-place.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Hello, Lane, PeerMessage } from '../../core/ports/transport.ts';
-import { Connection, type ConnectionEnd, type SendResult } from './connection.ts';
+import { PeerConnection, type ConnectionEnd, type SendResult } from './connection.ts';
 import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { dialsTls, revocation } from './peer-tls.ts';
@@ -52,7 +52,7 @@ const thinBytesPerSecondMax = 1_000_000;
 
 export class Outbound {
   readonly #options: OutboundOptions;
-  readonly #connection: Connection;
+  readonly #connection: PeerConnection;
   readonly #requests: RequestTable;
   readonly #pings: Pings;
   #getsReceipts = false;
@@ -72,7 +72,7 @@ export class Outbound {
     const target = { ...address, fallbackIp: () => context.inboundAddress(address.nodeId) };
     const open = (onBytes: OnBytes): Socket =>
       dialsTls(tls) ? dialTls(target, tls.certificates.current.context, onBytes) : sockets.dial(target, onBytes);
-    this.#connection = new Connection(open, context, {
+    this.#connection = new PeerConnection(open, context, {
       onFrame: (frame) => this.#onFrame(frame),
       onClosed: (end) => {
         cancelTimeout();

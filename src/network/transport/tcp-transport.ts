@@ -7,7 +7,7 @@ import type { Exclusions, Hello, Lane, PeerMessage, Transport, TransportHandlers
 import type { SentTotals } from './connection.ts';
 import type { TransportContext, TransportSelf } from './context.ts';
 import { LimitedLog } from './limited-log.ts';
-import { Listener } from './listener.ts';
+import { PeerListener } from './listener.ts';
 import { Outbound, type PeerAddress } from './outbound.ts';
 import { Peer } from './peer.ts';
 import { systemSockets, type PeerSockets } from './peer-sockets.ts';
@@ -83,7 +83,7 @@ export async function startTransport(options: TransportOptions): Promise<TcpTran
 
 class TcpNodeTransport implements TcpTransport {
   readonly #context: TransportContext;
-  readonly #listener: Listener;
+  readonly #listener: PeerListener;
   readonly #peers = new Map<NodeId, Peer>();
   readonly #dismissals = new Set<Outbound>();
   #self: TransportSelf;
@@ -112,7 +112,7 @@ class TcpNodeTransport implements TcpTransport {
       ...ports,
     };
     // A peer that connects to this node is probably listening too, so dial it without waiting for the backoff.
-    this.#listener = new Listener(this.#context, {
+    this.#listener = new PeerListener(this.#context, {
       onHandshake: (peer) => this.#peers.get(peer)?.dialNow(),
       isKnown: (peer) => this.#peers.has(peer),
     });

@@ -16,7 +16,7 @@ import { FaultInjector } from './faults/fault-injector.ts';
 import { Random } from './random.ts';
 import { simConfig } from './sim-config.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
-import { Trace } from './trace.ts';
+import { SimTrace } from './trace.ts';
 import { Violation } from './violation.ts';
 import { BackupClients } from './workload/backups.ts';
 import { BatonClients } from './workload/baton.ts';
@@ -33,7 +33,7 @@ import { Workload } from './workload/workload.ts';
 import { coldReads } from './world/cold-reads.ts';
 import { SimDisk } from './world/disk.ts';
 import { Network } from './world/network.ts';
-import { Scheduler } from './world/scheduler.ts';
+import { SimScheduler } from './world/scheduler.ts';
 import { SimNode } from './world/sim-node.ts';
 import { SocketNetwork } from './world/sockets/socket-network.ts';
 import type { World } from './world/world.ts';
@@ -75,8 +75,8 @@ export interface Simulation {
 
 export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOptions): Simulation {
   const swarm = drawSwarm(seed, overrides);
-  const scheduler = new Scheduler();
-  const trace = new Trace(() => scheduler.now(), print);
+  const scheduler = new SimScheduler();
+  const trace = new SimTrace(() => scheduler.now(), print);
   const config = simConfig(swarm);
   let violation: Violation | undefined;
   const violated = (error: unknown): void => {

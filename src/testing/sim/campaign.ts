@@ -56,7 +56,7 @@ export const pairsInAll = (faultKinds.length * (faultKinds.length - 1)) / 2;
 export function runCampaign(options: CampaignOptions): Promise<Campaign> {
   return new Promise((resolve, reject) => {
     const startedAt = performance.now();
-    const tally = new Tally(startedAt);
+    const tally = new CampaignTally(startedAt);
     const workerData: WorkerData = { bug: options.bug };
     const workers = Array.from(
       { length: options.workers ?? availableParallelism() },
@@ -104,7 +104,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
   });
 }
 
-class Tally implements Campaign {
+class CampaignTally implements Campaign {
   readonly faults = new Map<FaultKind, number>();
   readonly pairs = new Set<string>();
   readonly #startedAt: number;

@@ -3,7 +3,7 @@ import { silentLogger, type Logger } from '../../base/logger.ts';
 import type { Message } from '../../core/raft/types.ts';
 import type { PeerMessage } from '../../core/ports/transport.ts';
 
-export class Trace {
+export class SimTrace {
   readonly #print: ((line: string) => void) | undefined;
   readonly #now: () => number;
   #high = 0x811c9dc5;

@@ -4,7 +4,7 @@ import type { KeyRange } from '../../../src/client/keys/key-range.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';
 import type { FetchedPage } from '../../../src/client/keys/scan.ts';
 import { narrowMark } from '../../../src/client/transactions/narrow-mark.ts';
-import { RangeReads } from '../../../src/client/transactions/range-reads.ts';
+import { TransactionScans } from '../../../src/client/transactions/range-reads.ts';
 import { WriteBuffer } from '../../../src/client/transactions/write-buffer.ts';
 import { formatMark } from '../../../src/server/service/scan/mark.ts';
 
@@ -43,7 +43,7 @@ test('a scan that stops early makes no second request', async () => {
   const items = ['a', 'b'].map((key) => ({ key: Buffer.from(key) }));
   const fetch = vi.fn(() => Promise.resolve({ items, mark: markOf(['n/\0', 'n0']) } as unknown as FetchedPage));
   const keys = KeySpace.root.child('n/');
-  const reads = new RangeReads({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
+  const reads = new TransactionScans({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [markOf(['n/\0', 'n/a\0'])] }]);
   expect(fetch).toHaveBeenCalledOnce();

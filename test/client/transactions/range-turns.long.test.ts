@@ -8,13 +8,13 @@ import type { TransactionFunction, Tx } from '../../../src/client/options.ts';
 import { NestedCalls } from '../../../src/client/transactions/nested-calls.ts';
 import { runOptimistic, type OptimisticSource } from '../../../src/client/transactions/optimistic.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
-import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
 
 /** Vitest's fake clock searches all timers for the next one, which is slow with a thousand of them. */
-let clock: Scheduler;
+let clock: SimScheduler;
 
 beforeEach(() => {
-  clock = new Scheduler();
+  clock = new SimScheduler();
   vi.stubGlobal('setTimeout', (run: () => void, ms: number) =>
     clock.after(Math.trunc(ms), () => {
       clock.maySettlePromises();

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Draft } from '../../../src/cluster/planner/draft.ts';
-import { Links } from '../../../src/cluster/planner/links.ts';
+import { MoveLinks } from '../../../src/cluster/planner/links.ts';
 import { node, partitions, request } from './planner-world.ts';
 
 const size = 6;
@@ -24,10 +24,10 @@ test.each(['any', 'free'] as const)(
       fc.property(held, fc.array(event, { maxLength: 60, size: 'max' }), (placed, events) => {
         const names = placed.map((holders) => holders.map(({ nodeId }) => nodeId).join(' '));
         const draft = new Draft(request(members, partitions(...names)));
-        const links = new Links(draft, cost);
+        const links = new MoveLinks(draft, cost);
         for (const { move, from, to } of events) {
           if (move === undefined) {
-            const anew = new Links(draft, cost).best({ from, to })?.id;
+            const anew = new MoveLinks(draft, cost).best({ from, to })?.id;
             expect(links.exists({ from, to })).toBe(anew !== undefined);
             expect(links.best({ from, to })?.id).toBe(anew);
             expect(links.exists({ from, to })).toBe(anew !== undefined);
@@ -45,7 +45,7 @@ test.each(['any', 'free'] as const)(
 
 test('repeated existence checks stay correct as partitions come and go', () => {
   const draft = new Draft(request(members, partitions('n1 n3', 'n1 n5', 'n3 n5'), { replicationFactor: 2 }));
-  const links = new Links(draft, 'any');
+  const links = new MoveLinks(draft, 'any');
   const [first, second, third] = draft.partitions;
   if (first === undefined || second === undefined || third === undefined) throw new Error('three partitions');
   expect(links.exists({ from: 0, to: 1 })).toBe(true);

@@ -1,9 +1,9 @@
 /** Measures planning in steps. Unlike time, they are the same on every machine and in every run. */
 import { Draft } from '../../../src/cluster/planner/draft.ts';
-import { Leaderships } from '../../../src/cluster/planner/leaderships.ts';
-import { Links } from '../../../src/cluster/planner/links.ts';
+import { LeadershipDraft } from '../../../src/cluster/planner/leaderships.ts';
+import { MoveLinks } from '../../../src/cluster/planner/links.ts';
 
-const prototypes = [Draft.prototype, Links.prototype, Leaderships.prototype];
+const prototypes = [Draft.prototype, MoveLinks.prototype, LeadershipDraft.prototype];
 
 /** A step is a call to a public method of the planners' data structures. */
 export function countSteps<T>(work: () => T): { result: T; steps: number } {

@@ -1,7 +1,7 @@
 /** Requests that wait for a prefetch. `test/seeded/reads.ts` has the get that reaches a deposed leader. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { writeSlotsMax } from '../../../src/cluster/replica/prefetch-gate.ts';
-import { LockQueue } from '../../../src/cluster/replica/write/lock-queue.ts';
+import { KeyLockQueue } from '../../../src/cluster/replica/write/lock-queue.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
@@ -160,7 +160,7 @@ describe('a write', () => {
   it('reports a corrupt record that it meets when it leaves', async () => {
     const { world } = await coldWorld();
     world.put('n1', 'a', 'new');
-    const failing = vi.spyOn(LockQueue.prototype, 'write').mockImplementation(() => {
+    const failing = vi.spyOn(KeyLockQueue.prototype, 'write').mockImplementation(() => {
       throw new Error('corrupt');
     });
     onTestFinished(() => failing.mockRestore());

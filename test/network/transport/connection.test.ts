@@ -1,7 +1,7 @@
 /** How a connection reports its end. It counts as refused only if every address of the peer refused it. */
 import { Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { Connection, type ConnectionEnd } from '../../../src/network/transport/connection.ts';
+import { PeerConnection, type ConnectionEnd } from '../../../src/network/transport/connection.ts';
 import { quickConfig, systemClock } from './world.ts';
 
 const refused = errorOf('ECONNREFUSED');
@@ -16,7 +16,7 @@ it.each<readonly [string, Error, ConnectionEnd]>([
   const ends: ConnectionEnd[] = [];
   const socket = new Socket();
   const context = { config: quickConfig, clock: systemClock, sent: { messages: 0, writes: 0, bytes: 0 } };
-  new Connection(() => socket, context, { onFrame: () => undefined, onClosed: (closed) => ends.push(closed) });
+  new PeerConnection(() => socket, context, { onFrame: () => undefined, onClosed: (closed) => ends.push(closed) });
   socket.emit('error', error);
   expect(ends).toEqual([end]);
 });

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { readBackup } from '../../../src/api/backup/reader.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { record } from '../../api/backup/support.ts';
-import { Connection } from '../../../src/server/http/server/connection.ts';
+import { HttpConnection } from '../../../src/server/http/server/connection.ts';
 import { startFront } from './start-front.ts';
 
 /** More than the buffers of a connection hold. */
@@ -25,7 +25,7 @@ async function pausedBackup(streamStallTimeoutMs: number) {
 }
 
 it('outlasts the stall timeout of other responses', async () => {
-  const { results } = vi.spyOn(Connection.prototype, 'stalledMs').mock;
+  const { results } = vi.spyOn(HttpConnection.prototype, 'stalledMs').mock;
   const { cuts, resume } = await pausedBackup(500);
   await expect.poll(() => cuts.size === 0 || results.some((stall) => stall.value > 1000)).toBe(true);
   expect((await resume()).keys).toBe(records.length);

@@ -10,11 +10,11 @@ import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
 import { Network } from '../../../src/testing/sim/world/network.ts';
 import { Random } from '../../../src/testing/sim/random.ts';
 import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
-import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
 import { SplitChecker } from '../../../src/testing/sim/checkers/split-checker.ts';
 import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
-import { Trace } from '../../../src/testing/sim/trace.ts';
+import { SimTrace } from '../../../src/testing/sim/trace.ts';
 import { SocketNetwork } from '../../../src/testing/sim/world/sockets/socket-network.ts';
 import type { World } from '../../../src/testing/sim/world/world.ts';
 import { goodDisk, hungDisk, quality, slowDisk } from './quality.ts';
@@ -101,8 +101,8 @@ export class Nodes {
 
   private constructor({ nodes = 3, names, replicationFactor = nodes, partitions = 1, ...options }: NodesOptions) {
     const { settings = {}, distanceMs = () => 0 } = options;
-    const scheduler = new Scheduler();
-    const trace = new Trace(() => scheduler.now());
+    const scheduler = new SimScheduler();
+    const trace = new SimTrace(() => scheduler.now());
     const founders = (names ?? Array.from({ length: nodes }, (_, index) => `n${index + 1}`)) as NodeId[];
     const listener = { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' };
     const bootstrap = {

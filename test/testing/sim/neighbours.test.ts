@@ -6,7 +6,7 @@ import { workOf } from '../../../src/server/http/server/request-work.ts';
 import { calls, type Call } from '../../../src/testing/sim/neighbours/calls.ts';
 import { keysOf } from '../../../src/testing/sim/neighbours/loads.ts';
 import { poolThreads, Processor } from '../../../src/testing/sim/neighbours/processor.ts';
-import { Scheduler } from '../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { run } from '../../cli/program.ts';
 
 test('a prefix delete does not hurt the neighbour', async () => {
@@ -16,7 +16,7 @@ test('a prefix delete does not hurt the neighbour', async () => {
 });
 
 test('timers, input and immediates wait for a busy processor, and immediates run after pending input', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const processor = new Processor(scheduler);
   const ran: string[] = [];
   const work = (name: string) => () => {
@@ -32,7 +32,7 @@ test('timers, input and immediates wait for a busy processor, and immediates run
 });
 
 test('work waits for a free pool thread', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const processor = new Processor(scheduler);
   for (let thread = 0; thread < poolThreads; thread += 1) void processor.onThread(10);
   const endedAt = processor.onThread(1).then(() => Math.round(scheduler.now()));

@@ -13,7 +13,7 @@ import { workerLimits } from './limits.ts';
 import { warnOfAbandonedHandler, warnOfLateResult } from './reporter.ts';
 import type { Work } from './work.ts';
 
-export class Attempt {
+export class JobAttempt {
   /** The transition that ends the attempt. Undefined if the claim has ended already, as it has after `commit`. */
   readonly ending: Promise<Ending | undefined>;
   /** Resolves when the handler has returned. If it is abandoned, that is later than `ending`, or never. */

@@ -14,7 +14,7 @@ export interface Slot {
   state: 'reserved' | 'running' | 'ending' | 'free';
 }
 
-export class Slots {
+export class WorkerSlots {
   readonly #concurrency: number;
   readonly #onFree: () => void;
   readonly #counts = { reserved: 0, running: 0, ending: 0 };

@@ -2,14 +2,14 @@
 import { randomUUID } from 'node:crypto';
 import { waitForTurn } from '../../../base/turns.ts';
 import type { Entry, Lease } from '../../connect.ts';
-import { Attempt } from './attempt.ts';
+import { JobAttempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
 import type { Chooser } from './chooser.ts';
 import { endClaim, storeEnding, type Claim, type Ending } from './endings.ts';
 import type { Persist } from './persist.ts';
 import { refundClaim } from './recovery.ts';
 import type { ClaimHolder, Shard } from './shard.ts';
-import type { Slot, Slots } from './slots.ts';
+import type { Slot, WorkerSlots } from './slots.ts';
 import type { Stalls } from './stalls.ts';
 import type { Work } from './work.ts';
 
@@ -17,7 +17,7 @@ import type { Work } from './work.ts';
 export interface TaskOwner {
   readonly work: Work;
   readonly persist: Persist;
-  readonly slots: Slots;
+  readonly slots: WorkerSlots;
   readonly stalls: Stalls;
   readonly chooser: Chooser;
   readonly stopping: AbortSignal;
@@ -29,7 +29,7 @@ export class Task implements ClaimHolder {
   readonly lease: Lease;
   claim: Claim | undefined;
   /** Undefined until the handler starts. */
-  attempt: Attempt | undefined;
+  attempt: JobAttempt | undefined;
   /** Never rejects. */
   readonly finished: Promise<void>;
   readonly #owner: TaskOwner;
@@ -84,7 +84,7 @@ export class Task implements ClaimHolder {
     } while (slots.isWaitingForEnding());
     if (text === undefined || !this.#maybeStart()) return this.#release(claim);
 
-    const attempt = new Attempt(work, claim, this.lease, text);
+    const attempt = new JobAttempt(work, claim, this.lease, text);
     this.attempt = attempt;
     const ending = await attempt.ending;
     if (attempt.isAbandoned) void slots.abandon(attempt.returned);

@@ -9,7 +9,7 @@ import { workerLimits } from './limits.ts';
 import { persistence } from './persist.ts';
 import { Session } from './session.ts';
 import type { Shard, ShardOwner } from './shard.ts';
-import { Slots } from './slots.ts';
+import { WorkerSlots } from './slots.ts';
 import { Stalls } from './stalls.ts';
 import { Starts } from './starts.ts';
 import * as suspects from './suspects.ts';
@@ -33,7 +33,7 @@ export class QueueWorker {
     this.#parts = {
       work,
       persist: persistence(work.report, this.#stopping),
-      slots: new Slots(work.concurrency, this.#wake),
+      slots: new WorkerSlots(work.concurrency, this.#wake),
       stalls: new Stalls(work.store, this.#wake),
       chooser: new Chooser(),
       stopping: this.#stopping.signal,

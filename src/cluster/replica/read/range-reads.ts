@@ -19,7 +19,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import { nodeAccount } from '../../scheduler/account.ts';
 import type { RangeRead, RangeSlot, RangeSlots } from '../../scheduler/range-queue.ts';
-import type { LockQueue } from '../write/lock-queue.ts';
+import type { KeyLockQueue } from '../write/lock-queue.ts';
 import { removeExpired, type Propose } from './expired-keys.ts';
 import { readLeases } from './lease-reads.ts';
 
@@ -44,7 +44,7 @@ export interface RangeReadsOptions {
   readonly range: () => RangeRecord;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
-  readonly locks: LockQueue;
+  readonly locks: KeyLockQueue;
   readonly propose: Propose;
   /** Called for a corrupt record, which no other component would notice. */
   readonly onFailure: (error: unknown) => void;

@@ -1,4 +1,4 @@
-/** The accounting of `LockQueue` by key: how much waits for each key, and how fast its queue moves. */
+/** The accounting of `KeyLockQueue` by key: how much waits for each key, and how fast its queue moves. */
 import type { Intent } from '../../../core/kv/intents.ts';
 import type { ReadonlyTransactionTable } from '../../../core/kv/transaction-table.ts';
 

@@ -20,7 +20,7 @@ import type { Waiting } from '../pending.ts';
 import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
 import type { Guard } from './range-guards.ts';
 
-export interface LockQueueOptions {
+export interface KeyLockQueueOptions {
   readonly state: Pick<StateReader, 'transactions'>;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
   /** Log time in ms. */
@@ -100,8 +100,8 @@ const reserveShare = 0.35;
 
 const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
-export class LockQueue {
-  readonly #options: LockQueueOptions;
+export class KeyLockQueue {
+  readonly #options: KeyLockQueueOptions;
   /** In order of arrival. */
   #entries: Entry[] = [];
   readonly #queues: KeyQueues;
@@ -110,7 +110,7 @@ export class LockQueue {
   #stuckSlots = 0;
   #arrivals = 0;
 
-  constructor(options: LockQueueOptions) {
+  constructor(options: KeyLockQueueOptions) {
     this.#options = options;
     this.#queues = new KeyQueues(options.limits.limitFactor);
   }

@@ -10,7 +10,7 @@ import type { ConnectionAccount } from './connection-account.ts';
 import type { DirectConnection } from './direct-connection.ts';
 import type { Exchange } from './exchange.ts';
 
-export class Connection {
+export class HttpConnection {
   readonly socket: Socket;
   readonly principal: ConnectionPrincipal;
   readonly account: ConnectionAccount;

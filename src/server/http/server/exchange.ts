@@ -13,7 +13,7 @@ import type { RequestUsage } from '../../service/diagnosis/request-usage.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { ResponseStream } from './response-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead } from './carrier.ts';
-import type { Connection } from './connection.ts';
+import type { HttpConnection } from './connection.ts';
 import { addCorsHeaders, allowedOriginOf } from './cors.ts';
 import type { Failure } from '../failure.ts';
 import { splitTarget } from '../parse/target.ts';
@@ -44,7 +44,7 @@ const halfClosedWaitMsMax = 1000;
 
 export class Exchange {
   readonly request: RequestHead;
-  readonly connection: Connection;
+  readonly connection: HttpConnection;
   /** The request's credentials. The services decide whether they are valid. */
   readonly principal: Principal;
   readonly account: Account;
@@ -75,7 +75,7 @@ export class Exchange {
 
   constructor(options: {
     readonly carrier: NodeCarrier | DirectCarrier;
-    readonly connection: Connection;
+    readonly connection: HttpConnection;
     readonly awaitsContinue: boolean;
     readonly host: ExchangeHost;
   }) {

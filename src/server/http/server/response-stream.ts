@@ -1,13 +1,13 @@
 /** A response that is sent in chunks, as fast as the client reads it. */
 import type { Writable } from 'node:stream';
 import type { PartWriter } from './carrier.ts';
-import type { Connection } from './connection.ts';
+import type { HttpConnection } from './connection.ts';
 
 export interface ResponseStreamOptions {
   readonly writer: PartWriter;
   /** Holds the bytes that `writer` has not flushed. */
   readonly buffer: Writable;
-  readonly connection: Connection;
+  readonly connection: HttpConnection;
   /** The connection is closed if the client reads nothing for this long. */
   readonly stallTimeoutMs: number;
   readonly ended: () => void;

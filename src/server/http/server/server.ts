@@ -17,7 +17,7 @@ import type { Application } from '../application.ts';
 import { closeIdleConnection, refuseBrokenRequest } from './broken-request.ts';
 import type { DirectCarrier, NodeCarrier } from './carrier.ts';
 import { createClientAcceptor } from './client-tls.ts';
-import { Connection } from './connection.ts';
+import { HttpConnection } from './connection.ts';
 import { isPreflight, preflightHeaders } from './cors.ts';
 import { DirectConnection } from './direct-connection.ts';
 import { Exchange, type ExchangeHost } from './exchange.ts';
@@ -46,7 +46,7 @@ export interface HttpServer {
 }
 
 /** The listener could not be opened. The message is suitable for the startup error. */
-export class ListenError extends Error {
+export class HttpListenError extends Error {
   override readonly name = 'ListenError';
   /** The system's error code, such as EADDRINUSE. */
   readonly code: string;
@@ -57,7 +57,7 @@ export class ListenError extends Error {
   }
 }
 
-/** Listens on `config.http`. Port 0 selects a free port. Rejects with a `ListenError`. */
+/** Listens on `config.http`. Port 0 selects a free port. Rejects with an `HttpListenError`. */
 export async function startHttp(options: HttpContext): Promise<HttpServer> {
   const listener = new Listener(options);
   await listener.loadApplication();
@@ -126,7 +126,7 @@ class Listener implements ExchangeHost {
   readonly #context: HttpContext;
   /** Loading Express and its routes would slow every start of an embedded store, and many never need it. */
   #application: Application | undefined;
-  readonly #connections = new Map<Socket, Connection>();
+  readonly #connections = new Map<Socket, HttpConnection>();
   readonly #requestIds = new RequestIds();
   readonly #observer: RequestObserver;
   readonly #acceptor: TlsAcceptor | undefined;
@@ -345,14 +345,15 @@ class Listener implements ExchangeHost {
   }
 
   /** Node reads this property of the server whenever its parser takes a connection. */
-  #limitParser(connection: Connection): void {
+  #limitParser(connection: HttpConnection): void {
     connection.parserBytesMax = parserHeaderBytesMax(this.#context);
     Object.assign(this.server, { maxHeaderSize: connection.parserBytesMax });
   }
 
   #listen(): void {
     const { server } = this;
-    const connectionOf = (request: IncomingMessage): Connection | undefined => this.#connections.get(request.socket);
+    const connectionOf = (request: IncomingMessage): HttpConnection | undefined =>
+      this.#connections.get(request.socket);
     const accept = (request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): void =>
       this.#accept({ request, response }, connectionOf(request), awaitsContinue);
     server.on('request', (request, response) => accept(request, response, false));
@@ -383,9 +384,9 @@ class Listener implements ExchangeHost {
     logger.warn({ connectionsMax: this.server.maxConnections }, 'HTTP connection refused: too many are open');
   }
 
-  #track(socket: Socket): Connection {
+  #track(socket: Socket): HttpConnection {
     const account = new ConnectionAccount(this.#context.access, String((this.#trackedCount += 1)));
-    const connection = new Connection(socket, account, (exchange) => this.#enter(exchange));
+    const connection = new HttpConnection(socket, account, (exchange) => this.#enter(exchange));
     this.#connections.set(socket, connection);
     socket.once('close', () => this.#connections.delete(socket));
     return connection;
@@ -393,7 +394,7 @@ class Listener implements ExchangeHost {
 
   #begin(
     carrier: NodeCarrier | DirectCarrier,
-    connection: Connection | undefined,
+    connection: HttpConnection | undefined,
     awaitsContinue: boolean,
   ): Exchange | undefined {
     // No request is served after the response that closes a connection (RFC 9112, section 9.6).
@@ -404,7 +405,7 @@ class Listener implements ExchangeHost {
     return exchange;
   }
 
-  #accept(carrier: NodeCarrier | DirectCarrier, connection: Connection | undefined, awaitsContinue: boolean): void {
+  #accept(carrier: NodeCarrier | DirectCarrier, connection: HttpConnection | undefined, awaitsContinue: boolean): void {
     const exchange = this.#begin(carrier, connection, awaitsContinue);
     if (exchange === undefined) return;
     exchange.connection.allowedOrigin = exchange.allowedOrigin;
@@ -451,8 +452,8 @@ function serverOptions(context: HttpContext): ServerOptions {
   };
 }
 
-function listenError({ host, port }: Address, error: NodeJS.ErrnoException): ListenError {
+function listenError({ host, port }: Address, error: NodeJS.ErrnoException): HttpListenError {
   const code = error.code ?? 'unknown';
   const reason = code === 'EADDRINUSE' ? 'the port is in use' : error.message;
-  return new ListenError(`the HTTP listener cannot open ${host}:${port}: ${reason}`, code, error);
+  return new HttpListenError(`the HTTP listener cannot open ${host}:${port}: ${reason}`, code, error);
 }

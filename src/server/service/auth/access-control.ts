@@ -18,7 +18,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { AccessKind, Authorize, KeyAccess, KeyBounds, Permission, Principal } from '../access.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { Actor, AuditLog } from './audit-log.ts';
-import { KeyRanges } from './key-ranges.ts';
+import { GrantedRanges } from './key-ranges.ts';
 
 export interface AccessControlPorts {
   readonly policy: Pick<PolicyCache, 'required' | 'current' | 'lastKnown' | 'follow' | 'onChange'>;
@@ -30,8 +30,8 @@ interface KnownToken {
   readonly type: 'token';
   readonly record: TokenRecord;
   /** Built at first use, because most tokens are not used between two changes of the policy. */
-  read?: KeyRanges;
-  write?: KeyRanges;
+  read?: GrantedRanges;
+  write?: GrantedRanges;
 }
 
 const noToken = refusal('unauthenticated', 'This cluster requires a token. Send it as "Authorization: Bearer flt_…".');
@@ -103,7 +103,7 @@ export class AccessControl implements KeyAccess {
     if (!this.required) return undefined;
     const token = this.#identify(principal);
     if (token.type === 'refused') return this.#audited(principal, kind, token);
-    const ranges = (token[kind] ??= new KeyRanges(prefixesOf(this.#indexed, token.record.roles, kind)));
+    const ranges = (token[kind] ??= new GrantedRanges(prefixesOf(this.#indexed, token.record.roles, kind)));
     return ranges.covers(keys) ? undefined : this.#audited(principal, kind, outsideGrants(kind, keys));
   };
 

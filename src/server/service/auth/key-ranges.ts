@@ -2,7 +2,7 @@
 import type { KeyBounds } from '../access.ts';
 import { prefixBounds } from '../scan/merge.ts';
 
-export class KeyRanges {
+export class GrantedRanges {
   /** Sorted, and neither overlapping nor adjacent. So a covered range lies within a single one of them. */
   readonly #ranges: KeyBounds[] = [];
 

@@ -8,11 +8,11 @@ import { hasSplitSince } from '../layout.ts';
 import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/leases.ts';
 import type { Renewals } from '../leases/renewals.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
-import { Contender } from './contender.ts';
+import { ContenderSteps } from './contender.ts';
 import { glance } from './glance.ts';
 import { contenderKey, lockPrefix } from './names.ts';
-import type { LockQueue, Place } from './queue.ts';
-import type { LockQueues } from './queues.ts';
+import type { ContenderQueue, Place } from './queue.ts';
+import type { ContenderQueues } from './queues.ts';
 import { held, lagging, overdue, removed, stillQueued } from './refusals.ts';
 
 export interface Grant {
@@ -27,7 +27,7 @@ export interface AcquisitionOptions {
   readonly ports: ServicePorts;
   readonly leases: Leases;
   readonly renewals: Renewals;
-  readonly queues: LockQueues;
+  readonly queues: ContenderQueues;
   readonly context: RequestContext;
   readonly name: string;
   readonly value: Uint8Array;
@@ -47,7 +47,7 @@ export class Acquisition {
   /** The time spent waiting for other contenders. */
   waitedMs = 0;
   readonly #options: AcquisitionOptions;
-  readonly #contender: Contender;
+  readonly #contender: ContenderSteps;
   /** The deadline of every step except the cleanup. */
   readonly #deadlineAt: number;
   #waitUntil: number;
@@ -64,7 +64,7 @@ export class Acquisition {
     this.#seemsFree = options.seemsFree;
     this.#deadlineAt = waitUntil + timeoutOf(ports, context);
     const key = contenderKey(name, formatLeaseId(lease));
-    this.#contender = new Contender(
+    this.#contender = new ContenderSteps(
       ports,
       key,
       () => this.#now() + this.#stepContext().timeoutMs,
@@ -155,7 +155,7 @@ export class Acquisition {
   }
 
   /** The copy never shows a key that was deleted before it was synced, so a read decides about one that it lacks. */
-  async #recheck(place: Place, queue: LockQueue): Promise<Place | Refusal> {
+  async #recheck(place: Place, queue: ContenderQueue): Promise<Place | Refusal> {
     const presence = queue.standing(place) === 'unseen' ? await this.#contender.presence(place) : 'present';
     if (presence !== 'gone') return typeof presence === 'string' ? place : presence;
     this.#queued = undefined;
@@ -164,7 +164,7 @@ export class Acquisition {
   }
 
   /** A repeated request finds its place by reading, so that waiting commits nothing. */
-  async #join(queue: LockQueue, outdated: number | undefined): Promise<Place | Refusal> {
+  async #join(queue: ContenderQueue, outdated: number | undefined): Promise<Place | Refusal> {
     const { lease, value } = this.#options;
     const contender = this.#contender;
     const isRepeated = outdated === undefined && queue.has(contender.key);
@@ -173,7 +173,7 @@ export class Acquisition {
   }
 
   /** Returns undefined once no other contender is ahead. */
-  async #waitForTurn(place: Place, queue: LockQueue): Promise<Refusal | undefined> {
+  async #waitForTurn(place: Place, queue: ContenderQueue): Promise<Refusal | undefined> {
     for (;;) {
       const standing = queue.standing(place);
       if (standing === 'first' || standing === 'gone') return undefined;
@@ -187,7 +187,7 @@ export class Acquisition {
   }
 
   /** Returns undefined if the contender became first before it could leave. */
-  async #giveUp(place: Place, queue: LockQueue): Promise<Refusal | undefined> {
+  async #giveUp(place: Place, queue: ContenderQueue): Promise<Refusal | undefined> {
     const { stay, ownTtlMs } = this.#options;
     if (stay) {
       queue.markVerified(place);
@@ -238,7 +238,7 @@ export class Acquisition {
   async #cleanUp(failure: Refusal): Promise<Refusal> {
     const { ports, leases, context, lease, ownTtlMs, stay } = this.#options;
     const deadlineAt = this.#now() + timeoutOf(ports, context);
-    const contender = new Contender(ports, this.#contender.key, () => deadlineAt, context.account);
+    const contender = new ContenderSteps(ports, this.#contender.key, () => deadlineAt, context.account);
     const isDenied = failure.code === 'forbidden' || failure.code === 'unauthenticated';
     if (ownTtlMs !== undefined) {
       // If this fails, the lease expires. A caller who has lost its token cannot revoke it.
@@ -254,7 +254,7 @@ export class Acquisition {
     return refusal('outcome_unknown', `${advice} ${failure.detail}`);
   }
 
-  #obstacle(queue: LockQueue): Refusal | undefined {
+  #obstacle(queue: ContenderQueue): Refusal | undefined {
     return this.#denied ?? queue.failure ?? (this.#now() >= this.#deadlineAt ? lagging : undefined);
   }
 

@@ -31,7 +31,7 @@ interface Applied {
   readonly results: readonly OperationResult[];
 }
 
-export class Contender {
+export class ContenderSteps {
   readonly key: Buffer;
   readonly #ports: ServicePorts;
   readonly #deadlineAt: () => number;

@@ -16,12 +16,12 @@ import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { resumeScan } from '../scan/cursor.ts';
 import { prefixBounds } from '../scan/merge.ts';
 import { Acquisition, type Grant } from './acquisition.ts';
-import { Contender, type NotHeld } from './contender.ts';
+import { ContenderSteps, type NotHeld } from './contender.ts';
 import { glance, type Glance } from './glance.ts';
 import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
 import { checkName, contenderKey, lockPrefix } from './names.ts';
 import { probe } from './probe.ts';
-import { LockQueues } from './queues.ts';
+import { ContenderQueues } from './queues.ts';
 import { namingLock } from './refusals.ts';
 
 export interface AcquireRequest {
@@ -57,7 +57,7 @@ export class Locks {
   readonly #access: KeyAccess;
   readonly #leases: Leases;
   readonly #memory: MemoryBudget;
-  readonly #queues: LockQueues;
+  readonly #queues: ContenderQueues;
   readonly #renewals: Renewals;
   /** In flight, by name. Later contenders wait for them too, and so join in order of arrival. */
   readonly #glances = new Map<string, Promise<Glance | undefined>>();
@@ -69,7 +69,7 @@ export class Locks {
     this.#access = access;
     this.#leases = leases;
     this.#memory = memory;
-    this.#queues = new LockQueues(ports, memory);
+    this.#queues = new ContenderQueues(ports, memory);
     this.#renewals = new Renewals(ports);
   }
 
@@ -104,7 +104,7 @@ export class Locks {
       checkKey(key, this.#ports.limits.keyBytesMax) ??
       this.#access.authorize(context.principal, 'write', key);
     if (refused !== undefined) return refused;
-    const outcome = await new Contender(this.#ports, key, () => deadlineAt, context.account).release(token);
+    const outcome = await new ContenderSteps(this.#ports, key, () => deadlineAt, context.account).release(token);
     return isRefusal(outcome) ? namingLock(name, outcome) : outcome;
   }
 

@@ -5,14 +5,14 @@ import { formatLeaseId, type LeaseId, type Leases } from '../leases/leases.ts';
 import { refusalOf } from '../leases/partitions.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
 import { contenderKey, lockPrefix } from './names.ts';
-import type { LockQueue } from './queue.ts';
-import type { LockQueues } from './queues.ts';
+import type { ContenderQueue } from './queue.ts';
+import type { ContenderQueues } from './queues.ts';
 import { held, lagging } from './refusals.ts';
 
 export interface Probe {
   readonly ports: ServicePorts;
   readonly leases: Leases;
-  readonly queues: LockQueues;
+  readonly queues: ContenderQueues;
   readonly context: RequestContext;
   readonly name: string;
   /** Undefined if the node would grant one. */
@@ -48,7 +48,7 @@ export async function probe({ ports, leases, queues, context, name, lease }: Pro
 }
 
 /** Also resolves if the copy fails, and at the deadline. */
-async function untilSynced({ clock }: ServicePorts, queue: LockQueue, deadlineAt: number): Promise<void> {
+async function untilSynced({ clock }: ServicePorts, queue: ContenderQueue, deadlineAt: number): Promise<void> {
   if (queue.synced) return;
   let cancel: (() => void) | undefined;
   await new Promise<void>((resolve) => {

@@ -30,7 +30,7 @@ export type Standing = 'unseen' | 'waiting' | 'first' | 'gone';
 /** The watch is anonymous, because each waiter is authorized separately. */
 const context: RequestContext = { principal: anonymous, timeoutMs: undefined, idempotencyKey: undefined };
 
-export class LockQueue {
+export class ContenderQueue {
   #onStarted: (() => void) | undefined;
   /** Whether the initial listing is complete. */
   synced = false;

@@ -2,11 +2,11 @@
 import type { ServicePorts } from '../backend.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
 import { refusal } from '../refusal.ts';
-import { LockQueue } from './queue.ts';
+import { ContenderQueue } from './queue.ts';
 
 interface Shared {
   readonly name: string;
-  readonly queue: LockQueue;
+  readonly queue: ContenderQueue;
   users: number;
 }
 
@@ -15,7 +15,7 @@ const idleMs = 2000;
 const idleQueuesMax = 64;
 const unused = refusal('no_leader', 'This node no longer follows the lock. Repeat the request.');
 
-export class LockQueues {
+export class ContenderQueues {
   readonly #ports: ServicePorts;
   readonly #memory: MemoryBudget;
   readonly #shared = new Map<string, Shared>();
@@ -28,7 +28,7 @@ export class LockQueues {
   }
 
   /** Call `release` once when the queue is no longer needed. A new copy counts as a watch of `owner`. */
-  open(prefix: Buffer, owner: string): { readonly queue: LockQueue; readonly release: () => void } {
+  open(prefix: Buffer, owner: string): { readonly queue: ContenderQueue; readonly release: () => void } {
     const name = prefix.toString('latin1');
     const shared = this.#shared.get(name) ?? this.#start(name, prefix, owner);
     this.#stopIdling(shared);
@@ -41,7 +41,7 @@ export class LockQueues {
   }
 
   #start(name: string, prefix: Buffer, owner: string): Shared {
-    const shared: Shared = { name, queue: new LockQueue(() => this.#forget(shared)), users: 0 };
+    const shared: Shared = { name, queue: new ContenderQueue(() => this.#forget(shared)), users: 0 };
     this.#shared.set(name, shared);
     shared.queue.start(this.#ports, this.#memory, prefix, owner).catch((error: unknown) => {
       shared.queue.close(refusal('internal_error', `Failed to watch the lock: ${String(error)}`));

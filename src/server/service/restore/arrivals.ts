@@ -13,7 +13,7 @@
  */
 import type { RestoreRecord } from '../../../core/kv/restore-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { Steps } from './steps.ts';
+import type { RestoreSteps } from './steps.ts';
 
 export interface Arrival {
   /** The number of the request's attempt. */
@@ -26,7 +26,7 @@ export class Arrivals {
   #previous: Promise<unknown> = Promise.resolve();
 
   /** Changes no state, so a request with a bad file does not disturb a running restore. */
-  async register(steps: Steps, coordinator: PartitionId): Promise<Arrival> {
+  async register(steps: RestoreSteps, coordinator: PartitionId): Promise<Arrival> {
     const inspected = this.#previous.then(() => steps.send(coordinator, 0, { step: 'inspect' }));
     this.#previous = inspected.catch(() => undefined);
     const { revision, record } = await inspected;

@@ -22,7 +22,7 @@ import type { ImportedKey, RestoreResult } from '../../../core/kv/commands/resto
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { blocked } from './backend.ts';
-import { inEach, superseded, type Steps } from './steps.ts';
+import { inEach, superseded, type RestoreSteps } from './steps.ts';
 
 export interface PartitionState extends RestoreResult {
   readonly partition: PartitionId;
@@ -31,7 +31,7 @@ export interface PartitionState extends RestoreResult {
 /** The states of all data partitions, the coordinator first. */
 export type Survey = readonly [PartitionState, ...PartitionState[]];
 
-export async function survey(steps: Steps, partitions: readonly PartitionId[]): Promise<Survey> {
+export async function survey(steps: RestoreSteps, partitions: readonly PartitionId[]): Promise<Survey> {
   const [coordinator, ...others] = await inEach(partitions, async (partition) => ({
     partition,
     ...(await steps.send(partition, 0, { step: 'inspect' })),
@@ -53,29 +53,33 @@ export function nextGeneration({ record, incarnation }: PartitionState): number 
  * Opens all partitions of a committed attempt. A refusal is ignored: it means that another caller has opened the
  * partition, and a later attempt has reached it since.
  */
-export async function openCommitted(steps: Steps, [coordinator, ...others]: Survey, attempt: number): Promise<void> {
+export async function openCommitted(
+  steps: RestoreSteps,
+  [coordinator, ...others]: Survey,
+  attempt: number,
+): Promise<void> {
   await inEach(others, ({ partition }) => steps.send(partition, attempt, { step: 'open' }));
   await steps.send(coordinator.partition, attempt, { step: 'open' });
 }
 
-export class Attempt {
-  readonly #steps: Steps;
+export class RestoreAttempt {
+  readonly #steps: RestoreSteps;
   readonly #number: number;
   /** The state of each partition after its `close` step. */
   readonly states: Survey;
 
   /** Closes every partition that holds no client's data, taking over from any earlier attempt. */
-  static async begin(steps: Steps, [coordinator, ...others]: Survey, number: number): Promise<Attempt> {
+  static async begin(steps: RestoreSteps, [coordinator, ...others]: Survey, number: number): Promise<RestoreAttempt> {
     const close = async ({ partition }: PartitionState): Promise<PartitionState> => {
       const state = { partition, ...(await steps.send(partition, number, { step: 'close' })) };
       if (state.record.attempt !== number) throw superseded();
       return state;
     };
     const first = await close(coordinator);
-    return new Attempt(steps, number, [first, ...(await inEach(others, close))]);
+    return new RestoreAttempt(steps, number, [first, ...(await inEach(others, close))]);
   }
 
-  private constructor(steps: Steps, number: number, states: Survey) {
+  private constructor(steps: RestoreSteps, number: number, states: Survey) {
     this.#steps = steps;
     this.#number = number;
     this.states = states;

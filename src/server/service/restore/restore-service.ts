@@ -13,11 +13,11 @@ import type { AuditLog } from '../auth/audit-log.ts';
 import type { KvBackend, ServicePorts } from '../backend.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { Arrivals, type Arrival } from './arrivals.ts';
-import { Attempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
+import { RestoreAttempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
 import type { RestoreBackend } from './backend.ts';
 import { CredentialRestore, type CredentialPorts } from './credentials.ts';
 import { Importer } from './importer.ts';
-import { RestoreStopped, Steps, stopped } from './steps.ts';
+import { RestoreStopped, RestoreSteps, stopped } from './steps.ts';
 
 export interface RestoreServicePorts {
   readonly backend: RestoreBackend;
@@ -52,7 +52,7 @@ export interface Restored extends Pick<BackupSummary, 'keys' | 'bytes' | 'leased
 interface Run {
   readonly generation: number;
   /** Undefined if an earlier attempt had already committed this backup. */
-  readonly loading: { readonly attempt: Attempt; readonly importer: Importer } | undefined;
+  readonly loading: { readonly attempt: RestoreAttempt; readonly importer: Importer } | undefined;
 }
 
 interface RestoreStart {
@@ -165,7 +165,7 @@ export class RestoreService {
   }
 
   /** A restore can take long, so its caller is authorized again before every step. */
-  #stepsFor(principal: Principal, action: string, isWanted: () => boolean): Steps | Refusal {
+  #stepsFor(principal: Principal, action: string, isWanted: () => boolean): RestoreSteps | Refusal {
     const { backend, kv, access } = this.#ports;
     const forbidden = (): Refusal | undefined => access.check(principal, 'admin', action);
     const disabled = featureRefusal('restore', kv.backend.activeLevel());
@@ -176,16 +176,18 @@ export class RestoreService {
       return refused?.code === 'auth_unavailable' ? undefined : refused;
     };
     return (
-      forbidden() ?? (disabled && refusal(disabled.code, disabled.detail)) ?? new Steps(backend, kv.clock, objection)
+      forbidden() ??
+      (disabled && refusal(disabled.code, disabled.detail)) ??
+      new RestoreSteps(backend, kv.clock, objection)
     );
   }
 
-  #arrive(steps: Steps): Promise<Arrival> {
+  #arrive(steps: RestoreSteps): Promise<Arrival> {
     return this.#arrivals.register(steps, this.#ports.kv.backend.partitions()[0] as PartitionId);
   }
 
   /** An earlier attempt that has its whole file may commit first. With the same backup, it has done this one's work. */
-  async #beginUnlessRestored(steps: Steps, start: RestoreStart): Promise<Run> {
+  async #beginUnlessRestored(steps: RestoreSteps, start: RestoreStart): Promise<Run> {
     try {
       return await this.#begin(steps, start);
     } catch (error) {
@@ -197,7 +199,7 @@ export class RestoreService {
     }
   }
 
-  async #begin(steps: Steps, { request, arrival, header, onClosing }: RestoreStart): Promise<Run> {
+  async #begin(steps: RestoreSteps, { request, arrival, header, onClosing }: RestoreStart): Promise<Run> {
     const { backend } = this.#ports.kv;
     checkRequest(header, request);
     let states = await surveyAll(steps, backend);
@@ -214,7 +216,7 @@ export class RestoreService {
     const wanted = request.generation ?? header.generation + 1;
     generationFor(wanted, states);
     onClosing();
-    const attempt = await Attempt.begin(steps, states, arrival.number);
+    const attempt = await RestoreAttempt.begin(steps, states, arrival.number);
     if (!attempt.closedAll) {
       await attempt.abort();
       throw notEmpty(attempt.states, header);
@@ -261,13 +263,13 @@ async function refusalOr<Result>(work: () => Promise<Result>): Promise<Result | 
 }
 
 /** A partition's response can name a child that this node did not know. */
-async function surveyAll(steps: Steps, backend: KvBackend): Promise<Survey> {
+async function surveyAll(steps: RestoreSteps, backend: KvBackend): Promise<Survey> {
   const states = await survey(steps, backend.partitions());
   return backend.partitions().length > states.length ? surveyAll(steps, backend) : states;
 }
 
 /** Finishes a restore that was interrupted after its commit. */
-async function maybeOpenCommitted(steps: Steps, states: Survey): Promise<boolean> {
+async function maybeOpenCommitted(steps: RestoreSteps, states: Survey): Promise<boolean> {
   const { phase, attempt } = states[0].record;
   if (phase === 'committed') await openCommitted(steps, states, attempt);
   return phase === 'committed';
@@ -286,9 +288,9 @@ function isRestoredSinceArrival(
  * Returns whether a restore was unfinished. An empty cluster is closed and opened even if none was, which stops an
  * earlier restore that has yet to begin.
  */
-async function maybeAbort(steps: Steps, states: Survey, number: number): Promise<boolean> {
+async function maybeAbort(steps: RestoreSteps, states: Survey, number: number): Promise<boolean> {
   const isUnfinished = states.some(({ record }) => isRestoring(record));
-  if (isUnfinished || !states.some(holdsData)) await (await Attempt.begin(steps, states, number)).abort();
+  if (isUnfinished || !states.some(holdsData)) await (await RestoreAttempt.begin(steps, states, number)).abort();
   return isUnfinished;
 }
 

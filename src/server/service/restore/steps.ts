@@ -31,7 +31,7 @@ export const stepTimeoutMs = 30_000;
 const retryDelayMs = 50;
 const partitionsAtOnce = 32;
 
-export class Steps {
+export class RestoreSteps {
   readonly backend: RestoreBackend;
   readonly #clock: Clock;
   readonly #objection: () => Refusal | undefined;
@@ -44,8 +44,8 @@ export class Steps {
   }
 
   /** Returns a copy for steps that must finish even if the caller has left or lost access. */
-  unstoppable(): Steps {
-    return new Steps(this.backend, this.#clock, () => undefined);
+  unstoppable(): RestoreSteps {
+    return new RestoreSteps(this.backend, this.#clock, () => undefined);
   }
 
   send(partition: PartitionId, attempt: number, step: RestoreStep): Promise<RestoreResult> {

@@ -44,7 +44,14 @@ import {
   type PreparedShare,
   type Share,
 } from './shares.ts';
-import { attemptMsMin, Steps, tooLate, type Attempt, type Retry, type SpanningTransaction } from './steps.ts';
+import {
+  attemptMsMin,
+  CommitSteps,
+  tooLate,
+  type CommitAttempt,
+  type Retry,
+  type SpanningTransaction,
+} from './steps.ts';
 import { attemptTwoRounds, openTwoRounds } from './two-rounds.ts';
 
 /** Bounds how long a dead coordinator keeps keys locked. An attempt that outlives it is followed by a longer one. */
@@ -59,11 +66,11 @@ export class Coordinator {
   /** The limit on the values that each branch may read. */
   readonly readBytesMax: number;
   readonly #ports: ServicePorts;
-  readonly #steps: Steps;
+  readonly #steps: CommitSteps;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
-    this.#steps = new Steps(ports);
+    this.#steps = new CommitSteps(ports);
     this.resolver = this.#steps.resolver;
     this.readBytesMax = this.#steps.readBytesMax;
   }
@@ -103,7 +110,7 @@ export class Coordinator {
     return outcome;
   }
 
-  async #attempt(attempt: Attempt): Promise<KvOutcome | Retry> {
+  async #attempt(attempt: CommitAttempt): Promise<KvOutcome | Retry> {
     const [home, ...others] = attempt.shares as [Share, ...Share[]];
     const readBytesMax = this.#steps.triedBytesMax;
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
@@ -140,7 +147,7 @@ export class Coordinator {
 
   /** A partition gets no longer to respond than the intents last. */
   #validate(
-    { validate, deadlineAt, timeoutMs }: Attempt,
+    { validate, deadlineAt, timeoutMs }: CommitAttempt,
     own: TransactionId,
     prepared: readonly PreparedShare[],
   ): Promise<RangesOutcome> | RangesOutcome {
@@ -150,7 +157,7 @@ export class Coordinator {
   }
 
   async #decide(
-    attempt: Attempt,
+    attempt: CommitAttempt,
     id: TransactionId,
     prepared: readonly PreparedShare[],
     result: Trial,

@@ -25,7 +25,7 @@ export interface SpanningTransaction {
   readonly failOnStall?: boolean | undefined;
 }
 
-export interface Attempt extends SpanningTransaction {
+export interface CommitAttempt extends SpanningTransaction {
   readonly isParallel: boolean;
   /** How long its partitions wait for this coordinator. */
   readonly timeoutMs: number;
@@ -67,7 +67,7 @@ const timeoutSlackMs = 50;
 /** A decision gets at least this long, even beyond the deadline. Giving up on it would leave the outcome unknown. */
 const decideMsMin = 150;
 
-export class Steps {
+export class CommitSteps {
   readonly ports: ServicePorts;
   readonly resolver: Resolver;
   /** The limit on the values that a transaction reads. Its response is part of the deciding command. */
@@ -86,7 +86,7 @@ export class Steps {
 
   /** Prepares the shares in parallel, dividing the read limit. If one fails, releases all of the attempt's locks. */
   async prepareRound(
-    attempt: Attempt,
+    attempt: CommitAttempt,
     round: readonly Share[],
     { id, readBytesMax, waits, prepared }: RoundOptions,
   ): Promise<PreparedRound | KvOutcome | Retry> {
@@ -115,7 +115,7 @@ export class Steps {
   }
 
   async prepare(
-    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: Attempt,
+    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: CommitAttempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
   ): Promise<Prepared | KvOutcome | Retry> {
@@ -156,13 +156,13 @@ export class Steps {
   }
 
   /** A prepare may have waited for locks, and the average may be out of date, so the smaller time counts. */
-  hasTimeToDecide({ deadlineAt }: Attempt, prepareMs: number): boolean {
+  hasTimeToDecide({ deadlineAt }: CommitAttempt, prepareMs: number): boolean {
     return this.ports.clock.monotonicMs() + 2 * Math.min(prepareMs, this.#decideMs ?? Infinity) < deadlineAt;
   }
 
   /** Also returns the deadline that the decision was given. */
   async sendDecision(
-    attempt: Attempt,
+    attempt: CommitAttempt,
     step: Extract<TwoPhaseStep, { step: 'decide' | 'commit' }>,
   ): Promise<{ readonly outcome: KvOutcome; readonly deadlineAt: number }> {
     const { clock } = this.ports;

@@ -22,7 +22,14 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { isTrial } from '../../../core/kv/commands/trials.ts';
 import type { ServicePorts } from '../backend.ts';
 import { combineOthers, participantsOf, readBytesOfShares, type Share } from './shares.ts';
-import { attemptMsMin, tooLate, type Attempt, type Retry, type SpanningTransaction, type Steps } from './steps.ts';
+import {
+  attemptMsMin,
+  tooLate,
+  type CommitAttempt,
+  type Retry,
+  type SpanningTransaction,
+  type CommitSteps,
+} from './steps.ts';
 
 /** What the participants read goes into the home's log. A transaction that reads more there takes three rounds. */
 const othersReadBytesMax = 64 * 1024;
@@ -43,8 +50,8 @@ export function openTwoRounds(
 }
 
 export async function attemptTwoRounds(
-  steps: Steps,
-  attempt: Attempt,
+  steps: CommitSteps,
+  attempt: CommitAttempt,
   { id, logTime }: IssuedId,
 ): Promise<KvOutcome | Retry> {
   const { resolver, ports } = steps;

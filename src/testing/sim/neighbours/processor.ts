@@ -1,6 +1,6 @@
 /** One processor with an event loop and a thread pool, as in Node. Work takes virtual time, and all else waits for it. */
 import type { Clock } from '../../../base/clock.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { SimScheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 
 type Callback = () => void;
@@ -11,7 +11,7 @@ const callbackMs = 0.002;
 export class Processor {
   /** It includes the work that the current callback has done so far. */
   readonly clock: Clock;
-  readonly #scheduler: Scheduler;
+  readonly #scheduler: SimScheduler;
   /** Timers, input and immediates. A phase runs the callbacks that were pending when it began. */
   readonly #phases: readonly [Callback[], Callback[], Callback[]] = [[], [], []];
   #phase = 0;
@@ -22,7 +22,7 @@ export class Processor {
   #freeThreads = poolThreads;
   readonly #waitingForThreads: Callback[] = [];
 
-  constructor(scheduler: Scheduler) {
+  constructor(scheduler: SimScheduler) {
     const timers = new SimClock(scheduler, { rate: 1, wallOffsetMs: 0 }, (timer) => this.#add(0, timer));
     this.#scheduler = scheduler;
     this.clock = {

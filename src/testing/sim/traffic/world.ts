@@ -29,9 +29,9 @@ import { newIdentity, SimIdentity } from '../world/disk-identity.ts';
 import { raftPrefix, TrafficMeter, type LoadByKind } from './meter.ts';
 import { Network, type Endpoint } from '../world/network.ts';
 import { Random } from '../random.ts';
-import { Scheduler } from '../world/scheduler.ts';
+import { SimScheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
-import { Trace } from '../trace.ts';
+import { SimTrace } from '../trace.ts';
 import { supportedLevel } from '../../../base/feature-levels.ts';
 import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 
@@ -59,7 +59,7 @@ export interface TrafficWorldOptions {
   readonly roundTripMs?: number;
   readonly seed?: number;
   /** Builds each node's machine in turn. The default one does its work in no time, and counts its traffic. */
-  readonly machine?: (scheduler: Scheduler, onFailure: (error: unknown) => void) => Promise<Machine>;
+  readonly machine?: (scheduler: SimScheduler, onFailure: (error: unknown) => void) => Promise<Machine>;
 }
 
 /** What a node runs on. */
@@ -79,7 +79,7 @@ export class TrafficWorld {
   watchEvents = 0;
   readonly #options: TrafficWorldOptions;
   readonly #phases: Random;
-  readonly #scheduler = new Scheduler();
+  readonly #scheduler = new SimScheduler();
   readonly #meter = new TrafficMeter();
   readonly #network: Network;
   readonly #bootstrap: BootstrapConfig;
@@ -104,7 +104,7 @@ export class TrafficWorld {
     this.#network = new Network({
       scheduler: this.#scheduler,
       random: (stream) => new Random(seed, stream),
-      trace: new Trace(() => this.#scheduler.now()),
+      trace: new SimTrace(() => this.#scheduler.now()),
       config: defaults.transport,
       quality:
         roundTripMs === undefined

@@ -8,7 +8,7 @@ import { clientContext } from './context.ts';
 import type { ClientResponse } from './responses.ts';
 import type { Random } from '../random.ts';
 import type { ClientRequest } from './requests.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 
 /** A client waits this much longer than the request's timeout before it considers the response lost. */
@@ -28,14 +28,14 @@ export type Settled =
 type Sent = Pick<ClientRequest, 'request' | 'idempotencyKey'>;
 
 export interface AttemptOptions {
-  readonly scheduler: Scheduler;
+  readonly scheduler: SimScheduler;
   readonly random: Random;
   /** All nodes of the simulation. */
   readonly nodes: readonly SimNode[];
   readonly timeoutMs: number;
 }
 
-export class Attempt {
+export class RetriedRequest {
   readonly #options: AttemptOptions;
   readonly #sent: Sent;
   readonly #settle: (settled: Settled) => void;

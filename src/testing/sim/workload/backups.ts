@@ -9,14 +9,14 @@ import { anonymous } from '../../../server/service/access.ts';
 import type { BackupService } from '../../../server/service/backup/backup-service.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import { findGap } from '../checkers/backup-check.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { Network } from '../world/network.ts';
 import type { SimNode } from '../world/sim-node.ts';
-import { Attempt, retryPauseMs, type AttemptOptions } from './attempt.ts';
+import { RetriedRequest, retryPauseMs, type AttemptOptions } from './attempt.ts';
 
 export interface BackupClientsOptions extends AttemptOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly network: Pick<Network, 'clog'>;
   readonly violated: (error: unknown) => void;
   /** Receives the contents of each complete backup. */
@@ -151,7 +151,7 @@ export class BackupClients {
       otherwise: [],
     };
     const reachable = nodes.filter((node) => node !== this.#cutOff || nodes.length === 1);
-    new Attempt(this.#options, { request, idempotencyKey: undefined }, reachable, ({ type }) => {
+    new RetriedRequest(this.#options, { request, idempotencyKey: undefined }, reachable, ({ type }) => {
       if (type === 'answered') this.#acknowledged += 1;
       scheduler.after(type === 'answered' ? 0 : retryPauseMs, () => this.#write());
     }).sendTo(undefined, 0);

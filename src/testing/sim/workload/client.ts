@@ -4,14 +4,14 @@ import { unconditional } from '../../../core/kv/types.ts';
 import type { KeyCallbacks, KeyOutcome, KvService } from '../../../server/service/kv-service.ts';
 import type { ScanQuery } from '../../../server/service/scan/merge.ts';
 import type { Random } from '../random.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { clientContext } from './context.ts';
 import { callService, type ServiceCall, type ServiceCallOptions } from './service-call.ts';
 
 export const putTimeoutMs = 5000;
 
-export function sleep(scheduler: Scheduler, ms: number): Promise<void> {
+export function sleep(scheduler: SimScheduler, ms: number): Promise<void> {
   return new Promise((resolve) => {
     scheduler.after(ms, () => {
       scheduler.maySettlePromises();

@@ -7,15 +7,15 @@ import { sessionId, sessionKey } from '../../../api/session-keys.ts';
 import type { IncrementOperation } from '../../../core/kv/commands/increment.ts';
 import type { TouchOperation } from '../../../core/kv/commands/touch.ts';
 import { unconditional, type OperationResult } from '../../../core/kv/types.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { ClientResponse } from './responses.ts';
-import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
+import { RetriedRequest, type AttemptOptions, type Settled } from './attempt.ts';
 import type { ClientRequest } from './requests.ts';
 import { expiringIssueTimeMax } from './sessions.ts';
 
 export interface CountersOptions extends AttemptOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly violated: (error: unknown) => void;
 }
 
@@ -79,7 +79,7 @@ export class Counters {
     idempotencyKey: string | undefined,
     settle: (settled: Settled) => void,
   ): void {
-    new Attempt(this.#options, { request, idempotencyKey }, this.#options.nodes, settle).sendTo(undefined, 0);
+    new RetriedRequest(this.#options, { request, idempotencyKey }, this.#options.nodes, settle).sendTo(undefined, 0);
   }
 
   #settle(operation: CounterOperation, settled: Settled): void {

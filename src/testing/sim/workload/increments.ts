@@ -8,13 +8,13 @@ import type { BackupBackend, TakenCut } from '../../../server/service/backup/bac
 import type { ChangeCount } from '../../../server/service/backup/messages.ts';
 import { isRefusal, type Refusal } from '../../../server/service/refusal.ts';
 import { findDifference, type BackupContents } from '../checkers/increment-check.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { AttemptOptions } from './attempt.ts';
 
 export interface IncrementClientOptions extends AttemptOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly violated: (error: unknown) => void;
 }
 

@@ -10,7 +10,7 @@ import type { KvService } from '../../../server/service/kv-service.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { Swarm } from '../swarm.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { call, outcomeOf, pickReady, sleep } from './client.ts';
@@ -18,7 +18,7 @@ import { clientContext } from './context.ts';
 import type { ServiceCallOptions } from './service-call.ts';
 
 export interface LeaseClientsOptions extends ServiceCallOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly nodes: readonly SimNode[];
   readonly swarm: Pick<Swarm, 'requestTimeoutMs' | 'clockDrift'>;
 }

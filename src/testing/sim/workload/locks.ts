@@ -9,7 +9,7 @@ import type { Grant } from '../../../server/service/locks/acquisition.ts';
 import type { AcquireRequest } from '../../../server/service/locks/locks.ts';
 import { isRefusal } from '../../../server/service/refusal.ts';
 import { LockChecker } from '../checkers/lock-checker.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { call, outcomeOf, sleep } from './client.ts';
@@ -17,7 +17,7 @@ import { clientContext } from './context.ts';
 import type { ServiceCallOptions } from './service-call.ts';
 
 export interface LockClientsOptions extends ServiceCallOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly nodes: readonly SimNode[];
   readonly timeoutMs: number;
 }

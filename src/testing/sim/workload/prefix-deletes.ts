@@ -7,7 +7,7 @@
  * the keys are gone and whether their neighbours on both sides have survived.
  */
 import type { Operation } from '../../history/types.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { retriesMax, retryPauseMs } from './attempt.ts';
@@ -15,7 +15,7 @@ import { clientContext } from './context.ts';
 import { callService, type ServiceCallOptions } from './service-call.ts';
 
 export interface PrefixDeletesOptions extends ServiceCallOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly nodes: readonly SimNode[];
   /** The mean time between two rounds, in ms. 0 turns the client off. */
   readonly everyMs: number;

@@ -9,14 +9,14 @@ import type { RequestMemory } from '../../../server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../server/service/scan/cursor.ts';
 import type { ScanRequest } from '../../../server/service/scan/delivery.ts';
 import type { ScanItem } from '../../../server/service/scan/merge.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { clientContext } from './context.ts';
 import { callService, type ServiceCallOptions } from './service-call.ts';
 
 export interface ScansOptions extends ServiceCallOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly nodes: readonly SimNode[];
   /** The keys to scan. No other key may lie between them. */
   readonly keys: readonly string[];

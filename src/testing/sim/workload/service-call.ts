@@ -8,13 +8,13 @@ import type { KvBackend, ServicePorts } from '../../../server/service/backend.ts
 import { KvService } from '../../../server/service/kv-service.ts';
 import { RequestMemory } from '../../../server/service/memory-budget.ts';
 import type { Random } from '../random.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { latencyMsMax, latencyMsMin } from './attempt.ts';
 import { allowAll } from '../../../server/service/access.ts';
 
 export interface ServiceCallOptions {
-  readonly scheduler: Scheduler;
+  readonly scheduler: SimScheduler;
   readonly random: Random;
   readonly violated: (error: unknown) => void;
 }
@@ -68,7 +68,7 @@ export function callService<Result>(
   });
 }
 
-function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler: Scheduler): KvBackend {
+function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler: SimScheduler): KvBackend {
   const { node, intercept = (request) => request } = call;
   const { backend } = ports;
   const send = (request: KvRequest, options: RequestOptions): Promise<KvOutcome> => {

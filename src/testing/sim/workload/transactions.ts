@@ -12,17 +12,17 @@ import {
   type StoreRequest,
 } from '../../history/transaction-clients.ts';
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import { Violation } from '../violation.ts';
 import type { ClientResponse } from './responses.ts';
-import { Attempt, type AttemptOptions, type Settled } from './attempt.ts';
+import { RetriedRequest, type AttemptOptions, type Settled } from './attempt.ts';
 import { pickReady, sleep } from './client.ts';
 import { clientContext } from './context.ts';
 import type { ClientRequest } from './requests.ts';
 import { callService, type ServiceCall } from './service-call.ts';
 
 export interface TransactionWorkloadOptions extends AttemptOptions {
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly violated: (error: unknown) => void;
 }
 
@@ -74,7 +74,7 @@ export async function sendTransaction(
 
 function sendPlainly(options: TransactionWorkloadOptions, sent: Sent): Promise<Settled> {
   return new Promise((resolve) => {
-    new Attempt(options, sent, options.nodes, (settled) => {
+    new RetriedRequest(options, sent, options.nodes, (settled) => {
       options.scheduler.maySettlePromises();
       resolve(settled);
     }).sendTo(undefined, 0);

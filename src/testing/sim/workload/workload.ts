@@ -6,7 +6,7 @@ import { keyHash } from '../../../base/key-hash.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Operation } from '../../history/types.ts';
 import { remember, outcomesOf, outcomesWithoutResponse, type ClientResponse, type PartOutcome } from './responses.ts';
-import { Attempt, type Settled } from './attempt.ts';
+import { RetriedRequest, type Settled } from './attempt.ts';
 import { BatchClient } from './batch-client.ts';
 import type { LogClockChecker } from '../checkers/log-clock-checker.ts';
 import type { Random } from '../random.ts';
@@ -15,18 +15,18 @@ import { Counters } from './counters.ts';
 import { PrefixDeletes } from './prefix-deletes.ts';
 import { Scans } from './scans.ts';
 import { SharedGets } from './shared-gets.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { drawFocus, focusesForIsolatedLeader, type Focus } from './focus.ts';
 import type { Swarm } from '../swarm.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import type { TransactionChecker } from '../checkers/transaction-checker.ts';
 import { Violation } from '../violation.ts';
 
 export interface WorkloadOptions {
-  readonly scheduler: Scheduler;
+  readonly scheduler: SimScheduler;
   readonly random: Random;
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly nodes: readonly SimNode[];
   readonly map: PartitionMap;
   readonly swarm: Swarm;
@@ -250,7 +250,7 @@ export class Workload {
     const { scheduler, random, nodes: all, swarm } = this.#options;
     this.#waiting += 1;
     const options = { scheduler, random, nodes: all, timeoutMs: swarm.requestTimeoutMs };
-    new Attempt(options, request, nodes, (settled) => {
+    new RetriedRequest(options, request, nodes, (settled) => {
       this.#waiting -= 1;
       settle(settled);
     }).sendTo(undefined, 0);

@@ -3,11 +3,11 @@ import type { Clock } from '../../../base/clock.ts';
 import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { Random } from '../random.ts';
 import { diskError } from './disk-database.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { SimScheduler } from './scheduler.ts';
 
 export interface ColdReadsOptions {
   readonly random: Random;
-  readonly scheduler: Pick<Scheduler, 'maySettlePromises'>;
+  readonly scheduler: Pick<SimScheduler, 'maySettlePromises'>;
   /** Whether faults are being injected. Only then may a prefetch outlast an election or a request's deadline. */
   readonly isDisturbed: () => boolean;
 }

@@ -11,8 +11,8 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Lane } from '../../../core/ports/transport.ts';
 import { Attachment } from './network-attachment.ts';
 import type { Random } from '../random.ts';
-import type { Scheduler } from './scheduler.ts';
-import type { Trace } from '../trace.ts';
+import type { SimScheduler } from './scheduler.ts';
+import type { SimTrace } from '../trace.ts';
 
 /** The behavior of a link, drawn for each frame. Chances are between 0 and 1. */
 export interface LinkQuality {
@@ -26,10 +26,10 @@ export interface LinkQuality {
 }
 
 export interface NetworkOptions {
-  readonly scheduler: Scheduler;
+  readonly scheduler: SimScheduler;
   /** Returns a named random stream. Dialing and each lane have their own. */
   readonly random: (stream: string) => Random;
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   readonly config: TransportConfig;
   readonly quality: LinkQuality;
   /** Added to the delay of every frame between two nodes. Default: none. */

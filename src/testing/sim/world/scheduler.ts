@@ -9,7 +9,7 @@ interface Event {
 /** Resolves once the microtask queue is drained, because Node runs ticks only after that. */
 const drainMicrotasks = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
 
-export class Scheduler {
+export class SimScheduler {
   readonly #heap: Event[] = [];
   #now = 0;
   #order = 0;

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../base/clock.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { SimScheduler } from './scheduler.ts';
 
 const wallStartMs = Date.UTC(2026, 0, 1);
 /** Rounding can swallow a shorter delay, and a timer that is set again for the time left would then fire forever. */
@@ -14,12 +14,12 @@ export interface ClockSetting {
 
 /** The clocks of one start of a node. Its timers end with that start. */
 export class SimClock implements Clock {
-  readonly #scheduler: Scheduler;
+  readonly #scheduler: SimScheduler;
   readonly #setting: ClockSetting;
   readonly #deliver: (event: () => void) => void;
 
   /** `deliver` runs the callback of an expired timer. See `SimNode`. */
-  constructor(scheduler: Scheduler, setting: ClockSetting, deliver: (event: () => void) => void) {
+  constructor(scheduler: SimScheduler, setting: ClockSetting, deliver: (event: () => void) => void) {
     this.#scheduler = scheduler;
     this.#setting = setting;
     this.#deliver = deliver;

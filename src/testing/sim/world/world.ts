@@ -9,9 +9,9 @@ import type { MomentChecker } from '../checkers/moment-checker.ts';
 import type { SplitChecker } from '../checkers/split-checker.ts';
 import type { Network } from './network.ts';
 import type { RaftChecker } from '../checkers/raft-checker.ts';
-import type { Scheduler } from './scheduler.ts';
+import type { SimScheduler } from './scheduler.ts';
 import type { SocketNetwork } from './sockets/socket-network.ts';
-import type { Trace } from '../trace.ts';
+import type { SimTrace } from '../trace.ts';
 import type { WatchChecker } from '../checkers/watch-checker.ts';
 
 export interface World {
@@ -23,12 +23,12 @@ export interface World {
   readonly splits?: SplitChecker;
   /** Corrupt disks and direct membership changes are safe only while no replica moves. */
   readonly keepsBootstrapPlacement?: boolean;
-  readonly scheduler: Scheduler;
+  readonly scheduler: SimScheduler;
   readonly network: Network;
   /** If it is set, nodes run the production transport on it, instead of attaching to `network`. */
   readonly sockets?: SocketNetwork;
   readonly raftChecker: RaftChecker;
-  readonly trace: Trace;
+  readonly trace: SimTrace;
   /** A key of this partition. */
   readonly keyIn: (partition: PartitionId) => string;
   /** Called when a node begins to install a snapshot or to destroy a replica. */

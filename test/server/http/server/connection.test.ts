@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { expect, it } from 'vitest';
-import { Connection } from '../../../../src/server/http/server/connection.ts';
+import { HttpConnection } from '../../../../src/server/http/server/connection.ts';
 import { ConnectionAccount } from '../../../../src/server/http/server/connection-account.ts';
 import { allowAll } from '../../../../src/server/service/access.ts';
 
@@ -15,7 +15,7 @@ it('a client has stalled when it reads nothing, but not when it reads a large re
   const accepted = once(server, 'connection') as Promise<[Socket]>;
   const reader = connect((server.address() as AddressInfo).port, '127.0.0.1').pause();
   const [socket] = await accepted;
-  const connection = new Connection(socket, new ConnectionAccount(allowAll, '1'), () => undefined);
+  const connection = new HttpConnection(socket, new ConnectionAccount(allowAll, '1'), () => undefined);
   let now = 0;
   const aSecondLater = (): number => connection.stalledMs((now += 1000));
   expect([aSecondLater(), aSecondLater()]).toEqual([0, 0]);

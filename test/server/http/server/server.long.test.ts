@@ -2,7 +2,7 @@
 import { Agent } from 'node:http';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { LimitsConfig } from '../../../../src/config/config.ts';
-import { ListenError, startHttp } from '../../../../src/server/http/server/server.ts';
+import { HttpListenError, startHttp } from '../../../../src/server/http/server/server.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { expectJson, expectProblem } from '../expect-response.ts';
 import { RawConnection, send } from '../http-client.ts';
@@ -354,7 +354,7 @@ describe('listening', () => {
     const { metrics } = front;
     const node = new FakeNode();
     const second = startHttp({ ...node.services(config), config, logger: silentLogger, metrics });
-    await expect(second).rejects.toBeInstanceOf(ListenError);
+    await expect(second).rejects.toBeInstanceOf(HttpListenError);
     await expect(second).rejects.toMatchObject({
       code: 'EADDRINUSE',
       message: `the HTTP listener cannot open 127.0.0.1:${port}: the port is in use`,

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { KeyRanges } from '../../../../src/server/service/auth/key-ranges.ts';
+import { GrantedRanges } from '../../../../src/server/service/auth/key-ranges.ts';
 import { seededRandom } from '../../../seed.ts';
 
 /** Adjacent bytes at both ends, where the end of a prefix carries or does not exist. */
@@ -20,7 +20,7 @@ test('a key or a range is covered exactly when each of its keys has a granted pr
   let covered = 0;
   for (let round = 0; round < 300; round += 1) {
     const prefixes = Array.from({ length: round % 7 }, pick);
-    const ranges = new KeyRanges(prefixes);
+    const ranges = new GrantedRanges(prefixes);
     const isGranted = (key: Buffer): boolean =>
       prefixes.some((prefix) => key.subarray(0, prefix.length).equals(prefix));
     expect(keys.filter((key) => ranges.covers(key) !== isGranted(key))).toEqual([]);

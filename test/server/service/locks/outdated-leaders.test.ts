@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Origin } from '../../../../src/cluster/routing/requests.ts';
 import type { ServicePorts } from '../../../../src/server/service/backend.ts';
-import { Contender } from '../../../../src/server/service/locks/contender.ts';
+import { ContenderSteps } from '../../../../src/server/service/locks/contender.ts';
 import { started } from '../../node/backup-world.ts';
 import { backendOf, depose, serviceWith } from '../../node/deposed-world.ts';
 import { context, start } from '../../node/lock-world.ts';
@@ -39,7 +39,7 @@ describe("the node's own state", () => {
   async function confirm(state: object, home = id.home) {
     const result = { type: 'transaction', succeeded: true, results: [{ type: 'put', revision: place.revision }] };
     const backend = { execute: () => Promise.resolve({ type: 'done', origin, result }), appliedRead: () => state };
-    const contender = new Contender({ backend } as unknown as ServicePorts, place.key, () => 0);
+    const contender = new ContenderSteps({ backend } as unknown as ServicePorts, place.key, () => 0);
     expect(contender.confirmLocally(place, id, 7), 'before any leader has served it').toBeUndefined();
     await contender.enqueue(id, Buffer.alloc(0), undefined);
     return contender.confirmLocally(place, { ...id, home }, 7);

@@ -6,7 +6,7 @@ import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Storage } from '../../../../src/core/ports/storage.ts';
 import { SimDisk, type DiskEvent, type DiskFaults, type DiskHandles } from '../../../../src/testing/sim/world/disk.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
-import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { StorageCorruption } from '../../../../src/storage/corruption.ts';
 import { openNodeStorage } from '../../../../src/storage/node-storage.ts';
 import { entry, hardState, logWrite, machineState, p1, p2, put, value } from '../../../storage/building.ts';
@@ -42,7 +42,7 @@ export type Found = 'right' | 'damage';
 const caches = { headerCacheBytes: 16 * 1024, valueCacheBytes: 8 * 1024 };
 
 export class DiskDriver {
-  readonly scheduler = new Scheduler();
+  readonly scheduler = new SimScheduler();
   readonly events: DiskEvent[] = [];
   readonly disk: SimDisk;
   faults: DiskFaults = goodDisk;

@@ -7,8 +7,8 @@ import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import type { Hello } from '../../../../src/core/ports/transport.ts';
 import { Network, type LinkQuality } from '../../../../src/testing/sim/world/network.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
-import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
-import { Trace } from '../../../../src/testing/sim/trace.ts';
+import { SimScheduler } from '../../../../src/testing/sim/world/scheduler.ts';
+import { SimTrace } from '../../../../src/testing/sim/trace.ts';
 import { failureOf } from '../../../network/transport/contract.ts';
 import { clusterId, group, heartbeat, nodeA, nodeB, nonce, Witness } from '../../../network/transport/world.ts';
 
@@ -24,7 +24,7 @@ const roundTripMsMax = 2 * quality.delayMsMax;
 /** Long enough for any connection to be reestablished. */
 const redialedMs = 1000;
 
-let scheduler: Scheduler;
+let scheduler: SimScheduler;
 let network: Network;
 let witnessA: Witness;
 let witnessB: Witness;
@@ -33,7 +33,7 @@ let a: NodeTransport;
 let paused: (() => void)[] | undefined;
 
 beforeEach(async () => {
-  scheduler = new Scheduler();
+  scheduler = new SimScheduler();
   network = networkOf(scheduler, quality);
   paused = undefined;
   witnessA = new Witness();
@@ -43,11 +43,11 @@ beforeEach(async () => {
   await pass(redialedMs);
 });
 
-function networkOf(its: Scheduler, itsQuality: LinkQuality): Network {
+function networkOf(its: SimScheduler, itsQuality: LinkQuality): Network {
   return new Network({
     scheduler: its,
     random: (stream) => new Random(7, stream),
-    trace: new Trace(() => its.now()),
+    trace: new SimTrace(() => its.now()),
     config: defaults.transport,
     quality: itsQuality,
     encoded: true,
@@ -187,7 +187,7 @@ describe('the bulk lane', () => {
 
   test('does not change when messages arrive on the main lane', async () => {
     const arrivals = async (bulk: boolean): Promise<readonly number[]> => {
-      scheduler = new Scheduler();
+      scheduler = new SimScheduler();
       network = networkOf(scheduler, {
         ...quality,
         lossChance: 0.2,

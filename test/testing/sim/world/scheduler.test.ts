@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { Random } from '../../../../src/testing/sim/random.ts';
 
 test('events run in time order, and in scheduling order at equal times', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const random = new Random(7);
   const planned = Array.from({ length: 500 }, (_, order) => ({ at: random.whole(0, 50), order }));
   const ran: { at: number; order: number }[] = [];
@@ -19,7 +19,7 @@ test('events run in time order, and in scheduling order at equal times', async (
 });
 
 test('a cancelled event does not run, and one beyond the end waits', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const ran: string[] = [];
   const cancel = scheduler.after(1, () => ran.push('cancelled'));
   scheduler.after(0.5, cancel);
@@ -32,7 +32,7 @@ test('a cancelled event does not run, and one beyond the end waits', async () =>
 });
 
 test('promise callbacks run before the next event, however long the chain', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const ran: string[] = [];
   scheduler.after(1, () => {
     scheduler.maySettlePromises();
@@ -47,7 +47,7 @@ test('promise callbacks run before the next event, however long the chain', asyn
 });
 
 test('a run ends when its stop condition holds', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   let count = 0;
   for (let at = 1; at <= 10; at += 1) scheduler.after(at, () => (count += 1));
   await scheduler.runUntil(100, () => count === 4);

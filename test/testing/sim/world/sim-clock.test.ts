@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { SimClock } from '../../../../src/testing/sim/world/sim-clock.ts';
 
 test('time passes during a delay that is too short for floating point', async () => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const clock = new SimClock(scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
   await scheduler.runUntil(100_000);
   let firedAt = 0;

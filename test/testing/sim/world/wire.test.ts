@@ -1,11 +1,11 @@
 /** A thin wire carries its rate in order, whatever the size of the writes. */
 import { expect, test } from 'vitest';
-import { Scheduler } from '../../../../src/testing/sim/world/scheduler.ts';
+import { SimScheduler } from '../../../../src/testing/sim/world/scheduler.ts';
 import { SimSocket } from '../../../../src/testing/sim/world/sockets/sim-socket.ts';
 import { Wire } from '../../../../src/testing/sim/world/sockets/wire.ts';
 
 test.each([10, 20_000])('20,000 bytes in writes of %i take two seconds at 10,000 bytes per second', async (size) => {
-  const scheduler = new Scheduler();
+  const scheduler = new SimScheduler();
   const wire = new Wire(scheduler, () => 0);
   wire.bytesPerSecond = 10_000;
   const run = (event: () => void): void => event();

@@ -1,5 +1,5 @@
 /** The path from one node to another, which all connections between them share. */
-import type { Scheduler } from '../scheduler.ts';
+import type { SimScheduler } from '../scheduler.ts';
 
 /** One direction of a connection. Its bytes arrive in order, or not at all. */
 export interface Stream {
@@ -20,7 +20,7 @@ export class Wire {
   bytesPerSecond = Infinity;
   /** Added to the delay of every segment. */
   extraMs = 0;
-  readonly #scheduler: Scheduler;
+  readonly #scheduler: SimScheduler;
   readonly #drawDelayMs: () => number;
   /** In the order of their turns. */
   readonly #ready = new Set<Stream>();
@@ -28,7 +28,7 @@ export class Wire {
   #isSending = false;
   #lastArrivalAt = 0;
 
-  constructor(scheduler: Scheduler, drawDelayMs: () => number) {
+  constructor(scheduler: SimScheduler, drawDelayMs: () => number) {
     this.#scheduler = scheduler;
     this.#drawDelayMs = drawDelayMs;
   }
