@@ -117,7 +117,7 @@ export async function released(operations: BatchOperation[], transaction: Transa
   await store.txn({ then: [{ op: 'delete', key: 'k', ifMatch: '*' }] });
 }
 
-/** The break that `upgrade.md` lists, and its fix. */
+/** The break that `older-upgrades.md` lists, and its fix. */
 export async function tuples(report: (pair: [BatchResult, BatchResult, ...BatchResult[]]) => void): Promise<void> {
   const results = await store.batch([put, get]);
   // @ts-expect-error The results are an array.
