@@ -8,6 +8,7 @@ import { sep } from 'node:path';
 import { build } from 'rolldown';
 import { docsAssets, swaggerUiRoot, writeAssets } from './assets.js';
 import { buildConsole } from './console.js';
+import { writeNpmignores } from './npmignore.js';
 import { precompiledValidators } from './validators.js';
 
 const [directory] = process.argv.slice(2);
@@ -73,6 +74,7 @@ const webConsole = await buildConsole();
 writeAssets(directory, { ...(await docsAssets()), ...webConsole.files });
 const modules = [...output.flatMap((chunk) => chunk.moduleIds ?? []), ...webConsole.modules, swaggerUiRoot];
 writeFileSync(`${directory}/bundle/LICENSES.txt`, licenses(modules));
+writeNpmignores(directory);
 
 /** One other character would make V8 decode the script, and keep it at two bytes a character. */
 function inAscii(script) {

@@ -3,6 +3,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
+import { writeNpmignores } from './npmignore.js';
 
 // `npm pack` in a fresh clone installs nothing first, and a global install from a git URL skips the build tools.
 if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
@@ -10,6 +11,8 @@ if (!existsSync('dist') && !existsSync('node_modules/@typescript/native')) {
 }
 // The launcher builds when needed, and running it checks that the result starts.
 run('src/flotilla.js', '--version');
+// The build writes these too, but a change to `exports` in package.json causes no build.
+writeNpmignores('dist');
 // `npm start` begins with `exec`, so that no shell stands between npm and the program to swallow signals. cmd.exe has no
 // such command, and finds this one on the path that npm sets.
 if (existsSync('node_modules/.bin')) writeFileSync('node_modules/.bin/exec.cmd', '@%*\r\n');

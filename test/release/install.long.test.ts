@@ -1,12 +1,16 @@
 /** Installs the package as a user would, from a fresh clone of the last commit, with no compiler for native code. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, posix } from 'node:path';
 import { promisify } from 'node:util';
+import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
 import { freePortBlock } from '../../src/testing/ports.ts';
+import { mutants, simulatedBugs } from '../../src/testing/sim/mutants/mutants.ts';
+import { patchModules } from '../../src/testing/sim/mutants/patch.ts';
 import { workingTree } from './support/builds.js';
 
 const installTimeoutMs = 600_000;
@@ -133,6 +137,23 @@ describe('installed globally', () => {
     await expect(run(root, flotilla, 'check', 'missing.jsonl')).rejects.toThrow(/^flotilla: .*missing\.jsonl/m);
   });
 
+  test('the simulator finds the modules that its seeded bugs patch', async () => {
+    const read = (file: string) => readFileSync(join(prefix, 'lib/node_modules/flotilla/dist', `${file}.js`), 'utf8');
+    for (const bug of simulatedBugs) expect(() => patchModules(mutants[bug], read), bug).not.toThrow();
+    const printed = await run(
+      root,
+      flotilla,
+      'mutants',
+      '--only',
+      'vote-before-durable',
+      '--from',
+      '1',
+      '--workers',
+      '1',
+    );
+    expect(printed).toContain('1 of 1 caught');
+  });
+
   test('the client and the Keyv store load without server code and without any dependency', async () => {
     const alone = join(root, 'client-only');
     for (const path of ['package.json', 'dist/client', 'dist/api', 'dist/base']) {
@@ -147,7 +168,7 @@ describe('installed globally', () => {
 });
 
 test('the tarball holds the built program and its license, and no sources or tests', async () => {
-  const files = (await run(root, 'tar', '-tzf', tarball)).split('\n').map((path) => path.replace('package/', ''));
+  const files = await packedFiles();
   expect(files.filter((path) => !/^dist\/(.*\.(js|d\.ts)|assets\/.*\.gz)$/.test(path)).toSorted()).toEqual([
     'LICENSE',
     'README.md',
@@ -158,3 +179,35 @@ test('the tarball holds the built program and its license, and no sources or tes
     'src/testing/chaos/disk.c',
   ]);
 });
+
+/** The modules that no import names. */
+const loadedByPath = [
+  'dist/flotilla.js',
+  'dist/bundle/embedded-worker.js',
+  'dist/bundle/embedded-node.js',
+  'dist/testing/sim/worker.js',
+];
+
+test('the tarball holds exactly the modules and declarations that the command and the exports reach', async () => {
+  const exported = Object.values(manifest.exports).flatMap((target) =>
+    typeof target === 'string' ? [] : [target.default, target.types],
+  );
+  const reached = new Set([manifest.bin.flotilla, ...exported, ...loadedByPath].map((path) => posix.normalize(path)));
+  // The build searches the text for file names. TypeScript's scanner is an independent check of that.
+  for (const file of reached) {
+    for (const { fileName } of ts.preProcessFile(readFileSync(join(clone, file), 'utf8')).importedFiles) {
+      if (!fileName.startsWith('.')) continue;
+      const path = posix.join(posix.dirname(file), fileName);
+      reached.add(file.endsWith('.d.ts') ? path.replace(/\.[jt]s$/, '.d.ts') : path);
+    }
+  }
+  const packed = new Set((await packedFiles()).filter((path) => /\.(js|d\.ts)$/.test(path)));
+  expect({
+    missing: [...reached].filter((path) => !packed.has(path)),
+    unreached: [...packed].filter((path) => !reached.has(path)),
+  }).toEqual({ missing: [], unreached: [] });
+});
+
+async function packedFiles(): Promise<string[]> {
+  return (await run(root, 'tar', '-tzf', tarball)).split('\n').map((path) => path.replace('package/', ''));
+}

@@ -21,7 +21,7 @@ test('every step of the tutorial works as typed', { timeout: installTimeoutMs + 
   const home = mkdtempSync(join(tmpdir(), 'flotilla-tutorial-'));
   onTestFinished(() => rmSync(home, { recursive: true, force: true }));
   // Without the sources, packing cannot rebuild anything.
-  for (const path of ['package.json', 'config/build/prepare.js', 'src/command.js', 'src/flotilla.js', 'dist']) {
+  for (const path of ['package.json', 'config/build', 'src/command.js', 'src/flotilla.js', 'dist']) {
     cpSync(join(root, path), join(home, 'checkout', path), { recursive: true });
   }
   symlinkSync(join(root, 'node_modules'), join(home, 'checkout/node_modules'));

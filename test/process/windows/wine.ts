@@ -68,7 +68,7 @@ function requirePreloader(): void {
 function install(project: string): void {
   cpSync(new URL('programs', import.meta.url), project, { recursive: true });
   const installed = join(project, 'node_modules/flotilla');
-  for (const path of ['package.json', 'dist', 'src/command.js', 'src/flotilla.js', 'config/build/prepare.js']) {
+  for (const path of ['package.json', 'dist', 'src/command.js', 'src/flotilla.js', 'config/build']) {
     cpSync(join(root, path), join(installed, path), { recursive: true });
   }
   for (const name of Object.keys(manifest.dependencies).filter((one) => one !== '@node-rs/crc32')) {
