@@ -220,9 +220,9 @@ function commandNames(command: Command): string[] {
 /** `name` is an exported name, or `Class.method`. */
 function declares(source: string, name: string): boolean {
   const [owner, method] = name.split('.');
-  const exported = `^export (async )?(class|function|const|interface) ${owner}\\b`;
+  const exported = `^export (async )?(class|function\\*?|const|interface) ${owner}\\b`;
   // The class ends at the first closing brace in the first column.
-  return new RegExp(method === undefined ? exported : `${exported}.*\n(( .*)?\n)*?  (async )?${method}\\(`, 'm').test(
+  return new RegExp(method === undefined ? exported : `${exported}.*\n(( .*)?\n)*?  (async )?${method}[(<]`, 'm').test(
     source,
   );
 }
