@@ -10,10 +10,9 @@ export const watch = section(description, {
     description: 'Open watches. Further ones get 429. Capped at 3/8 of the open file limit minus 48.',
   }),
   sharedQuestionMs: milliseconds({
-    // Watches that start while one such request is in flight share the next.
     default: 100,
     range: [0, minuteMs],
-    description: "Longest wait of a new watch to share a request for a leader's position.",
+    description: 'Has no effect. A new watch asks the leaders for their positions at once.',
   }),
   bookmarkMs: milliseconds({
     // The defaults give a bookmark at least every five seconds.

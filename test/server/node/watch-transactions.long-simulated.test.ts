@@ -104,7 +104,6 @@ describe('while a transaction is stuck', () => {
     const { nodes, leader, remote, tag, locked, stick } = await start(lockedKeys);
     await stick();
     for (const at of [leader, remote]) {
-      // They start together, so they share a request for the position.
       const targets = [
         { type: 'prefix', bytes: Buffer.from(tag) },
         { type: 'key', bytes: Buffer.from(locked) },

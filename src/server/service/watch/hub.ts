@@ -22,7 +22,6 @@ import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, type AskPoint } from './positions.ts';
 import { ReadBudget } from './read-budget.ts';
-import { SharedPoints } from './shared-points.ts';
 import { canResumeIn, currentPartitions, soleHashOf, startingPoints } from './watched-partitions.ts';
 import { Watcher, type WatchSink } from './watcher.ts';
 
@@ -75,8 +74,6 @@ const listingBytesMax = 32 * 1024 * 1024;
 
 export class WatchHub {
   readonly #options: WatchHubOptions;
-  /** Provides the starting positions of watches. */
-  readonly #points: SharedPoints;
   readonly #buffers: WatchBuffers;
   readonly #catchUp: CatchUpReads;
   readonly #listingSlots: ReadBudget;
@@ -96,11 +93,10 @@ export class WatchHub {
 
   constructor(options: WatchHubOptions) {
     this.#options = options;
-    const { point: ask, source, clock, limits, pacing } = options;
+    const { source, clock, limits, pacing } = options;
     this.#buffers = new WatchBuffers(clock, limits);
     this.#catchUp = new CatchUpReads(source, clock, pacing);
     this.#listingSlots = new ReadBudget(clock, listingBytesMax, pacing?.isDistant);
-    this.#points = new SharedPoints({ ask, clock, waitMs: limits.sharedQuestionMs });
   }
 
   get watchers(): number {
@@ -217,18 +213,19 @@ export class WatchHub {
   }
 
   async #startingPoint(partition: PartitionId, keys: KeyBounds, deadlineAt: number): Promise<KvOutcome> {
-    const outcome = await this.#points.ask(partition, deadlineAt);
-    return mayLackWrites(outcome, keys) ? this.#points.ask(partition, deadlineAt, keys) : outcome;
+    const { point } = this.#options;
+    const outcome = await point(partition, deadlineAt);
+    return mayLackWrites(outcome, keys) ? point(partition, deadlineAt, keys) : outcome;
   }
 
   async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
-    const { map, clock, limits } = this.#options;
+    const { map, clock, limits, point } = this.#options;
     this.#listing.add(watcher);
     await new Listing(watcher, {
       ...{ read, clock, limits, catchUp: this.#catchUp, buffers: this.#buffers },
       // A lock's queue is consumed at once, and must not wait for the listings of slow clients.
       slots: watcher.fromLeader ? undefined : this.#listingSlots,
-      point: (partition, deadlineAt) => this.#points.ask(partition, deadlineAt),
+      point,
       partitionOf: (key) => map.partitionOf(keyHash(key)).id,
     }).run();
     this.#listing.delete(watcher);

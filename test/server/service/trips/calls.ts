@@ -6,6 +6,8 @@ import { unconditional } from '../../../../src/core/kv/types.ts';
 import type { KvService, MarkOptions } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import type { Page } from '../../../../src/server/service/scan/delivery.ts';
+import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
+import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { outcomeOf, prefixQuery } from '../../../../src/testing/sim/workload/client.ts';
 import { clientContext } from '../../../../src/testing/sim/workload/context.ts';
 
@@ -58,3 +60,17 @@ export function scanPage(kv: KvService, prefix: string, limit: number, options: 
   const request = { query: prefixQuery(Buffer.from(prefix)), limit, ...options };
   return expectType('page', kv.scanPage(request, context, new RequestMemory(kv.memory)));
 }
+
+export function watch(kv: KvService, type: WatchTarget['type'], key: string): Promise<unknown> {
+  const target = { type, bytes: Buffer.from(key) };
+  return expectType('watching', kv.watch({ target, from: undefined, begin: () => idleSink }, context));
+}
+
+export const idleSink: WatchSink = {
+  event: () => undefined,
+  bookmark: () => undefined,
+  synced: () => undefined,
+  end: () => undefined,
+  queuedBytes: () => 0,
+  drained: () => Promise.resolve(),
+};

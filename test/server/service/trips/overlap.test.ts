@@ -1,7 +1,7 @@
 /** A call that arrives while others are in flight must not wait for their round trips. */
 import { expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.ts';
-import { batch, commit, context, expectType, getOf, put, putOf, scanPage } from './calls.ts';
+import { batch, commit, context, expectType, getOf, put, putOf, scanPage, watch } from './calls.ts';
 import { startTripCounter, type Scenario, type Scene } from './harness.ts';
 
 const tripsOf = await startTripCounter();
@@ -20,6 +20,9 @@ const scenarios: Record<string, Scenario> = {
   },
   listings({ kv, name }) {
     return () => scanPage(kv, name, 10);
+  },
+  'starts of watches'({ kv, name }) {
+    return () => watch(kv, 'prefix', name);
   },
   'atomic reads'({ kv, home, away }) {
     return () => commit(kv, [getOf(home), getOf(away)]);

@@ -4,7 +4,7 @@ import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { prefixQuery } from '../../../../src/testing/sim/workload/client.ts';
-import { context, expectType, fill, scanPage } from './calls.ts';
+import { context, expectType, fill, idleSink, scanPage, watch } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 
 const tripsOf = await startTripCounter();
@@ -25,20 +25,6 @@ function listAndWatch(kv: KvService, prefix: string): Promise<number> {
     );
   });
 }
-
-function watch(kv: KvService, type: WatchTarget['type'], key: string): Promise<unknown> {
-  const target = { type, bytes: Buffer.from(key) };
-  return expectType('watching', kv.watch({ target, from: undefined, begin: () => idleSink }, context));
-}
-
-const idleSink: WatchSink = {
-  event: () => undefined,
-  bookmark: () => undefined,
-  synced: () => undefined,
-  end: () => undefined,
-  queuedBytes: () => 0,
-  drained: () => Promise.resolve(),
-};
 
 describe('round trips of scans and watches', () => {
   it('a page of 10 keys', async () => {
