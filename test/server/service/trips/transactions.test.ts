@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import { formatMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
-import { commit, fill, getOf, putOf, scanPage } from './calls.ts';
+import { commit, fill, getOf, keysUnder, putOf, scanPage } from './calls.ts';
 import { startTripCounter } from './harness.ts';
 
 const tripsOf = await startTripCounter();
@@ -29,6 +29,14 @@ describe('round trips of transactions', () => {
           commit(kv, [putOf(home), putOf(away)]),
     );
     expect(trips).toEqual({ one: [1, 2], twelve: [3, 6] });
+  });
+
+  it('writes in many partitions and a range', async () => {
+    const trips = await tripsOf(async ({ kv, name, home }) => {
+      const mark = await markOfTenKeys(kv, home);
+      return () => commit(kv, keysUnder(name, 50).map(putOf), [mark]);
+    });
+    expect(trips).toEqual({ one: [1, 2], twelve: [7, 5] });
   });
 
   it('reads with one tag', async () => {
