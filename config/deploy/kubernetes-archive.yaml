@@ -30,7 +30,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: archive
-          image: flotilla:0.7.0
+          image: flotilla:0.8.0
           args:
             - backup
             - "s3://backups/flotilla"

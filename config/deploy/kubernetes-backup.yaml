@@ -40,7 +40,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: flotilla:0.7.0
+              image: flotilla:0.8.0
               workingDir: /backups
               command: [sh, -ec]
               # The second command also deletes the partial files of killed runs.

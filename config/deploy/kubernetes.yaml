@@ -94,7 +94,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
-          image: flotilla:0.7.0
+          image: flotilla:0.8.0
           # Kills a node that hangs 30 s after SIGTERM. Kubernetes would wait for the rest of the long grace period.
           command: [timeout, --foreground, --kill-after=30, '0', flotilla]
           args:
