@@ -51,7 +51,8 @@ type Level2 = Recording & {
   cursor: string;
 };
 type Level3 = Level2 & {
-  tokens: Record<'backup' | 'replaced' | 'overlapping' | 'rotated', string>;
+  /** `slowed` has a limit of its own, which is possible from version 0.7. */
+  tokens: Record<'backup' | 'replaced' | 'overlapping' | 'rotated', string> & { slowed?: string };
   revokedCertificates: object[];
   embedded: { key: string; etag: string }[];
 };
@@ -73,6 +74,10 @@ async function expectLevel3Credentials(store: Store, { tokens }: Level3) {
   const rotated = await store.auth.getToken(tokens.rotated);
   expect(rotated).toMatchObject({ id: idOfSecret(tokens.replaced), roles: ['limited'] });
   expect(rotated!.overlapEndsAt!.getTime() - rotated!.rotatedAt!.getTime()).toBe(3000 * 86_400_000);
+  if (tokens.slowed !== undefined) {
+    const limit = `limit-${idOfSecret(tokens.slowed)}`;
+    expect(await store.auth.getToken(tokens.slowed)).toMatchObject({ roles: ['limited', limit], rate: 200 });
+  }
 
   // Only a backup shows the revocation list.
   const file = gunzipSync(await buffer(store.backup({ credentials: true }))).toString();
@@ -244,8 +249,13 @@ describe.each(releasesFrom('1d702b92'))('the shared directory of %s, whose host 
   });
 });
 
+function tokenNamesOf(commit: string): string[] {
+  if (commit === 'ead60f5') return ['admin', 'app'];
+  return ['admin', 'app', 'backup', 'rotated', ...(releasesFrom('b23f8b3b').includes(commit) ? ['slowed'] : [])];
+}
+
 const files = releasesFrom('ead60f5').flatMap((commit): [string, string, string, string[]][] => [
-  ['restore', 'backup.ndjson.gz', commit, ['admin', 'app', ...(commit === 'ead60f5' ? [] : ['backup', 'rotated'])]],
+  ['restore', 'backup.ndjson.gz', commit, tokenNamesOf(commit)],
   ['import', 'export.ndjson', commit, []],
 ]);
 

@@ -1,4 +1,6 @@
-/** Delegated calls beside a release whose leaders do not accept them. */
+/** Delegated calls beside the earlier releases. The leaders of 2c9f3268 do not accept them. */
+import { describe } from 'vitest';
+import { releasesBetweenFrom } from './support/builds.js';
 import { testDelegationBeside } from './support/mixed-delegation.ts';
 
-testDelegationBeside('2c9f3268');
+describe.each(releasesBetweenFrom('2c9f3268'))('%s', (commit) => testDelegationBeside(commit));

@@ -1,4 +1,6 @@
-/** Watches beside a release that polls without ranges. */
+/** Watches beside the earlier releases. 2c9f3268 polls without ranges. */
+import { describe } from 'vitest';
+import { releasesBetweenFrom } from './support/builds.js';
 import { testWatchesBeside } from './support/mixed-watches.ts';
 
-testWatchesBeside('2c9f3268');
+describe.each(releasesBetweenFrom('2c9f3268'))('%s', (commit) => testWatchesBeside(commit));

@@ -21,7 +21,7 @@ const run = promisify(execFile);
 export const workingTree = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** The released commits, oldest first. */
-export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92', '11f499e6', '2c9f3268', 'bb443d0b'];
+export const releases = ['d795091', 'ead60f5', '996b77d4', '1d702b92', '11f499e6', '2c9f3268', 'bb443d0b', 'b23f8b3b'];
 export const newestRelease = releases[releases.length - 1];
 
 /** A release and all later ones. */

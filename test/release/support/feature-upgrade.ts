@@ -75,6 +75,7 @@ const startingPoints: Record<string, { releasedVersion: string; level: number; p
   '11f499e6': { releasedVersion: '0.4.0', level: 5 },
   '2c9f3268': { releasedVersion: '0.5.0', level: 6 },
   bb443d0b: { releasedVersion: '0.6.0', level: 6 },
+  b23f8b3b: { releasedVersion: '0.7.0', level: 6 },
 };
 
 /** Declares the tests of one release. */

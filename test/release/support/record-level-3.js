@@ -31,14 +31,19 @@ export async function revokeCertificates(store) {
   return (await store.cluster.certificates()).revoked;
 }
 
-/** A token of the `backup` role, and one with a rate that has three secrets: replaced, overlapping and newest. */
+/**
+ * A token of the `backup` role, one with a rate that has three secrets (replaced, overlapping and newest), and one with
+ * a limit of its own.
+ */
 export async function createTokens(store) {
   await store.auth.putRole('limited', { read: ['app/'], rate: 500 });
   const backup = (await store.auth.createToken({ name: 'backup', roles: ['backup'] })).token;
   const replaced = (await store.auth.createToken({ name: 'rotated', roles: ['limited'] })).token;
   const overlapping = (await store.auth.rotateToken(replaced, { overlap: 0 })).token;
   const rotated = (await store.auth.rotateToken(overlapping, { overlap: '3000d' })).token;
-  return { backup, replaced, overlapping, rotated };
+  const slowed = await store.auth.createToken({ name: 'slowed', roles: ['limited'] });
+  await store.auth.limitToken(slowed.id, 200);
+  return { backup, replaced, overlapping, rotated, slowed: slowed.token };
 }
 
 /** Writes `embedded.tar.gz`. The store splits, and is opened twice, so that its data lies in tables and in the logs. */
