@@ -1,5 +1,6 @@
 /** Stories for the seeded bugs in prefix deletes. */
 import { deleteAtNewLeader, deletePastDeposedLeader, deleteWithDelayedStep } from '../server/node/deposed-world.ts';
+import { deleteWithDelayedPage, deleteWithHeldPage, holds } from '../server/node/held-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
@@ -30,5 +31,19 @@ export const stories: readonly Story[] = [
     run: deleteWithDelayedStep,
     without: ['incomplete', 'deleted', 'new'],
     planted: ['incomplete', 'deleted', ''],
+  },
+  {
+    bug: 'page-outlives-term',
+    title: 'a page waits in the write queue while its leader is deposed and elected again',
+    run: async () => (await deleteWithHeldPage(holds['the write queue'])).keys,
+    without: 20,
+    planted: 0,
+  },
+  {
+    bug: 'page-deletes-any-version',
+    title: 'a forwarded page arrives after the retry of its prefix delete and new puts',
+    run: async () => (await deleteWithDelayedPage()).keys,
+    without: 20,
+    planted: 0,
   },
 ];

@@ -115,6 +115,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     raft,
     leadership,
     hosts,
+    clock,
     logClock,
     idempotency,
     quotas,
@@ -132,7 +133,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     farthestMs: () => options.farthestMs?.() ?? 0,
     onWait: options.onLockWait,
-    propose: (body, deadlineAt, answer, guard) => proposals.admit(body, deadlineAt, answer, guard),
+    propose: (body, conditions, answer) => proposals.admit(body, conditions, answer),
   });
   const { onTransactionOverdue } = options;
   const { limitFactor } = limits;
@@ -155,7 +156,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     isCold: (read) => storage.prefetcher.isCold(partition, read),
   });
   const propose = (body: Buffer, answer: (outcome: ReplicaOutcome) => void): void =>
-    proposals.admit(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
+    proposals.admitOwn(body, clock.monotonicMs() + limits.sweepTimeoutMs, answer);
   const leases = new LeaseTimers({
     partition,
     state: reader,
@@ -238,7 +239,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     range,
     changes,
     locks,
-    propose: (body, deadlineAt, answer) => proposals.admit(body, deadlineAt, answer),
+    propose: (body, deadlineAt, answer) => proposals.admitOwn(body, deadlineAt, answer),
     onFailure,
   });
   const reads = new LinearizableReads({

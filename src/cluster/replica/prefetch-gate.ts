@@ -2,8 +2,8 @@
  * Holds a request until storage has prefetched its keys, so that serving it does not block the event loop on the disk.
  * Nothing is held while gets are fast.
  *
- * Safety: the gate comes before admission and passes on only the request. Leadership, locks and expiry are all checked
- * afterwards, so a held request is like one that the network delayed. Writes that name keys leave in order of arrival.
+ * Safety: the gate comes before admission, and passes on a write with its conditions. Leadership, locks and expiry are all
+ * checked afterwards. Writes that name keys leave in order of arrival.
  */
 import { asBuffer } from '../../base/bytes.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -15,6 +15,7 @@ import { EntryKind, type Entry } from '../../core/raft/types.ts';
 import type { ReplicaOutcome } from './options.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
+import type { WriteConditions } from './write/conditions.ts';
 import { slotsFor } from './write/key-queues.ts';
 import type { KeyLockQueue, WriteOptions } from './write/lock-queue.ts';
 
@@ -85,19 +86,20 @@ export class PrefetchGate {
    * only admission knows whether an earlier attempt was applied. Commands without keys, such as lease renewals and the
    * steps that unlock a transaction's keys, are not held.
    */
-  write(body: Buffer, deadlineAt: number, answer: Held['answer'], options?: WriteOptions): void {
+  write(body: Buffer, conditions: WriteConditions, answer: Held['answer'], options?: WriteOptions): void {
     const { partition, prefetcher, clock, leads, locks } = this.#options;
     const mayHold = (prefetcher.isActive || this.#writes.length > 0) && leads();
     const keys = mayHold ? readsOfCommand(body) : noReads;
-    if (keys.length === 0) return locks.write(body, deadlineAt, answer, options);
+    if (keys.length === 0) return locks.write(body, conditions, answer, options);
     const isReady =
       prefetcher.prefetch(partition, keys, () => {
         held.isReady = true;
         this.#releaseWrites();
       }) !== 'started';
-    if (isReady && this.#writes.length === 0) return locks.write(body, deadlineAt, answer, options);
+    if (isReady && this.#writes.length === 0) return locks.write(body, conditions, answer, options);
+    const { deadlineAt } = conditions;
     const cancelTimer = clock.after(this.#halfTimeMs(deadlineAt), () => this.#releaseWrites(held));
-    const admit = (): void => locks.write(body, deadlineAt, answer, options);
+    const admit = (): void => locks.write(body, conditions, answer, options);
     const held: HeldWrite = { deadlineAt, answer, admit, cancelTimer, slots: slotsFor(body), isReady };
     this.#writes.push(held);
     this.#writeSlots += held.slots;

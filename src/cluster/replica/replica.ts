@@ -30,6 +30,7 @@ import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
+import type { WriteConditions } from './write/conditions.ts';
 import type { WriteOptions } from './write/lock-queue.ts';
 import type { SplitAccess } from './write/split-access.ts';
 import type { TransactionIds } from './write/transaction-ids.ts';
@@ -85,8 +86,13 @@ export class Replica implements Driven {
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
 
   /** Proposes an encoded command. The log takes ownership of `body`. */
-  propose(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, options?: WriteOptions): void {
-    this.#parts.gate.write(body, deadlineAt, answer, options);
+  propose(
+    body: Buffer,
+    conditions: WriteConditions,
+    answer: (outcome: ReplicaOutcome) => void,
+    options?: WriteOptions,
+  ): void {
+    this.#parts.gate.write(body, conditions, answer, options);
   }
 
   /** A linearizable read. */
@@ -236,6 +242,10 @@ export class Replica implements Driven {
 
   get leads(): boolean {
     return this.#parts.leadership.leads;
+  }
+
+  get term(): number {
+    return this.#parts.leadership.term;
   }
 
   get isStopped(): boolean {

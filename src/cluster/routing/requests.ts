@@ -30,9 +30,16 @@ export type KvRequest =
   /** Reads lease records. The outcome is `done`. */
   | ({ readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery } & WholeRange & Tentative)
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
-  | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait)
+  | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait & InTerm)
   /** A command that need not name a key. Nodes below feature level 2 reject it. */
-  | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait & Conditional);
+  | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait &
+      InTerm &
+      Conditional);
+
+interface InTerm {
+  /** Only this node may append the write, as the leader of this term. See `WriteConditions`. */
+  readonly term?: number;
+}
 
 interface Conditional {
   /** The leader appends the write only if these ranges hold. Otherwise the outcome is a `conflict` with `ranges`. */
@@ -65,8 +72,6 @@ export interface RequestOptions {
   readonly isFromPeer?: true;
   /** The term stamp with which that peer forwarded a read. */
   readonly stamp?: PeerStamp | undefined;
-  /** Only the leader of this term may serve the request. It does not travel, so use it with `redirect`. */
-  readonly term?: number | undefined;
 }
 
 /** The replica that served a request. */

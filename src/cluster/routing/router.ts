@@ -116,7 +116,7 @@ export class Router {
     };
     const { nodeId, clock, replicas } = this.#ports;
     const hint = bestHint(this.#ports, state);
-    if (hint?.nodeId !== nodeId || isOtherTerm(options, hint) || clock.monotonicMs() >= options.deadlineAt) {
+    if (hint?.nodeId !== nodeId || clock.monotonicMs() >= options.deadlineAt) {
       this.#route(state, 'again').then(settle, onError);
       return;
     }
@@ -192,7 +192,8 @@ export class Router {
   #attempt(state: RoutingState): Promise<KvOutcome | Next> | KvOutcome | Next {
     const { nodeId, limits } = this.#ports;
     const hint = bestHint(this.#ports, state);
-    if (isOtherTerm(state.options, hint)) return giveUp(state);
+    // Safety: the term of a write does not travel to a peer.
+    if (hasOutlivedTerm(state.request, nodeId, hint)) return giveUp(state);
     if (hint?.nodeId === nodeId) return this.#executeLocally(state, hint);
     const { route, hops } = state.options;
     if (route === 'forward' && hops < limits.hopsMax) return this.#forward(state, hint);
@@ -400,8 +401,8 @@ function partitionFor(map: PartitionMap, request: KvRequest, options: RequestOpt
   return options.isFromPeer === true && owner.parent !== undefined ? map.partition(rootOf(map, owner.id)) : owner;
 }
 
-function isOtherTerm({ term }: RequestOptions, hint: LeaderHint | undefined): boolean {
-  return term !== undefined && term !== hint?.term;
+function hasOutlivedTerm(request: LeaderRequest, self: NodeId, hint: LeaderHint | undefined): boolean {
+  return 'term' in request && (hint?.nodeId !== self || hint.term !== request.term);
 }
 
 function followsKey(request: KvRequest, options: RequestOptions): boolean {

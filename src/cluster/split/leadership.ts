@@ -51,14 +51,14 @@ export class Leaderships {
     const { replicas, storage, onFailure } = this.#ports;
     const replica = replicas.replica(partition);
     if (this.#isStopped || replica?.leads !== true) return undefined;
-    const term = replica.leader()?.term;
+    const { term } = replica;
     const isOver = (): boolean =>
-      this.#isStopped || replicas.replica(partition) !== replica || !replica.leads || replica.leader()?.term !== term;
+      this.#isStopped || replicas.replica(partition) !== replica || !replica.leads || replica.term !== term;
     const check = (): void => {
       if (isOver()) throw new LeadershipEnded();
     };
     const propose: Leadership['propose'] = async (body, deadlineAt) => {
-      const outcome = await replicas.execute(partition, { type: 'write', partition, body }, deadlineAt);
+      const outcome = await replicas.execute(partition, { type: 'write', partition, body, term }, deadlineAt);
       if (outcome.type === 'done' && outcome.result.type === 'split') return outcome.result;
       check();
       return { type: 'failed', detail: 'detail' in outcome ? outcome.detail : `partition ${partition} took no write` };

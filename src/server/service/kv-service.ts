@@ -222,7 +222,7 @@ export class KvService {
       checkKey(request.prefix, this.#ports.limits.keyBytesMax) ??
       recheck() ??
       this.charge(context) ??
-      deletePrefix(this.#ports, request, context, recheck)
+      deletePrefix({ ports: this.#ports, coordinator: this.transactions.coordinator }, request, context, recheck)
     );
   }
 

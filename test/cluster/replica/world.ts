@@ -240,7 +240,10 @@ export class World {
     { dedup, timeoutMs = 1000 }: { readonly dedup?: Dedup; readonly timeoutMs?: number } = {},
   ): Asked {
     const body = encodeCommand(command, dedup);
-    return this.#ask((answer) => this.node(name).propose(body, this.now + timeoutMs, answer));
+    const replica = this.node(name);
+    return this.#ask((answer) =>
+      replica.propose(body, { term: replica.term, deadlineAt: this.now + timeoutMs }, answer),
+    );
   }
 
   get(name: string, key: string, timeoutMs = 1000): Asked {

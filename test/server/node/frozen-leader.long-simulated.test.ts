@@ -80,7 +80,7 @@ test('a write for a term that has ended is not applied, although the same node l
   await nodes.lead('n1');
   const kv = serviceWith(nodes, 'n1', {
     execute: (request, options) =>
-      backend().execute(request, request.type === 'write' ? { ...options, term } : options),
+      backend().execute(request.type === 'write' ? { ...request, term } : request, options),
   });
   expect((await nodes.done(deletePrefix(nodes, 'n1', kv))).outcome).toMatchObject({ type: 'incomplete' });
   expect(await list(nodes, 'n1', 'p/')).toContain('old');

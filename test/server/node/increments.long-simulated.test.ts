@@ -57,7 +57,9 @@ describe('an increment', () => {
     const { nodes } = world;
     const parent = nodes.replica(nodes.leaders()[0]!);
     const before = parent.machineState().appliedIndex;
-    await nodes.done(new Promise((resolve) => parent.propose(body, nodes.now() + 5000, resolve)));
+    await nodes.done(
+      new Promise((resolve) => parent.propose(body, { term: parent.term, deadlineAt: nodes.now() + 5000 }, resolve)),
+    );
     expect(parent.machineState().appliedIndex).toBe(before + 1);
     expect(await incrementSince(nodes, base)).toBe('');
   });

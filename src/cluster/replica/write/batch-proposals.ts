@@ -7,17 +7,16 @@
  */
 import { batchCommands, batchableKey } from '../../../core/kv/write-batching.ts';
 import type { ReplicaOutcome } from '../options.ts';
-import type { Guard } from './range-guards.ts';
+import type { WriteConditions } from './conditions.ts';
 
 export interface Proposed {
   readonly body: Buffer;
-  /** Monotonic ms. */
+  /** Monotonic ms. The wait for its commit ends then. */
   readonly deadlineAt: number;
   readonly answer: (outcome: ReplicaOutcome) => void;
   /** The number of requests that wait for its outcome. */
   readonly requests: number;
-  /** A write with a guard has an entry of its own. */
-  readonly guard?: Guard | undefined;
+  readonly conditions: WriteConditions;
 }
 
 export interface ProposalBatchLimits {
@@ -47,9 +46,11 @@ export function batchProposals(
     bytes = 0;
   };
   for (const proposal of proposals) {
-    const { body, deadlineAt, guard } = proposal;
+    const { body, conditions } = proposal;
+    const { term, deadlineAt, guard } = conditions;
     const key = guard !== undefined || body.length > joinedBytesMax / batchSharesMin ? undefined : batchableKey(body);
-    const isApart = Math.abs(deadlineAt - (group[0]?.deadlineAt ?? deadlineAt)) > tickMs;
+    const shared = group[0]?.conditions ?? conditions;
+    const isApart = term !== shared.term || Math.abs(deadlineAt - shared.deadlineAt) > tickMs;
     if (key === undefined || isApart || keys.has(key) || bytes + body.length > joinedBytesMax) close();
     if (key === undefined) {
       entries.push(proposal);
@@ -63,11 +64,13 @@ export function batchProposals(
   return entries;
 }
 
+/** The first write's conditions stand for all: they have its term, and its deadline within a tick. */
 function toBatch(group: readonly Proposed[]): Proposed {
   return {
     body: batchCommands(group.map(({ body }) => body)),
     deadlineAt: Math.max(...group.map(({ deadlineAt }) => deadlineAt)),
     requests: group.length,
+    conditions: (group[0] as Proposed).conditions,
     answer: (outcome) => {
       const results = outcome.type === 'result' && outcome.result.type === 'batch' ? outcome.result.results : undefined;
       for (const [position, { answer }] of group.entries()) {

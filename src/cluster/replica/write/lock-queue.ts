@@ -17,8 +17,8 @@ import type { KeyRange, StateReader, StateWrite } from '../../../core/kv/types.t
 import type { Clock } from '../../../base/clock.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import type { Waiting } from '../pending.ts';
+import type { WriteConditions } from './conditions.ts';
 import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
-import type { Guard } from './range-guards.ts';
 
 export interface KeyLockQueueOptions {
   readonly state: Pick<StateReader, 'transactions'>;
@@ -29,7 +29,7 @@ export interface KeyLockQueueOptions {
   readonly limits: Pick<ReplicaLimits, 'tickMs' | 'limitFactor'>;
   readonly farthestMs: () => number;
   readonly onWait: () => void;
-  readonly propose: (body: Buffer, deadlineAt: number, answer: Request['answer'], guard?: Guard) => void;
+  readonly propose: (body: Buffer, conditions: WriteConditions, answer: Request['answer']) => void;
 }
 
 /** The node's count of writes that wait for its disk. A write is not counted while it waits for a lock. */
@@ -42,7 +42,6 @@ export interface WriteOptions {
   readonly load?: DiskLoad | undefined;
   /** See `Waiting`. */
   readonly failOnStall?: boolean | undefined;
-  readonly guard?: Guard | undefined;
 }
 
 type Request = Waiting<ReplicaOutcome>;
@@ -72,6 +71,10 @@ interface Waiter extends Request, WriteOptions, QueueMember {
   lock?: Lock | undefined;
   /** A prepare that was proposed keeps its claim until it is applied. */
   inFlight?: boolean;
+}
+
+interface ArrivedWrite extends Pick<Waiter, 'arrival' | 'answer'> {
+  readonly conditions: WriteConditions;
 }
 
 interface WaitLimits {
@@ -124,20 +127,20 @@ export class KeyLockQueue {
   }
 
   /** Proposes a write, and proposes it again for as long as it finds its keys locked. */
-  write(body: Buffer, deadlineAt: number, answer: Request['answer'], options?: WriteOptions): void {
+  write(body: Buffer, conditions: WriteConditions, answer: Request['answer'], options?: WriteOptions): void {
     const { state, leads, propose } = this.#options;
     const arrival = (this.#arrivals += 1);
     // A write of a locked key stays out of the log, where it would also fail the writes that share its entry.
     if ((this.#entries.length > 0 || (leads() && state.transactions().hasLocks)) && !settlesTransaction(body)) {
-      const waiter = this.#writer(body, { arrival, deadlineAt, answer }, options);
+      const waiter = this.#writer(body, { arrival, conditions, answer }, options);
       const name = this.#blockedOn(waiter);
       if (name !== undefined) return this.#enqueue(waiter, name);
     }
     const settle = (outcome: ReplicaOutcome): void => {
-      if (isLocked(outcome)) this.#wait(this.#writer(body, { arrival, deadlineAt, answer }, options));
+      if (isLocked(outcome)) this.#wait(this.#writer(body, { arrival, conditions, answer }, options));
       else answer(outcome);
     };
-    propose(body, deadlineAt, settle, options?.guard);
+    propose(body, conditions, settle);
   }
 
   /** This and the next two methods call `resume` when the state may be read, or else respond to `request`. */
@@ -184,7 +187,7 @@ export class KeyLockQueue {
     this.#wait({ deadlineAt, answer, failOnStall, arrival, slots: 1, isPrepare: false, ...parts });
   }
 
-  #writer(body: Buffer, request: Request & Pick<Waiter, 'arrival'>, options: WriteOptions | undefined): Waiter {
+  #writer(body: Buffer, { arrival, conditions, answer }: ArrivedWrite, options: WriteOptions | undefined): Waiter {
     const { clock, limits, propose } = this.#options;
     const { command, dedup } = decodeCommand(body);
     const prepare = command.type === 'two_phase' && command.step === 'prepare' ? command : undefined;
@@ -193,20 +196,22 @@ export class KeyLockQueue {
     const names = anyCommand.keys(command).map(lockName).sort();
     const resume = (): void => {
       // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
-      if (prepare === undefined) return propose(Buffer.from(body), request.deadlineAt, settle, options?.guard);
+      if (prepare === undefined) return propose(Buffer.from(body), conditions, settle);
       // The coordinator gives up at the deadline, so a longer timeout would only keep the keys locked.
-      const leftMs = Math.max(0, Math.ceil(request.deadlineAt - clock.monotonicMs()));
+      const leftMs = Math.max(0, Math.ceil(conditions.deadlineAt - clock.monotonicMs()));
       const timeoutMs = Math.min(prepare.timeoutMs, leftMs + limits.tickMs);
-      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), request.deadlineAt, settle, options?.guard);
+      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), conditions, settle);
     };
     const settle = (outcome: ReplicaOutcome): void => {
       if (waiter.inFlight === true) this.#remove(waiter);
       if (isLocked(outcome)) this.#wait(waiter, true);
-      else request.answer(outcome);
+      else answer(outcome);
       if (waiter.isPrepare) this.#advance();
     };
     const waiter: Waiter = {
-      ...request,
+      arrival,
+      deadlineAt: conditions.deadlineAt,
+      answer,
       load: options?.load,
       failOnStall: options?.failOnStall,
       names,

@@ -6,6 +6,7 @@
  * when another entry is committed at its index. In every other failure its outcome is `unknown`.
  */
 import { unreachable } from '../../../base/assert.ts';
+import type { Clock } from '../../../base/clock.ts';
 import { appended, emptyList } from '../../../base/lists.ts';
 import { decodeCommand, isSplitStep, settlesTransaction, stampCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
@@ -20,16 +21,17 @@ import type { MemberHosts } from '../member-hosts.ts';
 import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
 import { PendingProposals, type Waiting } from '../pending.ts';
 import { type ProposalBatchLimits, batchProposals, type Proposed } from './batch-proposals.ts';
+import { refusalAtAppend, type WriteConditions } from './conditions.ts';
 import type { IdempotentRequests, WriteRefusal } from './idempotent-requests.ts';
 import type { OwnerQuotas } from './owner-quotas.ts';
-import { rangesUncertain, type Guard } from './range-guards.ts';
 
 export interface ProposalsOptions {
   /** The range epoch: see `PartitionDescriptor.epoch`. */
   readonly epoch: number;
-  readonly raft: Pick<Raft, 'propose' | 'incarnation' | 'configuration'>;
+  readonly raft: Pick<Raft, 'propose' | 'term' | 'incarnation' | 'configuration'>;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
   readonly hosts: Pick<MemberHosts, 'hostOf'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly idempotency: IdempotentRequests;
   readonly quotas: Pick<OwnerQuotas, 'admit'>;
@@ -69,38 +71,46 @@ export class Proposals {
   }
 
   /** Queues the write or rejects it. See `Replica.propose`. */
-  admit(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, guard?: Guard): void {
+  admit(body: Buffer, conditions: WriteConditions, answer: (outcome: ReplicaOutcome) => void): void {
     const { leadership, idempotency, quotas, wake } = this.#options;
     if (!leadership.leads) return answer(notLeader);
     const refusal = this.#refusal(body);
     if (refusal !== undefined) return answer(this.#refuse(body, refusal));
     const settle = quotas.admit(body, answer);
     if (typeof settle === 'string') return answer(this.#refuse(body, { type: 'overloaded', detail: settle }));
-    const waiting = idempotency.admit(body, { deadlineAt, answer: settle });
+    const waiting = idempotency.admit(body, { deadlineAt: conditions.deadlineAt, answer: settle });
     if ('refused' in waiting) return settle(this.#refuse(body, { type: 'overloaded', detail: waiting.refused }));
-    const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1, guard };
+    const proposed = { body, deadlineAt: waiting.deadlineAt, answer: waiting.answer, requests: 1, conditions };
     this.#queued = appended(this.#queued, proposed);
     wake();
   }
 
-  /** Like `admit`, but ahead of the queued writes. */
+  /** Like `admit`, for a write of the replica itself, in its current term. */
+  admitOwn(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
+    this.admit(body, { term: this.#options.leadership.term, deadlineAt }, answer);
+  }
+
+  /** Like `admitOwn`, but ahead of the queued writes. */
   admitFirst(body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
-    this.admit(body, deadlineAt, answer);
+    this.admitOwn(body, deadlineAt, answer);
     if (this.#queued.at(-1)?.body === body) this.#queued.unshift(this.#queued.pop() as Proposed);
   }
 
   /** Appends the queued writes to the Raft log. Small writes share an entry. */
   proposeQueued(): void {
     if (this.#queued.length === 0 || this.isHeld) return;
-    const { raft, logClock, epoch, limits } = this.#options;
+    const { raft, clock, logClock, epoch, limits } = this.#options;
     const proposals = batchProposals(this.#takeQueued(), limits);
     const limitFactor = limits.stampedFactor();
     // The recovery generation comes from the log. The partition map may be stale, and a generation must never decrease.
     const stamp = { logTime: logClock.now(), rangeEpoch: epoch, incarnation: raft.incarnation, limitFactor };
-    for (const { body, deadlineAt, answer, requests, guard } of proposals) {
-      // Safety: the guard runs after the earlier writes of this turn were appended, so it sees them too.
-      if (guard?.(stamp.logTime) === false) {
-        answer(rangesUncertain);
+    // Deadlines are enforced once per tick. Until then the caller still waits, which a very short timeout depends on.
+    const state = { term: raft.term, expiredBefore: clock.monotonicMs() - limits.tickMs, logTime: stamp.logTime };
+    for (const { body, deadlineAt, answer, requests, conditions } of proposals) {
+      // Safety: a guard runs after the earlier writes of this turn were appended, so it sees them too.
+      const refusal = refusalAtAppend(conditions, state);
+      if (refusal !== undefined) {
+        answer(refusal);
         continue;
       }
       stampCommand(body, stamp);

@@ -18,6 +18,7 @@ import type { WaitingRead } from '../../../cluster/replica/pending.ts';
 import type { Observation } from '../../../cluster/replica/read/collections.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { Subscription } from '../../../cluster/replica/subscriptions.ts';
+import type { WriteConditions } from '../../../cluster/replica/write/conditions.ts';
 import type { WriteOptions } from '../../../cluster/replica/write/lock-queue.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { ReplicaStatus } from '../../../cluster/admin/status-types.ts';
@@ -38,7 +39,7 @@ import { PartitionCounters } from './partition-counters.ts';
 interface Write extends Omit<WriteOptions, 'load'> {
   readonly account: Account;
   readonly body: Buffer;
-  readonly deadlineAt: number;
+  readonly conditions: WriteConditions;
   readonly respond: (outcome: ReplicaOutcome) => void;
 }
 
@@ -202,11 +203,13 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
     this.#count(replica, request);
     if (request.type === 'write') {
-      const { body, failOnStall } = request;
-      const write = { body, deadlineAt, respond: settle, failOnStall, account };
+      const { body, failOnStall, term = replica.term } = request;
+      const write = { body, conditions: { term, deadlineAt }, respond: settle, failOnStall, account };
       if (!('ifUnchanged' in request)) return this.#write(replica, write);
       const waiting = { deadlineAt, answer: settle };
-      return replica.guards.admit(request.ifUnchanged, waiting, (guard) => this.#write(replica, { guard, ...write }));
+      return replica.guards.admit(request.ifUnchanged, waiting, (guard) =>
+        this.#write(replica, { ...write, conditions: { term, deadlineAt, guard } }),
+      );
     }
     replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), undefined);
   }
@@ -314,14 +317,15 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   }
 
   #write(replica: Replica, write: Write): void {
-    const { body, deadlineAt, respond } = write;
+    const { body, conditions, respond } = write;
     // Client load must not block metadata writes, expire leases, keep keys locked or stall a split. A follower
     // redirects instead of reporting its load.
     const isUrgent = isLeaseRenewal(body) || settlesTransaction(body) || isSplitStep(body);
     if (replica.partition === metadataPartition || !replica.leads || isUrgent) {
       replica.split.follower?.charge(body);
-      return replica.propose(body, deadlineAt, respond, { guard: write.guard });
+      return replica.propose(body, conditions, respond);
     }
+    const { deadlineAt } = conditions;
     const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#pace(replica, write) });
     if (isHeld !== true) this.#pace(replica, write);
   }
@@ -329,28 +333,29 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
   /** Delays the write if a follower could not catch up otherwise. */
   #pace(replica: Replica, write: Write): void {
     const { catchUp } = replica;
-    const { body, deadlineAt } = write;
+    const { body } = write;
+    const { deadlineAt } = write.conditions;
     if (catchUp.isMetering && catchUp.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) })) return;
     this.#admit(replica, write);
   }
 
   #admit(replica: Replica, write: Write): void {
-    const { account, body, deadlineAt, respond } = write;
-    // A split or a catch-up may have held the write for a while.
+    const { account, body, conditions, respond } = write;
+    // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
     if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
     const start = (admitted: AdmittedWrite): void => this.#propose(replica, write, admitted);
     const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
-    this.#options.writes.add({ account, body, deadlineAt, start, refuse });
+    this.#options.writes.add({ account, body, deadlineAt: conditions.deadlineAt, start, refuse });
   }
 
-  #propose(replica: Replica, { body, deadlineAt, respond, failOnStall, guard }: Write, load: AdmittedWrite): void {
+  #propose(replica: Replica, { body, conditions, respond, failOnStall }: Write, load: AdmittedWrite): void {
     const settle = (outcome: ReplicaOutcome): void => {
       load.end(outcome.type === 'result');
       respond(outcome);
     };
     // The replica may have ended while the write waited.
     if (this.#replicas.get(replica.partition) !== replica) return settle({ type: 'not_leader' });
-    replica.propose(body, deadlineAt, settle, { load, failOnStall, guard });
+    replica.propose(body, conditions, settle, { load, failOnStall });
   }
 
   #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {

@@ -17,9 +17,11 @@ import { hasSplitSince, wholeRangeOf, type Layout } from '../layout.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { partitionsOf } from '../scan/mark.ts';
 import { advancedTo, formatStepCursor, parseStepCursor, stepsLeft, type Plan, type Step } from '../scan/step-cursor.ts';
+import type { Coordinator } from '../transactions/coordinator.ts';
 import { provesNoEffect } from './lost-page.ts';
 import { deletePageTask, type PageToDelete } from './page-messages.ts';
 import { deletePage, type DeletedPage, type OnDeleted, type StepFailure } from './page.ts';
+import { deleteRewritten } from './rewritten-keys.ts';
 
 export interface PrefixDeleteRequest {
   readonly prefix: Uint8Array;
@@ -45,7 +47,7 @@ const partitionsAtOnce = 32;
 const pauseAfterShare = 0.4;
 
 export async function deletePrefix(
-  ports: ServicePorts,
+  { ports, coordinator }: { readonly ports: ServicePorts; readonly coordinator: Coordinator },
   { prefix, cursor, mayBeAbandoned, onDeleted, keysAtOnce = keysAtOnceDefault }: PrefixDeleteRequest,
   context: RequestContext,
   recheck: Recheck,
@@ -71,6 +73,10 @@ export async function deletePrefix(
     doneThrough: new Map(),
     deletePage: (partition, page) =>
       sendPage({ ports, context, stepDeadline, onDeleted }, partition, { ...page, limit: keysAtOnce }),
+    deleteRewritten: (partition, keys) => {
+      const deadlineAt = stepDeadline(clock.monotonicMs());
+      return deleteRewritten(ports, coordinator, { partition, keys, onDeleted, deadlineAt, account: context.account });
+    },
     shouldStop: () => {
       // The caller may have lost access, and a delete of many keys takes long.
       refused ??= recheck();
@@ -156,6 +162,7 @@ interface Removal {
     partition: PartitionId,
     page: Omit<PageToDelete, 'limit'>,
   ) => Promise<DeletedPage | StepFailure>;
+  readonly deleteRewritten: (partition: PartitionId, keys: readonly Uint8Array[]) => Promise<number | StepFailure>;
   /** Checked after each step, so every request makes progress. */
   readonly shouldStop: () => boolean;
 }
@@ -209,6 +216,9 @@ async function removeFrom(
       if (removal.shouldStop()) return 'stopped';
       continue;
     }
+    const rewritten = result.rewritten.length > 0 ? await removal.deleteRewritten(partition, result.rewritten) : 0;
+    if (typeof rewritten !== 'number') return rewritten;
+    removal.deleted += rewritten;
     const { moreAfter, lockedAt } = result.page;
     if (lockedAt !== undefined) skipped?.push(lockedAt);
     const last = lockedAt ?? moreAfter;

@@ -3,10 +3,12 @@ import type { Mutant } from './patch.ts';
 
 const file = 'server/service/prefix-delete/page';
 
+const anyVersion = { file, find: 'match: [record]', replace: 'match: undefined' };
+
 export const prefixDeleteMutants = {
   'empty-listing-unconfirmed': {
     description: 'A prefix delete believes a deposed leader that finds no key.',
-    edits: [{ file, find: 'list(route, page, false)', replace: 'listing' }],
+    edits: [{ file, find: 'list(ports, route, page, false)', replace: 'listing' }],
   },
   'listing-of-another-term': {
     description: "A delete that the new leader commits counts as confirming the deposed leader's listing.",
@@ -16,6 +18,16 @@ export const prefixDeleteMutants = {
   'prefix-delete-unfenced': {
     description: 'A delayed step of a prefix delete removes keys that were written after a retry had succeeded.',
     edits: [{ file, find: '!precedes(listing, page.fence)', replace: 'false' }],
+    storyOnly: true,
+  },
+  'page-outlives-term': {
+    description: "A page that waited in a deposed leader's queue deletes later writes once that node leads again.",
+    edits: [{ file: 'cluster/replica/write/conditions', find: 'term !== state.term', replace: 'false' }, anyVersion],
+    storyOnly: true,
+  },
+  'page-deletes-any-version': {
+    description: 'The delayed delete of a page removes keys that were written after a retry had succeeded.',
+    edits: [anyVersion],
     storyOnly: true,
   },
   'tentative-before-noop': {

@@ -81,8 +81,8 @@ export const rangeMutants = {
     edits: [
       {
         file: 'cluster/replica/write/lock-queue',
-        find: 'Buffer.from(body), request.deadlineAt, settle, options?.guard',
-        replace: 'Buffer.from(body), request.deadlineAt, settle',
+        find: 'Buffer.from(body), conditions, settle',
+        replace: 'Buffer.from(body), { ...conditions, guard: undefined }, settle',
       },
     ],
   },

@@ -235,7 +235,8 @@ export class TrafficWorld {
     }));
     let outcome: string | undefined;
     const body = encodeCommand({ type: 'transaction', compare: [], then, otherwise: [] });
-    replica.propose(body, this.#scheduler.now() + giveUpAfterMs, ({ type }) => (outcome = type));
+    const conditions = { term: replica.term, deadlineAt: this.#scheduler.now() + giveUpAfterMs };
+    replica.propose(body, conditions, ({ type }) => (outcome = type));
     await this.#until(() => outcome !== undefined);
     if (outcome !== 'result') throw new Error(`the records were not written: ${outcome}`);
   }

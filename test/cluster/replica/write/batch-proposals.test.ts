@@ -8,9 +8,9 @@ import { World } from '../world.ts';
 
 const limits = { joinedBytesMax: 64 * 1024, tickMs: 50 };
 
-function proposed(command: Command, { deadlineAt = 1000, name = '' } = {}): Proposed {
+function proposed(command: Command, { deadlineAt = 1000, term = 1, name = '' } = {}): Proposed {
   const body = encodeCommand(command, name === '' ? undefined : named(name, 1));
-  return { body, deadlineAt, answer: () => undefined, requests: 1 };
+  return { body, deadlineAt, answer: () => undefined, requests: 1, conditions: { term, deadlineAt } };
 }
 
 /** The keys of each entry. */
@@ -25,6 +25,11 @@ function entries(
     return command.items.map(({ operation }) => Buffer.from(operation.key).toString());
   });
 }
+
+test('writes that were taken in different terms share no entry', () => {
+  const writes = [proposed(put('a', '1')), proposed(put('b', '1'), { term: 3 }), proposed(put('c', '1'), { term: 3 })];
+  expect(entries(writes)).toEqual([['a'], ['b', 'c']]);
+});
 
 test('writes that arrive together share an entry, in order', () => {
   expect(entries([proposed(put('b', '1')), proposed(del('a')), proposed(put('c', '3'))])).toEqual([['b', 'a', 'c']]);

@@ -1,0 +1,45 @@
+/**
+ * Deletes the keys that were written again between the listing of their page and its delete, which has spared them. A busy
+ * key changes before every attempt, so naming its new version would never end. A transaction locks the keys instead.
+ *
+ * Safety: no step of it can delete a later write, however late it arrives. A prepare deletes nothing. The decision takes
+ * effect only while the keys are still locked, and so before any other prefix delete has passed them.
+ */
+import { featureRefusal } from '../../../base/feature-levels.ts';
+import { unconditional } from '../../../core/kv/types.ts';
+import type { ServicePorts } from '../backend.ts';
+import { rejectionOf } from '../refusal.ts';
+import type { Coordinator } from '../transactions/coordinator.ts';
+import type { Share } from '../transactions/shares.ts';
+import type { SpanningTransaction } from '../transactions/steps.ts';
+import { reportDeleted, type PageRoute, type StepFailure } from './page.ts';
+
+export interface RewrittenKeys
+  extends Pick<PageRoute, 'partition' | 'onDeleted'>, Pick<SpanningTransaction, 'deadlineAt' | 'account'> {
+  readonly keys: readonly Uint8Array[];
+}
+
+/** A transaction with ranges always prepares before it decides. This one has none to compare. */
+const validate: SpanningTransaction['validate'] = () => Promise.resolve({ type: 'compared', holds: true });
+
+/** Resolves with the number of keys that still existed. A cluster without two-phase commit keeps them. */
+export async function deleteRewritten(
+  { backend, limitAdvice }: ServicePorts,
+  coordinator: Pick<Coordinator, 'run'>,
+  { partition, keys, onDeleted, deadlineAt, account }: RewrittenKeys,
+): Promise<number | StepFailure> {
+  if (featureRefusal('crossPartition', backend.activeLevel()) !== undefined) return 0;
+  const then = keys.map((key) => ({ type: 'delete' as const, key, conditions: unconditional }));
+  const share: Share = {
+    partition,
+    transaction: { type: 'transaction', compare: [], then, otherwise: [] },
+    positions: { then: [...keys.keys()], otherwise: [] },
+  };
+  const outcome = await coordinator.run({ shares: [share], validate, dedup: undefined, deadlineAt, account });
+  const result = outcome.type === 'done' ? outcome.result : undefined;
+  if (result?.type === 'transaction') return reportDeleted(keys, result.results, onDeleted);
+  return {
+    kind: 'write',
+    outcome: result?.type === 'rejected' ? rejectionOf(result.reason, limitAdvice?.()) : outcome,
+  };
+}
