@@ -196,7 +196,7 @@ export class RangeReads {
     return checkpoint;
   }
 
-  /** Safety: a replica that was deposed meanwhile may have replaced the state that it was reading, and missed rows. */
+  /** Safety: a replica that was deposed or removed meanwhile may have lost the state that it read, and missed rows. */
   async #readLeases(request: Extract<RangeQuery, { type: 'leases' }>, read: TimedRead): Promise<ReplicaOutcome> {
     const { state, now, term, range, leads } = this.#options;
     const { query } = request;
@@ -208,8 +208,8 @@ export class RangeReads {
       if (!isServed()) return moved;
       const logTime = now();
       const result = await readLeases(this.#options, query, logTime);
-      if (term() === readIn && leads() && !isServed()) return moved;
-      return term() === readIn ? { type: 'result', term: readIn, result, replayed: false, logTime } : notLeader;
+      if (term() !== readIn || !leads()) return notLeader;
+      return isServed() ? { type: 'result', term: readIn, result, replayed: false, logTime } : moved;
     };
     if (query.type !== 'records') return this.#inSlot(read, work);
     return isRestoring(state.restoreRecord()) ? restoring : work();

@@ -199,16 +199,23 @@ describe('a replica whose state may have been replaced', () => {
     expect(shown(await settled(world, waiting))).toBe('not_leader');
   });
 
-  test('does not return a list of leases that it read across a change of term', async () => {
-    const world = await ledByN1();
-    const release = hold(world, 'leaseIndex', []);
-    const asked: Asked = { outcomes: [] };
-    const query = { type: 'leases', query: { type: 'list', after: 0, limit: 10 } } as const;
-    world.node('n1').read(query, world.now + 60_000, (outcome) => asked.outcomes.push(outcome));
-    await world.settle();
-    world.node('n1').leadership.transfer('n2' as NodeId);
-    await world.elect('n2');
-    release();
-    expect(shown(await settled(world, asked))).toBe('not_leader');
-  });
+  test.each(['a change of term', 'its own end'])(
+    'does not return a list of leases that it read across %s',
+    async (end) => {
+      const world = await ledByN1();
+      const release = hold(world, 'leaseIndex', []);
+      const asked: Asked = { outcomes: [] };
+      const query = { type: 'leases', query: { type: 'list', after: 0, limit: 10 } } as const;
+      world.node('n1').read(query, world.now + 60_000, (outcome) => asked.outcomes.push(outcome));
+      await world.settle();
+      if (end === 'its own end') {
+        world.node('n1').stop();
+      } else {
+        world.node('n1').leadership.transfer('n2' as NodeId);
+        await world.elect('n2');
+      }
+      release();
+      expect(shown(await settled(world, asked))).toBe('not_leader');
+    },
+  );
 });
