@@ -24,10 +24,11 @@ export function neighbours({ runs }) {
 /** The README's sentence. */
 export function neighboursHeadline({ neighbours: { runs } }) {
   const pairs = pairsOf(runs).filter(({ own }) => own.load !== 'quiet');
-  const worst = (side) => figure(Math.max(...pairs.map((pair) => pair[side].neighbour.p99Ms)));
+  const etcdWins = pairs.filter(({ own, etcd }) => etcd.neighbour.p99Ms < own.neighbour.p99Ms).length;
   return (
-    `Beside the worst of ${pairs.length} [heavy loads](docs/reference/benchmarks.md#beside-a-heavy-client), a light client's ` +
-    `p99 is ${worst('own')} ms. On etcd it is ${worst('etcd')} ms.`
+    `Beside ${pairs.length} [heavy loads](docs/reference/benchmarks.md#beside-a-heavy-client), a light client's p99 averages ` +
+    `${ratio(p99Ratio(runs))} times its p99 on etcd under the same load (geometric mean). ` +
+    `etcd has the lower p99 beside ${etcdWins} of the ${pairs.length}.`
   );
 }
 

@@ -66,7 +66,10 @@ describe('a comparison with etcd', () => {
     ]);
   });
 
-  test('in the README shows the worst load of each store', () => {
-    expect(neighboursHeadline({ neighbours: { runs } })).toMatch(/worst of 2 .* is 80 ms\. On etcd it is 1,280 ms\.$/);
+  test('in the README compares the stores load by load', () => {
+    const more = [run('hot', 'flotilla', 80, {}), run('hot', 'etcd3', 40, {})];
+    expect(neighboursHeadline({ neighbours: { runs: [...runs, ...more] } })).toMatch(
+      /^Beside 3 .* averages 0\.50 times .* etcd has the lower p99 beside 1 of the 3\.$/,
+    );
   });
 });
