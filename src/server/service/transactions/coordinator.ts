@@ -20,7 +20,8 @@
  *
  * An attempt waits for locks only in ascending order of hashes, so no cycle forms. With several other partitions,
  * the first attempt prepares them in parallel and does not wait. On the home's leader, it usually also combines steps 1
- * and 3 (`two-rounds.ts`). A transaction whose keys and ranges share a partition first tries `one-entry.ts`.
+ * and 3 (`two-rounds.ts`). A transaction whose keys and ranges share a partition first tries `one-entry.ts`, and
+ * goes on in `one-branch.ts` if a prepare reads too much.
  *
  * The deadline never leaves keys locked. The coordinator releases the intents that it knows of. If the response to a
  * prepare is late, the intent's timeout ends with the deadline, and its leader releases it.
@@ -33,6 +34,7 @@ import type { Decision, TransactionId } from '../../../core/kv/intents.ts';
 import type { Trial } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
+import { runEitherBranch, type OtherBranch } from './one-branch.ts';
 import { attemptOneEntry } from './one-entry.ts';
 import type { RangesOutcome } from './ranges.ts';
 import type { Resolver } from './resolver.ts';
@@ -79,7 +81,12 @@ export class Coordinator {
   async run(transaction: SpanningTransaction): Promise<KvOutcome> {
     const direct =
       transaction.localRanges && (await attemptOneEntry(this.#ports, transaction, transaction.localRanges));
-    if (direct !== undefined) return this.#counted(direct);
+    const outcome = direct ?? (await runEitherBranch(transaction, (one) => this.#runAttempts(one)));
+    this.counts[kindOf(outcome)] += 1;
+    return outcome;
+  }
+
+  async #runAttempts(transaction: SpanningTransaction): Promise<KvOutcome | OtherBranch> {
     const { backend, clock, farthestMs } = this.#ports;
     const { deadlineAt, failOnStall } = transaction;
     let timeoutMs = firstTimeoutMs + shareRoundTrips * transaction.shares.length * (farthestMs?.() ?? 0);
@@ -91,26 +98,21 @@ export class Coordinator {
         ? this.#attempt(attempt)
         : attemptTwoRounds(this.#steps, attempt, issued));
       issued = undefined;
-      if (ended.type !== 'retry') return this.#counted(ended);
-      if (clock.monotonicMs() + attemptMsMin >= deadlineAt) return this.#counted(ended.outcome);
+      if (ended.type !== 'retry') return ended;
+      if (clock.monotonicMs() + attemptMsMin >= deadlineAt) return ended.outcome;
       const key = ended.lockedKey;
       if (key !== undefined || clock.monotonicMs() - startedAt > timeoutMs / 2) timeoutMs *= 2;
       if (key !== undefined) {
         // A read waits for the key while this transaction holds no lock.
         const options = { route: 'forward', hops: 0, deadlineAt } as const;
         const read = await backend.execute({ type: 'read', key, failOnStall }, options);
-        if (read.type !== 'value') return this.#counted(read.type === 'conflict' ? read : ended.outcome);
+        if (read.type !== 'value') return read.type === 'conflict' ? read : ended.outcome;
       } else if (!isParallel) await sleep(clock, retryDelayMs);
       this.counts.retried += 1;
     }
   }
 
-  #counted(outcome: KvOutcome): KvOutcome {
-    this.counts[kindOf(outcome)] += 1;
-    return outcome;
-  }
-
-  async #attempt(attempt: CommitAttempt): Promise<KvOutcome | Retry> {
+  async #attempt(attempt: CommitAttempt): Promise<KvOutcome | Retry | OtherBranch> {
     const [home, ...others] = attempt.shares as [Share, ...Share[]];
     const readBytesMax = this.#steps.triedBytesMax;
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
@@ -133,7 +135,9 @@ export class Coordinator {
     const ranges = await this.#validate(attempt, id, prepared);
     const result = ranges.type === 'compared' ? combineShares(prepared, ranges.holds) : undefined;
     const isTooLarge = result !== undefined && readBytesOf(result) > this.#steps.readBytesMax;
-    if (result !== undefined && !isTooLarge && this.#steps.hasTimeToDecide(attempt, stepMs)) {
+    const isOtherBranch = attempt.onlyBranch === (result?.succeeded === true ? 'otherwise' : 'then');
+    const hasTime = this.#steps.hasTimeToDecide(attempt, stepMs);
+    if (result !== undefined && !isTooLarge && !isOtherBranch && hasTime) {
       // Safety: a failed validation is decided too, or a delayed attempt of the same request could still succeed.
       return this.#decide(attempt, id, prepared, result);
     }
@@ -142,7 +146,8 @@ export class Coordinator {
       prepared.map(({ partition }) => partition),
     );
     if (isTooLarge) return { ...first.outcome, result: { type: 'result_too_large' } };
-    return ranges.type === 'compared' ? tooLate(home.partition) : ranges;
+    if (ranges.type !== 'compared') return ranges;
+    return hasTime ? { type: 'other_branch' } : tooLate(home.partition);
   }
 
   /** A partition gets no longer to respond than the intents last. */

@@ -5,15 +5,13 @@
  * Safety: the transaction is serialized at its entry, like one without ranges. No entry between its scans and that one
  * has changed the ranges, and no transaction that may be decided elsewhere has locked a key in them for writing.
  *
- * An entry limits only the reads of the branch that runs. If the other one might read too much, two-phase commit decides.
- *
  * A retry may take this path or two-phase commit. Both record the result under the same name in the same partition.
  */
 import { keyHash } from '../../../base/key-hash.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
-import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
+import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { ServicePorts } from '../backend.ts';
 import { requestBytesOf, type LocalRanges } from './ranges.ts';
 import type { Share } from './shares.ts';
@@ -26,7 +24,6 @@ export async function attemptOneEntry(
   { condition, count }: LocalRanges,
 ): Promise<KvOutcome | undefined> {
   const [{ partition, transaction }] = shares as [Share];
-  if (mayReadTooMuch(transaction.otherwise, limits.valueBytesMax)) return undefined;
   const body = encodeCommand(transaction, dedup);
   // The command and its ranges are forwarded in one message.
   if (body.length + requestBytesOf(condition.ranges) > limits.commandBytesMax) return undefined;
@@ -35,15 +32,11 @@ export async function attemptOneEntry(
   const outcome = await backend.execute({ body, ifUnchanged: condition, ...write }, options);
   if (outcome.type === 'done' && !outcome.replayed) count('unchanged');
   if (outcome.type !== 'conflict' || outcome.ranges === undefined) return outcome;
-  if (outcome.ranges === 'uncertain' || mayReadTooMuch(transaction.then, limits.valueBytesMax)) return undefined;
+  if (outcome.ranges === 'uncertain') return undefined;
   // Safety: the failure goes through the log, because the change may be that of an earlier attempt of this request.
   const failed = await backend.execute({ body: encodeCommand(asFailed(transaction), dedup), ...write }, options);
   if (failed.type === 'done' && !failed.replayed) count('changed');
   return failed;
-}
-
-function mayReadTooMuch(branch: TransactionCommand['then'], valueBytesMax: number): boolean {
-  return branch.filter(({ type }) => type === 'get').length * valueBytesMax > transactionReadBytesMax;
 }
 
 /**

@@ -6,7 +6,7 @@ import type { CommandResult, OperationResult, Trial } from '../../../core/kv/typ
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Layout } from '../layout.ts';
 
-type Branch = 'then' | 'otherwise';
+export type Branch = 'then' | 'otherwise';
 
 export interface Share {
   readonly partition: PartitionId;

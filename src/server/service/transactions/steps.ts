@@ -10,7 +10,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { LocalRanges, RangesOutcome, Validation } from './ranges.ts';
 import { Resolver } from './resolver.ts';
-import type { PreparedShare, Share } from './shares.ts';
+import type { Branch, PreparedShare, Share } from './shares.ts';
 
 export interface SpanningTransaction {
   readonly account?: Account | undefined;
@@ -20,6 +20,8 @@ export interface SpanningTransaction {
   readonly validate?: ((validation: Validation) => Promise<RangesOutcome>) | undefined;
   /** Only with a single share. */
   readonly localRanges?: LocalRanges | undefined;
+  /** Set if the share omits the other branch (`one-branch.ts`). */
+  readonly onlyBranch?: Branch;
   readonly dedup: Dedup | undefined;
   readonly deadlineAt: number;
   readonly failOnStall?: boolean | undefined;
@@ -115,7 +117,7 @@ export class CommitSteps {
   }
 
   async prepare(
-    { shares, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: CommitAttempt,
+    { shares, onlyBranch, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: CommitAttempt,
     share: Share,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
   ): Promise<Prepared | KvOutcome | Retry> {
@@ -124,7 +126,8 @@ export class CommitSteps {
     const leftMs = Math.max(0, Math.ceil(deadlineAt - sentAt));
     const timeoutMs = Math.min(timeoutMsMax, leftMs + timeoutSlackMs);
     const { partition, transaction } = share;
-    const failsEarly = shares.every((one) => one.transaction.otherwise.length === 0);
+    // Safety: an early failure is recorded as the result, which is wrong if `otherwise` is only omitted.
+    const failsEarly = onlyBranch === undefined && shares.every((one) => one.transaction.otherwise.length === 0);
     const prepare = { step: 'prepare', ...step, timeoutMs, failsEarly, share: transaction } as const;
     const outcome = await this.resolver.send(partition, prepare, { deadlineAt, failOnStall, account });
     if (outcome.type === 'conflict' && outcome.stalled !== true) {

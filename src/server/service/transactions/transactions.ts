@@ -94,7 +94,7 @@ export class Transactions {
     }
     if (result.type === 'rejected') return { ...rejectionOf(result.reason, this.#ports.limitAdvice?.()), origin };
     if (result.type !== 'result_too_large') return outcome;
-    const counted = spans ? ' in one of its branches' : '';
+    const counted = spans && localRanges === undefined ? ' in one of its branches' : '';
     const bytesMax = spans ? this.coordinator.readBytesMax : transactionReadBytesMax;
     const detail = `The transaction would read more than ${bytesMax} bytes of values${counted}. Read fewer keys.`;
     return { ...refusal('value_too_large', detail), origin };
