@@ -4,8 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
+import { deleteSurplus, findSurplus } from '../../src/client/import-export/prune.ts';
 import { queue } from '../../src/client/queue/queue.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
@@ -170,17 +171,44 @@ describe('what is written during a question', () => {
     return running.finished;
   }
 
-  it.each(['del', 'import'])('is kept by %s only if the key is new', async (command) => {
-    const prefix = `asked/${command}/`;
+  /** Answers after one of the two counted keys was rewritten, and a third key was created. */
+  async function deleteBesideWriter(command: string, flags: readonly string[]) {
+    const prefix = `asked/${command}${flags.join('')}/`;
     const file = join(cluster.dataRoot, 'asked.jsonl');
     writeFileSync(file, JSON.stringify({ key: `${prefix}imported`, value: 'v' }));
     const keys = ['shown', 'rewritten', 'new'].map((name) => prefix + name);
     await setAll(...keys.slice(0, 2));
-    const words = [command, '--prefix', prefix, ...(command === 'import' ? [file, '--prune'] : [])];
-    const { code, stdout, stderr } = await confirmAfter(words, () => setAll(...keys.slice(1)));
-    expect(await Promise.all(keys.map((key) => store.has(key)))).toEqual([false, false, true]);
+    const words = [command, '--prefix', prefix, ...flags, ...(command === 'import' ? [file, '--prune'] : [])];
+    const finished = await confirmAfter(words, () => setAll(...keys.slice(1)));
+    return { ...finished, exist: await Promise.all(keys.map((key) => store.has(key))) };
+  }
+
+  it.each(['del', 'import'])('is kept by %s only if the key is new', async (command) => {
+    const { code, stdout, stderr, exist } = await deleteBesideWriter(command, []);
+    expect(exist).toEqual([false, false, true]);
     expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 2')]);
+    if (command === 'import') expect(stdout).toMatch(/changed meanwhile are deleted too.*--keep-changed.*\[y\/N\]/);
     expect(stderr).toContain('kept 1 key');
+  });
+
+  it.each(['del', 'import'])('is kept by %s --keep-changed', async (command) => {
+    const { code, stdout, stderr, exist } = await deleteBesideWriter(command, ['--keep-changed']);
+    expect(exist).toEqual([false, true, true]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 1')]);
+    if (command === 'import') expect(stdout).toMatch(/changed meanwhile are kept.*\[y\/N\]/);
+    expect(stderr).toContain('kept 2 keys that changed after the count');
+  });
+
+  it('is kept with --keep-changed even if it is written just before its delete', async () => {
+    const prefix = 'raced/';
+    await setAll(`${prefix}rewritten`);
+    const surplus = await findSurplus(store, { prefix, keepChanged: true });
+    const remove = store.delete.bind(store);
+    vi.spyOn(store, 'delete').mockImplementationOnce(async (key, options) => {
+      await store.set(key, 'newer');
+      return remove(key, options);
+    });
+    expect(await deleteSurplus(store, surplus)).toEqual({ deleted: 0, kept: 1 });
   });
 
   it('is kept by queue clear only if the job is new', async () => {
@@ -269,4 +297,12 @@ it.each<[object, string]>([
   const { code, stderr } = await flotilla(['txn', JSON.stringify(transaction)]);
   expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
   expect(stderr).not.toMatch(/Uint8Array|bigint|store\./);
+});
+
+it.each([
+  [['import', '-', '--prefix', 'a/'], '--prune'],
+  [['del', 'key'], '--prefix'],
+])('%j refuses --keep-changed without %s, because it would keep nothing', async (words, needed) => {
+  const { code, stderr } = await flotilla([...words, '--keep-changed']);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(`--keep-changed needs ${needed}`)]);
 });

@@ -43,6 +43,7 @@ function addImport(program: Command): void {
     )
     .option('--into <prefix>', 'put them under this prefix instead')
     .addOption(prune.conflicts('allowPartial'))
+    .option('--keep-changed', 'with --prune, do not delete keys that are written after they were counted')
     .option('-y, --yes', 'prune without asking')
     .option('--dry-run', 'check the file and count the changes, but write nothing')
     .option('--if-absent', 'skip keys that already exist')
@@ -51,6 +52,9 @@ function addImport(program: Command): void {
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, given: GivenImportFlags, command: Command) => {
       const flags = { ...given, prefixes: usedPrefixes(given) };
+      if (flags.keepChanged === true && flags.prune !== true) {
+        command.error('flotilla: --keep-changed needs --prune. To overwrite no key, use --if-absent');
+      }
       await checkScope(file, flags, command);
       const { runImport } = await import('./import-run.ts');
       await runImport(file, flags);

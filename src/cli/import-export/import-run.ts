@@ -22,6 +22,7 @@ import { confirmPrune } from './prune-run.ts';
 
 export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions, PointFlags {
   readonly yes?: boolean;
+  readonly keepChanged?: boolean;
 }
 
 export async function runImport(path: string, flags: ImportFlags): Promise<void> {
@@ -60,7 +61,7 @@ async function apply(
   const { keys, records, format, dropped } = dump;
   const dryRun = flags.dryRun === true;
   const prefix = targetPrefix(flags);
-  const surplus = keys && (await findSurplus(store, { prefix, imported: keys }));
+  const surplus = keys && (await findSurplus(store, { prefix, imported: keys, keepChanged: flags.keepChanged }));
   if (surplus && !(await confirmPrune({ prefix, records, surplus }, dryRun || flags.yes === true))) return;
   const counts = await write(file, store, dump, flags);
   // The deletes come last, so that an interrupted import leaves too many keys rather than too few.

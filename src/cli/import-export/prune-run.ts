@@ -26,8 +26,15 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
     printNotice('Nothing was changed. Pass --yes to go on without a terminal.');
     return false;
   }
-  if (await isConfirmed('person', { question: 'Go on?', action: 'Pruning' })) return true;
+  if (await isConfirmed('person', { question: questionAbout(surplus), action: 'Pruning' })) return true;
   process.exitCode = exitCodes.other;
   printNotice('Nothing was changed.');
   return false;
+}
+
+/** Applications keep writing while the question waits, so it says what happens to their writes. */
+function questionAbout({ keys, scope }: Surplus): string {
+  if (keys === 0) return 'Go on?';
+  const fate = scope.keepChanged === true ? 'kept' : 'deleted too, unless you pass --keep-changed';
+  return `Of the other keys, those that are changed meanwhile are ${fate}. Go on?`;
 }

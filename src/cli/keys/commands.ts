@@ -62,11 +62,15 @@ function addDel(program: Command): void {
     .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
     .addOption(new Option('--dry-run', 'only count the keys that would be deleted').conflicts('ifMatch'))
     .option('-y, --yes', 'delete a prefix without asking; only a terminal is asked')
+    .option('--keep-changed', 'with --prefix, count the keys first, and keep those that are written after that')
     .action(async (keys: string[], flags: DelFlags & PrefixOption) => {
       const target = argumentOrPrefix(program, keys[0], flags);
       if (target === undefined) program.error("flotilla: missing required argument 'key'");
       if (keys.length > 1 && (flags.prefix ?? flags.ifMatch) !== undefined) {
         program.error('flotilla: --prefix and --if-match cannot be used with several arguments');
+      }
+      if (flags.keepChanged === true && flags.prefix === undefined) {
+        program.error('flotilla: --keep-changed needs --prefix. For one key, use --if-match');
       }
       const { runDel, runDelPrefix } = await import('./delete-run.ts');
       await (flags.prefix === undefined ? runDel(keys, flags) : runDelPrefix(target, flags));

@@ -12,6 +12,7 @@ export interface DelFlags extends ClientFlags {
   readonly ifMatch?: string;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
+  readonly keepChanged?: boolean;
 }
 
 /** A call's timeout includes its time in the client's queue. */
@@ -59,7 +60,10 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
     const asked = flags.yes === true ? undefined : whoIsAsked();
     const report = (deleted: number): Promise<boolean> =>
       printLines(flags, { prefix, deleted }, [summary(deleted, flags)]);
-    const shown = asked && (await maybeList(store, prefix));
+    const { keepChanged = false } = flags;
+    const shown = keepChanged
+      ? await findSurplus(store, { prefix, keepChanged })
+      : asked && (await maybeList(store, prefix));
     if (shown?.keys === 0) return report(0);
     if (asked && !(await isConfirmed(asked, { question: questionAbout(prefix, shown), action: 'Deleting' }))) {
       process.exitCode = exitCodes.other;
@@ -76,7 +80,8 @@ export async function deleteShown(store: Store, shown: Surplus): Promise<number>
     throw error;
   });
   if (kept > 0) {
-    printNotice(`warning: kept ${keyCount(kept)} created after the count. Stop the writers, and run this again.`);
+    const cause = shown.scope.keepChanged === true ? 'that changed' : 'created';
+    printNotice(`warning: kept ${keyCount(kept)} ${cause} after the count. Stop the writers, and run this again.`);
   }
   return deleted;
 }

@@ -1,11 +1,13 @@
 /** Deletes keys under a prefix in two passes, so that the user can confirm the first, and the second never exceeds it. */
-import type { Key, Store } from '../connect.ts';
+import { FlotillaError, type DeleteResult, type Key, type Store } from '../connect.ts';
 import { KeySet } from './key-set.ts';
 
 export interface PruneScope {
   readonly prefix: string;
   /** The keys of an import. They are spared, and so are leased keys, which a backup never has. Without it, none is. */
   readonly imported?: KeySet;
+  /** Keeps a key that is written after it was counted. By default it is deleted, so that no key in use survives. */
+  readonly keepChanged?: boolean | undefined;
 }
 
 /** The keys to delete. */
@@ -16,17 +18,19 @@ export interface Surplus {
   readonly leased: number;
   readonly first: Key | undefined;
   readonly last: Key | undefined;
+  /** See `countedForm`. */
   readonly counted: KeySet;
 }
 
 export interface Pruned {
   readonly deleted: number;
-  /** The number of keys that stay because they were created after `findSurplus` had passed them. */
+  /** The number of keys that stay because they were created, or with `keepChanged` written, after their count. */
   readonly kept: number;
 }
 
 interface PruneCandidate {
   readonly key: Key;
+  readonly etag: string;
   readonly isSpared: boolean;
 }
 
@@ -46,25 +50,29 @@ export async function findSurplus(store: Store, scope: PruneScope): Promise<Surp
     if (candidate.isSpared) continue;
     surplus.first ??= candidate.key;
     surplus.last = candidate.key;
-    surplus.counted.add(Buffer.from(candidate.key));
+    surplus.counted.add(countedForm(candidate, scope));
   }
   return surplus;
 }
 
-/** Deletes only keys that `findSurplus` has counted, but whatever their value is now: one in use must not survive. */
+/** Deletes only keys that `findSurplus` has counted. */
 export async function deleteSurplus(store: Store, { scope, counted }: Surplus): Promise<Pruned> {
   const pruned = { deleted: 0, kept: 0 };
-  const wave: Key[] = [];
+  const wave: PruneCandidate[] = [];
+  // Safety: a key may also change between the second scan and its delete, so that requires the counted version.
+  const remove = ({ key, etag }: PruneCandidate): Promise<DeleteResult> =>
+    store.delete(key, scope.keepChanged === true ? { ifMatch: etag } : {});
   const flush = async (): Promise<void> => {
-    for (const result of await Promise.allSettled(wave.splice(0).map((key) => store.delete(key)))) {
-      if (result.status === 'rejected') throw result.reason;
-      pruned.deleted += Number(result.value.deleted);
+    for (const result of await Promise.allSettled(wave.splice(0).map(remove))) {
+      if (result.status === 'fulfilled') pruned.deleted += Number(result.value.deleted);
+      else if (result.reason instanceof FlotillaError && result.reason.code === 'precondition_failed') pruned.kept += 1;
+      else throw result.reason;
     }
   };
-  for await (const { key, isSpared } of candidates(store, scope)) {
-    if (isSpared) continue;
-    if (!counted.has(Buffer.from(key))) pruned.kept += 1;
-    else if (wave.push(key) === deletesAtOnce) await flush();
+  for await (const candidate of candidates(store, scope)) {
+    if (candidate.isSpared) continue;
+    if (!counted.has(countedForm(candidate, scope))) pruned.kept += 1;
+    else if (wave.push(candidate) === deletesAtOnce) await flush();
   }
   await flush();
   return pruned;
@@ -73,7 +81,12 @@ export async function deleteSurplus(store: Store, { scope, counted }: Surplus): 
 async function* candidates(store: Store, { prefix, imported }: PruneScope): AsyncGenerator<PruneCandidate> {
   // Older nodes cannot list metadata, so it is requested only where leases matter.
   const entries = store.scan({ prefix, keysOnly: true, metadata: imported !== undefined });
-  for await (const { key, metadata } of entries) {
-    if (imported?.has(Buffer.from(key)) !== true) yield { key, isSpared: metadata?.leased === true };
+  for await (const { key, etag, metadata } of entries) {
+    if (imported?.has(Buffer.from(key)) !== true) yield { key, etag, isSpared: metadata?.leased === true };
   }
+}
+
+/** The key, which `keepChanged` puts after its ETag. An ETag ends with its second quote, so the result is unambiguous. */
+function countedForm({ key, etag }: PruneCandidate, { keepChanged }: PruneScope): Buffer {
+  return keepChanged === true ? Buffer.concat([Buffer.from(etag), Buffer.from(key)]) : Buffer.from(key);
 }
