@@ -1,6 +1,6 @@
 /**
  * Scripts split the rows of a table at spaces, as in `awk '{ print $3 }'`. So every cell is one word, except in the last
- * column, which may hold any text or none. A new column goes last, and so cannot follow one with such text.
+ * column, which may hold any text or none. Scripts also count from the end, so a released table gains no column.
  */
 import { escapeField } from './escape.ts';
 

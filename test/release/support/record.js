@@ -1,8 +1,8 @@
 /**
  * Pins a release: `node test/release/support/record.js BUILD OUT`, where BUILD is a built checkout of the released
- * commit. Writes its public surface and types, the data directories of a cluster it ran, what that cluster
- * acknowledged, a backup and an export of it, an archive, and the directories of embedded stores, of unfinished and
- * abandoned splits and of a cluster in zones. Run it once per release; a recorded release never changes.
+ * commit. Writes its public surface, types and table columns, the data directories of a cluster it ran, what that
+ * cluster acknowledged, a backup and an export of it, an archive, and the directories of embedded stores, of unfinished
+ * and abandoned splits and of a cluster in zones. Run it once per release; a recorded release never changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writeThroughAdapters } from './adapters.js';
 import { launch, load } from './builds.js';
+import { recordColumns } from './columns.js';
 import { recordAbandoned } from './record-abandoned.js';
 import { recordArchive } from './record-archive.js';
 import * as level2 from './record-level-2.js';
@@ -25,6 +26,7 @@ import { recordZones } from './record-zones.js';
 const [build, out] = process.argv.slice(2).map((path) => resolve(path));
 mkdirSync(out, { recursive: true });
 await recordSurface(build, out);
+await recordColumns(build, out);
 recordTypes(build, out);
 const embedded = await level3.recordEmbedded(build, out);
 await level4.recordShared(build, out);
