@@ -54,6 +54,54 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
     expect(front.node.seen.slice(-2).map(({ options }) => options.route)).toEqual([route, 'redirect']);
   });
 
+  it.each<[agent: string, forwarded: string]>([
+    ['Ruby', 'GET DELETE PUT POST'],
+    ['Faraday v1.1.0', 'GET DELETE PUT POST'],
+    ['excon/0.88.0', 'GET DELETE PUT POST'],
+    ['http.rb/5.1.1', 'GET DELETE PUT POST'],
+    ['Mojolicious (Perl)', 'GET DELETE PUT POST'],
+    ['HTTPie/3.2.1', 'GET DELETE PUT POST'],
+    ['ReactorNetty/1.1.13', 'GET DELETE PUT POST'],
+    ['libwww-perl/6.68', 'DELETE PUT POST'],
+    ['lwp-request/6.68 libwww-perl/6.68', 'DELETE PUT POST'],
+    ['HTTP-Tiny/0.080', 'DELETE PUT POST'],
+    ['rest-client/2.1.0 (linux-gnu x86_64) ruby/3.1.2p20', 'DELETE PUT POST'],
+    ['Python-httplib2/0.22.0 (gzip)', 'DELETE PUT POST'],
+    ['okhttp/3.13.1', 'DELETE PUT POST'],
+    ['okhttp/4.5.0', 'DELETE PUT POST'],
+    ['Apache-HttpClient/4.5.14 (Java/17.0.15)', 'DELETE PUT POST'],
+    ['Dart/3.5 (dart:io)', 'DELETE PUT POST'],
+    ['Ktor client', 'DELETE PUT POST'],
+    ['ktor-client', 'DELETE PUT POST'],
+    ['Python/3.11 aiohttp/3.8.4', 'PUT POST'],
+    ['Python/3.13 aiohttp/3.12.13', 'PUT POST'],
+    ['Python/3.11 aiohttp/3.14.3', ''],
+    ['okhttp/4.6.0', ''],
+    ['okhttp/4.12.0', ''],
+    ['okhttp/5.1.0', ''],
+    ['Apache-HttpClient/5.2.1 (Java/17.0.15)', ''],
+    ['python-requests/2.34.2', ''],
+    ['python-urllib3/2.8.0', ''],
+    ['GuzzleHttp/7', ''],
+    ['axios/1.23.0', ''],
+    ['got (https://github.com/sindresorhus/got)', ''],
+    ['node', ''],
+    ['curl/7.88.1', ''],
+    ['RubyMine', ''],
+  ])('%s is forwarded with the methods "%s"', async (agent, forwarded) => {
+    const methods: string[] = [];
+    for (const call of [
+      { method: 'GET', path: '/v1/kv/k' },
+      { method: 'DELETE', path: '/v1/kv/k' },
+      { method: 'PUT', path: '/v1/kv/k', body: text },
+      { method: 'POST', path: '/v1/txn', body: '{"then":[{"op":"put","key":"k","value":"v"}]}' },
+    ]) {
+      await send(front.baseUrl, { ...call, headers: { 'User-Agent': agent } });
+      if (front.node.seen.at(-1)?.options.route === 'forward') methods.push(call.method);
+    }
+    expect(methods.join(' ')).toBe(forwarded);
+  });
+
   it.each(['/v1/kv/é', '/v1/kv?prefix=日本', '/v1/kv/a b'])('says how to encode the URL %s', async (url) => {
     const connection = await RawConnection.open(front.baseUrl);
     onTestFinished(() => connection.destroy());
