@@ -94,7 +94,7 @@ function write({ parameter, suffix, noun }: KeyEncoding): OperationDescription {
     summary: `Write ${noun}`,
     description:
       'Responds once the write is durable on a majority of replicas. The Content-Type is stored with the value.',
-    parameters: [parameter, 'ttl', ...putOptionNames, ...writeParameters],
+    parameters: [parameter, 'ttl', ...putOptionNames, ...writeParameters, 'bodyLength'],
     body: { type: 'bytes' },
     responses: [success(200, 'The value was replaced.'), success(201, 'The key was created.')],
     problems: [

@@ -226,7 +226,7 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'page was added, changed or deleted since. It can also fail without a change, if the mark is too old. ' +
           'A value that the transaction itself overwrites has an ETag that never matches. ' +
           'If an `increment` or `touch` is rejected, nothing is changed.',
-        parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
+        parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId', 'bodyLength'],
         body: jsonBody('transaction', {
           compare: [{ key: '{user/1}/name', exists: false }],
           then: [{ op: 'put', key: '{user/1}/name', value: 'Ada' }],

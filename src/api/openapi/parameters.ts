@@ -139,6 +139,12 @@ export const parameters = {
       enum: ['redirect', 'forward'],
     },
   ),
+  bodyLength: inQuery(
+    'body_length',
+    'The length of the body in bytes. A 307 adds it to `Location`, because some clients follow a redirect with an ' +
+      'empty or shortened body. A body of another length gets 400, and nothing is applied.',
+    { type: 'integer', minimum: 0 },
+  ),
   consistency: inQuery('consistency', 'The consistency level.', { enum: ['linearizable'], default: 'linearizable' }),
   scanConsistency: inQuery(
     'consistency',
@@ -364,7 +370,11 @@ export const headers = {
     description: 'The body is compressed, if the request accepts that.',
     schema: { const: 'gzip' },
   },
-  Location: { description: 'The redirect target. For a 307, the same path and query on the leader.', schema: text },
+  Location: {
+    description:
+      'The redirect target. For a 307, the same path and query on the leader, with `body_length` if the request has a body.',
+    schema: text,
+  },
   'Retry-After': { description: 'Seconds to wait before retrying.', schema: count },
   'WWW-Authenticate': { description: 'The `Bearer` challenge.', schema: nonEmptyText },
   'X-Request-Id': { description: 'The request id.', schema: nonEmptyText },

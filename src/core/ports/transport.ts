@@ -55,6 +55,11 @@ export interface Transport {
   isBackedUp?(to: NodeId): boolean;
   /** Whether the peer is alive, but a ping has waited for a whole interval although little was sent. */
   isThin?(to: NodeId): boolean;
+  /**
+   * `Hello.checksBodyLength` of the peer's running process. Undefined while there is no connection in either direction,
+   * because the peer may have been upgraded or rolled back since its last hello.
+   */
+  checksBodyLength?(peer: NodeId): boolean | undefined;
   /** The shortest recent round trip on the main lane. Undefined while the peer is not connected. */
   roundTripMs(to: NodeId): number | undefined;
 }
@@ -115,4 +120,6 @@ export interface Hello {
   readonly to: NodeId;
   readonly incarnation: number;
   readonly nonce: string;
+  /** The sender's HTTP server checks the query parameter `body_length`. Nodes before 0.8 refuse that parameter. */
+  readonly checksBodyLength?: true;
 }

@@ -17,6 +17,8 @@ export interface TransportSelf {
   readonly nonce: string;
   /** 32 hex digits; undefined until the cluster is formed. */
   readonly clusterId: string | undefined;
+  /** See `Hello`. */
+  readonly checksBodyLength?: true;
 }
 
 export interface TransportContext extends ConnectionContext {
@@ -38,8 +40,17 @@ export interface TransportContext extends ConnectionContext {
 }
 
 export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId; readonly lane: Lane }): Hello {
-  const { featureLevel, clusterId, nodeId, incarnation, nonce } = self;
-  return { lane, featureLevel, clusterId, nodeId, to, incarnation, nonce };
+  const { featureLevel, clusterId, nodeId, incarnation, nonce, checksBodyLength } = self;
+  return {
+    lane,
+    featureLevel,
+    clusterId,
+    nodeId,
+    to,
+    incarnation,
+    nonce,
+    ...(checksBodyLength && { checksBodyLength }),
+  };
 }
 
 /**

@@ -17,9 +17,25 @@ const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 const hexPattern = /^[0-9a-f]{32}$/;
 const noCluster = '0'.repeat(2 * idBytes);
 const reasonBytesMax = 512;
+/** A bit of the first byte of the extension, a field that nodes before 0.8 send empty and skip. */
+const checksBodyLengthBit = 0x80;
 
 export function helloBytes(hello: Hello): number {
-  return 4 + 2 + 2 + 1 + idBytes + 1 + hello.nodeId.length + 1 + hello.to.length + 8 + idBytes + 2;
+  return (
+    4 +
+    2 +
+    2 +
+    1 +
+    idBytes +
+    1 +
+    hello.nodeId.length +
+    1 +
+    hello.to.length +
+    8 +
+    idBytes +
+    2 +
+    extensionOf(hello).length
+  );
 }
 
 /** Writes the payload at `at`; returns its end. */
@@ -42,10 +58,17 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   writeU64(page, hello.incarnation, at);
   at += 8;
   at += page.write(hello.nonce, at, 'hex');
-  return page.writeUInt16BE(0, at);
+  const extension = extensionOf(hello);
+  at = page.writeUInt16BE(extension.length, at);
+  page.set(extension, at);
+  return at + extension.length;
 }
 
-/** Throws a WireError. Skips the authentication field, for which no scheme is defined. */
+function extensionOf({ checksBodyLength }: Hello): readonly number[] {
+  return checksBodyLength ? [checksBodyLengthBit] : [];
+}
+
+/** Throws a WireError. Ignores the bits and bytes of the extension that it does not know. */
 export function decodeHello(reader: WireReader): Hello {
   if (reader.u32() !== magic) throw new WireError('not a Flotilla node: the magic number is missing');
   const version = reader.u16();
@@ -60,7 +83,7 @@ export function decodeHello(reader: WireReader): Hello {
   const to = decodeNodeId(reader);
   const incarnation = reader.u64();
   const nonce = reader.view(idBytes).toString('hex');
-  reader.view(reader.u16());
+  const [flags = 0] = reader.view(reader.u16());
   reader.end();
   return {
     lane,
@@ -70,6 +93,7 @@ export function decodeHello(reader: WireReader): Hello {
     to,
     incarnation,
     nonce,
+    ...((flags & checksBodyLengthBit) !== 0 && { checksBodyLength: true }),
   };
 }
 

@@ -93,10 +93,16 @@ class TcpNodeTransport implements TcpTransport {
 
   constructor(options: TransportOptions) {
     this.#self = options.self;
-    const { config, tls, verifyHello, exclusions, clock, random, logger } = options;
+    const { config, tls, exclusions, clock, random, logger } = options;
     const warnings = new LimitedLog(logger, clock);
     const handlers = this.#handlersUntilClosed(options.handlers);
     const inboundAddress = (peer: NodeId): string | undefined => this.#listener.addressOf(peer);
+    const verifyHello = (hello: Hello): string | undefined => {
+      const refusal = options.verifyHello(hello);
+      const peer = this.#peers.get(hello.nodeId);
+      if (refusal === undefined && peer !== undefined) peer.checksBodyLength = hello.checksBodyLength === true;
+      return refusal;
+    };
     const ports = { clock, random, logger, warnings };
     this.#context = {
       self: () => this.#self,
@@ -203,6 +209,11 @@ class TcpNodeTransport implements TcpTransport {
 
   isBackedUp(to: NodeId): boolean {
     return this.#peers.get(to)?.isBackedUp === true;
+  }
+
+  checksBodyLength(nodeId: NodeId): boolean | undefined {
+    const peer = this.#peers.get(nodeId);
+    return peer?.up === true || this.#listener.hears(nodeId) ? peer?.checksBodyLength : undefined;
   }
 
   roundTripMs(to: NodeId): number | undefined {

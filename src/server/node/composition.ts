@@ -73,7 +73,8 @@ export interface NodeTransport extends Transport {
 }
 
 export interface TransportBinding {
-  readonly self: Pick<NodeIdentity, 'nodeId' | 'incarnation' | 'nonce'> & Pick<Hello, 'clusterId' | 'featureLevel'>;
+  readonly self: Pick<NodeIdentity, 'nodeId' | 'incarnation' | 'nonce'> &
+    Pick<Hello, 'clusterId' | 'featureLevel' | 'checksBodyLength'>;
   readonly handlers: TransportHandlers;
   readonly exclusions?: Exclusions | undefined;
   readonly verifyHello: (hello: Hello) => string | undefined;

@@ -68,6 +68,8 @@ export interface ServicePorts {
   readonly frameBytesMax: number;
   /** See `cluster/map/distance.ts`. Without it, all nodes count as near. */
   readonly farthestMs?: () => number;
+  /** See `Transport.checksBodyLength`. Without it, no peer does. */
+  readonly checksBodyLength?: (peer: NodeId) => boolean | undefined;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
   /** How to raise the state machine's limits, while the feature level keeps them low. */

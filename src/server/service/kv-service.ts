@@ -276,6 +276,12 @@ export class KvService {
     return this.#ports.backend.leaderOf(partition as PartitionId);
   }
 
+  /** Whether the peer checks the length that a redirect names for a body. Undefined if its release is unknown. */
+  checksBodyLength(peer: NodeId): boolean | undefined {
+    const { checksBodyLength } = this.#ports;
+    return checksBodyLength === undefined ? false : checksBodyLength(peer);
+  }
+
   /** Converts a record's `expiresAt` to wall time, given the log time of the outcome that it came with. */
   expiryOf(expiresAt: number, logTime: number): Date {
     return new Date(this.#ports.clock.wallMs() + expiresAt - logTime);

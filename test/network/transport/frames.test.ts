@@ -193,7 +193,7 @@ describe('the receiver refuses', () => {
     expect(received(changed(7, 9))).toHaveLength(1);
   });
 
-  it('accepts a hello with an authentication blob, which it cannot check yet', () => {
+  it('accepts a hello with an extension that it does not know', () => {
     const payload = helloFrame(helloFrom(nodeA, nodeB)).subarray(9);
     const withBlob = Buffer.concat([payload.subarray(0, -2), Buffer.from([0, 3, 1, 2, 3])]);
     expect(received(plainFrame(FrameType.hello, withBlob))).toEqual([

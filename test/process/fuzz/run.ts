@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { setTimeout as after } from 'node:timers/promises';
 import fc from 'fast-check';
+import { withBodyLength } from '../../../src/server/http/parse/body-length.ts';
 import { send, type Answer, type Call } from '../../server/http/http-client.ts';
 import { hostileMoves } from './hostile.ts';
 import { keyPools } from './keys.ts';
@@ -136,11 +137,13 @@ async function ask(node: string, request: Call, agent: Agent): Promise<Answer> {
   }
 }
 
-/** The location of a redirect, which must be the same target on one of the nodes. */
+/** The location of a redirect, which must be the same target on one of the nodes, with the length of any body. */
 function leaderOf(answer: Answer, request: Call, nodes: readonly string[]): string {
   expectRefusal(answer, ['not_leader'], request.method === 'HEAD');
   const { location, 'flotilla-leader': leader } = answer.headers;
-  const node = nodes.find((one) => location === `${one}${request.path}`);
+  const bytes = request.method === 'PUT' || request.method === 'POST' ? Buffer.byteLength(request.body ?? '') : 0;
+  const target = withBodyLength(request.path, bytes === 0 ? undefined : bytes);
+  const node = nodes.find((one) => location === `${one}${target}`);
   assert(node !== undefined && leader !== undefined, `a redirect to ${String(location)}`);
   return node;
 }

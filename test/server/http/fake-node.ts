@@ -102,6 +102,7 @@ export class FakeNode implements KvBackend, Admin {
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: () => Readiness = () => ({ ready: true, reasons: [] });
   membersDigest: () => string = () => 'd1';
+  checksBodyLength: (peer: NodeId) => boolean | undefined = () => false;
   readonly #partition = new Partition();
   readonly #answers: Answer[] = [];
   readonly #transferAnswers: (() => TransferOutcome | Promise<TransferOutcome>)[] = [];
@@ -147,7 +148,14 @@ export class FakeNode implements KvBackend, Admin {
 
   #ports({ limits, transport }: Pick<Config, 'limits' | 'transport'>): ServicePorts {
     const clock = { ...systemClock, monotonicMs: () => this.nowMs(), wallMs: () => this.wallMs() };
-    return { backend: this, clock, clusterId: () => this.clusterId(), limits, frameBytesMax: transport.frameBytesMax };
+    return {
+      backend: this,
+      clock,
+      clusterId: () => this.clusterId(),
+      limits,
+      frameBytesMax: transport.frameBytesMax,
+      checksBodyLength: (peer) => this.checksBodyLength(peer),
+    };
   }
 
   /** Requests to come are answered so, in turn, before the store answers by itself again. */

@@ -15,6 +15,7 @@ import type { RequestContext } from '../../service/context.ts';
 import { parseLeaseId } from '../../service/leases/leases.ts';
 import { linearizable, type Consistency } from '../../service/stale-reads.ts';
 import type { Exchange } from '../server/exchange.ts';
+import { bodyLengthParameter, parseBodyLength, redirectAdvice } from './body-length.ts';
 import { parseConditions } from './conditions.ts';
 import { failure, type Failure } from '../failure.ts';
 import { cannotBeRedirected } from './redirects.ts';
@@ -31,6 +32,8 @@ export interface KeyOptions extends RequestContext {
   /** Undefined if the request has none. */
   readonly putOptions?: PutOptions | undefined;
   readonly consistency: Consistency;
+  /** The length that the body must have, if a redirect has named it. */
+  readonly bodyLength?: number | undefined;
 }
 
 type PutOptions = Pick<PutOperation, PutOptionName>;
@@ -40,7 +43,7 @@ type Settings = Pick<Config, 'routing' | 'limits'>;
 const parametersOf: Readonly<Record<KeyMethod, readonly string[]>> = {
   GET: ['route', 'consistency', 'max_staleness', 'fallback'],
   HEAD: ['route', 'consistency', 'max_staleness', 'fallback'],
-  PUT: ['route', 'consistency', 'ttl', ...putOptions.map(({ parameter }) => parameter)],
+  PUT: ['route', 'consistency', 'ttl', ...putOptions.map(({ parameter }) => parameter), bodyLengthParameter],
   DELETE: ['route', 'consistency'],
   POST: ['route'],
 };
@@ -51,15 +54,18 @@ export function parseKeyOptions(
   method: KeyMethod,
   query: string,
   settings: Settings,
+  known = parametersOf[method],
 ): KeyOptions | Failure {
   const { headers } = exchange.request;
-  const parameters = query === '' ? noParameters : parseQuery(query, parametersOf[method]);
+  const parameters = query === '' ? noParameters : parseQuery(query, known);
   if (parameters.type === 'failure') return parameters;
   const { values } = parameters;
-  const refused = checkParameters(method, values);
+  const refused = checkParameters(method, values, known);
   if (refused !== undefined) return refused;
   const ttlMs = parseLifetime(values.get('ttl'));
   if (typeof ttlMs !== 'number') return ttlMs;
+  const bodyLength = parseBodyLength(values.get(bodyLengthParameter));
+  if (typeof bodyLength === 'object') return bodyLength;
   const ofPut = values.size === 0 ? undefined : parsePutQuery(values);
   if (ofPut !== undefined && 'type' in ofPut) return ofPut;
   const parsed = parseConditions(headers);
@@ -88,6 +94,7 @@ export function parseKeyOptions(
     putOptions: ofPut,
     idempotencyKey,
     consistency,
+    bodyLength,
     failOnStall: failsOnStall(headers),
   };
 }
@@ -118,8 +125,12 @@ export function failsOnStall(headers: IncomingHttpHeaders): boolean {
 }
 
 /** For a request that names its keys in its body. */
-export function parseRequestOptions(exchange: Exchange, settings: Settings): KeyOptions | Failure {
-  return parseKeyOptions(exchange, 'POST', splitTarget(exchange.request.url ?? '').query, settings);
+export function parseRequestOptions(
+  exchange: Exchange,
+  settings: Settings,
+  known = parametersOf.POST,
+): KeyOptions | Failure {
+  return parseKeyOptions(exchange, 'POST', splitTarget(exchange.request.url ?? '').query, settings, known);
 }
 
 /** The part of the client's timeout that the request has not spent in the scheduler. Undefined if it set none. */
@@ -162,13 +173,19 @@ export function parseQuery(query: string, known: readonly string[]): Parameters 
   return { type: 'parameters', values };
 }
 
-function checkParameters(method: KeyMethod, parameters: ReadonlyMap<string, string>): Failure | undefined {
+function checkParameters(
+  method: KeyMethod,
+  parameters: ReadonlyMap<string, string>,
+  known: readonly string[],
+): Failure | undefined {
   for (const name of parameters.keys()) {
-    if (!parametersOf[method].includes(name)) {
-      const known = parametersOf[method].join(', ');
-      // Released clients parse `Unknown query parameter "NAME"`.
-      return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}. ${method} accepts ${known}.`);
-    }
+    if (known.includes(name)) continue;
+    const help =
+      name === bodyLengthParameter && method === 'GET'
+        ? `The client has probably followed the redirect of a PUT with a GET. ${redirectAdvice}`
+        : `${method} accepts ${known.join(', ')}.`;
+    // Released clients parse `Unknown query parameter "NAME"`.
+    return failure('invalid_request', `Unknown query parameter ${JSON.stringify(name)}. ${help}`);
   }
   return undefined;
 }

@@ -9,9 +9,8 @@ import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
-import { memberUrl } from '../member-urls.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { originForm } from '../parse/target.ts';
+import { redirectFailure } from './redirect.ts';
 
 export interface Call {
   readonly context: HttpContext;
@@ -54,11 +53,9 @@ export function refuse(call: Call, outcome: KeyOutcome): void {
   call.exchange.problem(callFailure(call, outcome));
 }
 
-export function callFailure({ context, exchange }: Call, outcome: KeyOutcome): Failure {
-  const kind = exchange.safe ? 'read' : 'write';
-  const shown =
-    outcome.type === 'not_leader' ? { ...outcome, http: memberUrl(context, exchange, outcome.http) } : outcome;
-  return outcomeFailure(shown, kind, originForm(exchange.request.url ?? ''));
+export function callFailure(call: Call, outcome: KeyOutcome): Failure {
+  if (outcome.type === 'not_leader') return redirectFailure(call, outcome);
+  return outcomeFailure(outcome, call.exchange.safe ? 'read' : 'write', '');
 }
 
 /** Responds with 404. `headers` is name, value, name, value. */

@@ -8,7 +8,8 @@ import { checked } from '../checked-body.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
-import { readJson } from '../parse/json-body.ts';
+import { bodyLengthParameter, checkBodyLength } from '../parse/body-length.ts';
+import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import {
   parseJsonKey,
   parseJsonValue,
@@ -23,6 +24,7 @@ import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { retagOverwritten } from '../transaction-etags.ts';
 import { writeFailure, writtenHeaders } from './write-key.ts';
+import { forwardedInstead } from './redirect.ts';
 import type { Route } from './route.ts';
 
 export const transactionRoute: Route = {
@@ -35,6 +37,8 @@ export const transactionRoute: Route = {
 
 type Limits = Config['limits'];
 
+const transactionParameters = ['route', bodyLengthParameter];
+
 async function serveTransaction(
   context: HttpContext,
   exchange: Exchange,
@@ -42,11 +46,14 @@ async function serveTransaction(
   memory: RequestMemory,
 ): Promise<void> {
   const { limits } = context.config;
-  const options = parseRequestOptions(exchange, context.config);
+  const options = parseRequestOptions(exchange, context.config, transactionParameters);
   if (options.type === 'failure') return exchange.problem(options);
-  const body = await readJson(exchange, 'transaction', limits, memory);
-  if (body.type === 'aborted') return exchange.abandon();
+  const read = await readJsonBytes(exchange, limits, memory);
+  if (read.type === 'aborted') return exchange.abandon();
+  if (read.type === 'failure') return exchange.problem(read);
+  const body = checkBodyLength(options.bodyLength, read.bytes) ?? parseJson('transaction', read.bytes);
   if (body.type === 'failure') return exchange.problem(body);
+  exchange.bodyBytes = read.bytes.length;
   const done = await runJsonTransaction({ context, exchange }, body.value, options);
   if (done.type === 'failure') exchange.problem(done);
   else exchange.json(200, checked('transaction', done.body), done.headers);
@@ -68,7 +75,10 @@ export async function runJsonTransaction(
   const transaction = parseTransaction(fields, context.config.limits);
   if (transaction.type === 'failure') return transaction;
 
-  const outcome = await context.kv.transaction(transaction, request, fields.ranges);
+  const sentAt = context.admin.nowMs();
+  let outcome = await context.kv.transaction(transaction, request, fields.ranges);
+  const forwarded = forwardedInstead(call, outcome, request, sentAt);
+  if (forwarded !== undefined) outcome = await context.kv.transaction(transaction, forwarded, fields.ranges);
   exchange.usage.transaction(transaction, outcome);
   const expiry = outcome.markExpired && { markExpired: outcome.markExpired };
   if (outcome.type === 'empty') {

@@ -5,6 +5,7 @@ import type { DeleteOperation } from '../../../core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../core/kv/commands/put.ts';
 import { checked } from '../checked-body.ts';
 import { checkDeclaredBody, readBody, type BodyResult } from '../parse/body.ts';
+import { checkBodyLength } from '../parse/body-length.ts';
 import { storedContentType } from '../parse/content-type.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -20,10 +21,11 @@ import {
   type Call,
   type KeyCall,
 } from './key-call.ts';
+import { forwardedInstead } from './redirect.ts';
 import { keyInJson } from '../parse/key.ts';
 import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
 import { rejections, sessionExpired } from '../../service/refusal.ts';
-import type { KeyOutcome } from '../../service/kv-service.ts';
+import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import { unknownLease } from '../../service/leases/leases.ts';
 import { releaseWhenSent } from '../response-memory.ts';
 
@@ -69,7 +71,12 @@ async function putLarge(call: KeyCall, contentType: string): Promise<void> {
     const body = await readBody(exchange, context.config.limits.valueBytesMax, memory, 1);
     if (body.type === 'aborted') return exchange.abandon();
     if (body.type === 'failure') return exchange.problem(body);
-    respondToPut(call, await write(call, putOperation(call, contentType, body.bytes)));
+    const changed = checkBodyLength(call.options.bodyLength, body.bytes);
+    if (changed !== undefined) return exchange.problem(changed);
+    const operation = putOperation(call, contentType, body.bytes);
+    const outcome = await new Promise<KeyOutcome>((answer, fail) => sendPut(call, operation, { answer, fail }));
+    exchange.usage.single(operation, outcome);
+    respondToPut(call, outcome);
   } finally {
     releaseWhenSent(memory, exchange);
   }
@@ -78,9 +85,28 @@ async function putLarge(call: KeyCall, contentType: string): Promise<void> {
 function putBody(call: KeyCall, contentType: string, body: BodyResult): void {
   if (body.type === 'aborted') return call.exchange.abandon();
   if (body.type === 'failure') return call.exchange.problem(body);
-  // The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`.
+  const changed = checkBodyLength(call.options.bodyLength, body.bytes);
+  if (changed !== undefined) return call.exchange.problem(changed);
   const operation = putOperation(call, contentType, body.bytes);
-  call.context.kv.write(operation, call.options, callerOf(call, operation, respondToPut));
+  sendPut(call, operation, callerOf(call, operation, respondToPut));
+}
+
+/** The deadline starts only now. A slow upload has its own limit, `receiveTimeoutMs`. */
+function sendPut(call: KeyCall, operation: PutOperation, caller: KeyCallbacks): void {
+  const { context, exchange, options } = call;
+  exchange.bodyBytes = operation.value.length;
+  if (options.route === 'forward') return context.kv.write(operation, options, caller);
+  const sentAt = context.admin.nowMs();
+  const answer = (outcome: KeyOutcome): void => {
+    const forwarded = forwardedInstead(call, outcome, options, sentAt);
+    if (forwarded === undefined) return caller.answer(outcome);
+    try {
+      context.kv.write(operation, forwarded, caller);
+    } catch (error) {
+      caller.fail(error);
+    }
+  };
+  context.kv.write(operation, options, { answer, fail: caller.fail });
 }
 
 function putOperation(call: KeyCall, contentType: string, value: Buffer): PutOperation {

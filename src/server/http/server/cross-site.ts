@@ -6,6 +6,7 @@
  * cannot be told from legitimate use without authentication: `GET /set` with a suppressed referrer, and DNS rebinding.
  */
 import type { IncomingHttpHeaders } from 'node:http';
+import { withBodyLength } from '../parse/body-length.ts';
 import type { RequestHead } from './carrier.ts';
 
 /** How browsers start `Accept` for `<img>`, stylesheets and media. A page cannot suppress it. */
@@ -27,13 +28,14 @@ export function isCrossSite(request: RequestHead): boolean {
 
 /**
  * A program that follows a redirect may send its previous URL as `Referer`, as Go does. That URL names no page, and can
- * have any host. It ends with this request's target, unless a proxy has rewritten the path. Go is then still known by
- * its `Accept-Encoding`, which no browser sends and no page can set.
+ * have any host. Apart from `body_length`, it ends with this request's target, unless a proxy has rewritten the path. Go
+ * is then still known by its `Accept-Encoding`, which no browser sends and no page can set.
  */
 function referringPage({ url = '', headers }: RequestHead): string | undefined {
   const { referer } = headers;
   if (referer === undefined) return undefined;
-  const followsRedirect = referer.endsWith(url) || headers['accept-encoding'] === 'gzip';
+  const hasTarget = withBodyLength(referer, undefined).endsWith(withBodyLength(url, undefined));
+  const followsRedirect = hasTarget || headers['accept-encoding'] === 'gzip';
   return followsRedirect && !mayBeBrowser(headers) ? undefined : referer;
 }
 

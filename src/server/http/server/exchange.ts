@@ -65,6 +65,8 @@ export class Exchange {
   startedAt = performance.now();
   /** How long it waited in the scheduler before it started. */
   waitedMs = 0;
+  /** The length of the body of a put or a transaction, once it has been read. A redirect names it. */
+  bodyBytes = 0;
   responseStarted = false;
   readonly #response: (NodeCarrier | DirectCarrier)['response'];
   readonly #node: NodeCarrier | undefined;

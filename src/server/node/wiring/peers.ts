@@ -35,7 +35,7 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
   const { nodeId, formation, incarnation, nonce } = identity.identity();
   const clusterId = formation.phase === 'formed' ? formation.clusterId : undefined;
   return {
-    self: { nodeId, incarnation, nonce, featureLevel: supportedLevel, clusterId },
+    self: { nodeId, incarnation, nonce, featureLevel: supportedLevel, clusterId, checksBodyLength: true },
     handlers: {
       onMessage: (from, partition, message) => listeners()?.host.receive(from, partition, message),
       onRequest: (from, kind, payload, lane) =>

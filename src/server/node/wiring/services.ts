@@ -78,6 +78,7 @@ export function buildServices(
     limits: config.limits,
     frameBytesMax,
     farthestMs: () => farthestMs(ports),
+    checksBodyLength: (peer) => transport.checksBodyLength?.(peer),
     quotas,
     limitAdvice: () => (stampedFactor() < limitFactor ? limitAdvice(deployment) : undefined),
   };
