@@ -1,4 +1,4 @@
-/** Agents that send each request to the directory's host, whatever its address says, on a connection of its own. */
+/** An agent that sends each request to the directory's host, whatever its address says, on a connection of its own. */
 import { once } from 'node:events';
 // oxlint-disable-next-line flotilla/sockets -- The link opens the agent's connections.
 import { Agent } from 'node:http';
@@ -12,11 +12,6 @@ import { PortSocket } from './port-socket.ts';
 /** How long a request waits for a takeover. */
 const hostTimeoutMs = 15_000;
 const retryMs = 20;
-
-/** For the client, which retries by itself. */
-export function agentOn(link: EmbeddedLink): Agent {
-  return Object.assign(new Agent(), { createConnection: () => withoutEmptyWrites(link.dial()) });
-}
 
 /** Its requests wait while the directory has no host. */
 export function waitingAgentOn(link: EmbeddedLink): Agent {

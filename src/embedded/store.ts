@@ -4,7 +4,6 @@ import { Connection } from '../client/connection.ts';
 import { clientLimits } from '../client/limits.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import { Store } from '../client/store.ts';
-import { agentOn } from './agent.ts';
 import { LeaseJournal } from './lease-journal.ts';
 import type { EmbeddedLink } from './link.ts';
 import { nodeUrl, type Failure } from './messages.ts';
@@ -24,7 +23,6 @@ class LinkConnection extends Connection {
       ...{ timeoutMs, autoBatch, token },
       transport: {
         dial: (_target, onBytes) => link.dial(onBytes),
-        streamAgent: agentOn(link),
         describe: () => link.describe(),
         explain: (refusal) => explained(refusal, link),
       },

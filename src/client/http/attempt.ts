@@ -1,4 +1,4 @@
-/** The timeouts of a request and the classification of its failure, on a pooled connection and on `node:http` alike. */
+/** The timeouts of a request and the classification of its failure, on a pooled connection and a stream's alike. */
 import type { Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import type { TLSSocket } from 'node:tls';
@@ -48,16 +48,14 @@ export class HttpAttempt {
    * Starts the timeouts, and calls `write` once the socket is connected and its certificate is verified. No call of a
    * burst is sent until the application has made the last one, so that time does not count.
    */
-  start(socket: Socket, write?: () => void): void {
+  start(socket: Socket, write: () => void): void {
     const send = (): void => {
       if (this.#ended) return;
       this.sent = true;
       this.sentAtMs = performance.now();
-      write?.();
+      write();
     };
     if (!socket.connecting) {
-      // Without `write`, `node:http` writes at once.
-      this.sent = write === undefined;
       // Unlike `process.nextTick`, a promise cannot be stopped by an application's fake timers.
       return void Promise.resolve().then(() => {
         send();

@@ -1,6 +1,5 @@
 /** Reads a streamed response at the consumer's pace, as chunks or as lines. */
-import type { ClientRequest, IncomingMessage } from 'node:http';
-import { finished } from 'node:stream';
+import { finished, type Readable } from 'node:stream';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { clientLimits } from '../limits.ts';
@@ -14,8 +13,7 @@ const earlyBytesMax = 16 * 1024;
 export class BodyReader {
   /** Why the stream broke. Undefined while it is open, and if the node ended it normally. */
   broken: string | undefined;
-  readonly #outgoing: ClientRequest;
-  readonly #incoming: IncomingMessage;
+  readonly #incoming: Readable;
   /** Chunks that arrived while the consumer was busy. */
   readonly #early: Buffer[] = [];
   #earlyBytes = 0;
@@ -23,8 +21,7 @@ export class BodyReader {
   #hasEnded = false;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(outgoing: ClientRequest, incoming: IncomingMessage) {
-    this.#outgoing = outgoing;
+  constructor(incoming: Readable) {
     this.#incoming = incoming;
   }
 
@@ -109,6 +106,6 @@ export class BodyReader {
   #stop(): void {
     this.#hasEnded = true;
     clearTimeout(this.#timer);
-    this.#outgoing.destroy();
+    this.#incoming.destroy();
   }
 }

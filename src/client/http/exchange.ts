@@ -85,3 +85,16 @@ export function failureOf(reason: string): HttpFailure {
   const cause = new Error(reason);
   return { type: 'failure', reason, neverSent: false, timedOut: false, onReusedConnection: false, cause };
 }
+
+export function unsendable(): HttpFailure {
+  return { ...failureOf('the request has a character that HTTP forbids'), neverSent: true };
+}
+
+/** This error and the next have codes like those of `node:http`, because applications see them as a `cause`. */
+export function connectionLost(): Error {
+  return Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' });
+}
+
+export function invalidResponse(): Error {
+  return Object.assign(new Error('invalid HTTP response'), { code: 'HPE_INVALID' });
+}

@@ -1,11 +1,10 @@
 /** Sends a store's requests, except for streams, and owns its connections. */
-import type { Agent } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { suitsFastPath } from '../../api/fast-path.ts';
 import { setImmediate } from '../../base/real-timers.ts';
 import { HttpAttempt } from './attempt.ts';
 import { ConnectionLimiter } from './connection-limiter.ts';
-import { failureOf, turnsAway, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
+import { failureOf, turnsAway, unsendable, type HttpFailure, type HttpRequest, type NodeResponse } from './exchange.ts';
 import { LoopStalls } from './loop-stalls.ts';
 import { isSendable, PlainExchange } from './plain-exchange.ts';
 import { PooledConnections } from './pooled-connections.ts';
@@ -15,8 +14,6 @@ import { startUpload } from './upload.ts';
 export class HttpExchanger {
   /** A sender takes a connection here first, so that its timeout does not run while it waits for one. */
   readonly connections: ConnectionLimiter;
-  /** For streams and uploads, which have connections of their own. */
-  readonly streamAgent: Agent;
   readonly pooled: PooledConnections;
   readonly stalls = new LoopStalls();
   /** Called when an abandonable request has had no response for `suspectSilenceMs`. */
@@ -26,8 +23,7 @@ export class HttpExchanger {
   readonly #open = new Set<HttpAttempt>();
   #closed = false;
 
-  constructor(connectionsPerNode: number, { dial, streamAgent }: Transport) {
-    this.streamAgent = streamAgent;
+  constructor(connectionsPerNode: number, { dial }: Transport) {
     this.pooled = new PooledConnections(dial);
     this.connections = new ConnectionLimiter(connectionsPerNode);
   }
@@ -65,7 +61,7 @@ export class HttpExchanger {
     if (this.#closed) return Promise.resolve({ ...failureOf('the store was closed'), neverSent: true });
     if (!isSendable(request)) {
       if (givesBack) this.connections.giveBack(node);
-      return Promise.resolve({ ...failureOf('the request has a character that HTTP forbids'), neverSent: true });
+      return Promise.resolve(unsendable());
     }
     return new Promise((resolve) => {
       let attempt: HttpAttempt;
@@ -83,7 +79,7 @@ export class HttpExchanger {
         attempt = new HttpAttempt(request, connection, this.#suspect);
         new PlainExchange(connection, attempt, finish).start();
       } else {
-        attempt = startUpload({ ...request, upload }, this.streamAgent, finish);
+        attempt = startUpload({ ...request, upload }, this.pooled.dialerFor(node), finish);
       }
       this.#open.add(attempt);
     });

@@ -6,6 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
 import type { HttpAttempt } from './attempt.ts';
 import type { HttpFailure, HttpRequest, NodeResponse, WholeReceiver, WholeSender } from './exchange.ts';
+import { connectionLost, invalidResponse } from './exchange.ts';
 import type { PooledConnection, Receiver } from './pooled-connections.ts';
 import { ResponseParser, type ResponseSink } from './response-parser.ts';
 
@@ -49,14 +50,14 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
   onBytes(bytes: Buffer): void {
     const progress = this.#parser.read(bytes);
     if (progress === 'done') this.#complete();
-    else if (progress === 'invalid') this.#connection.destroy(errorOf('HPE_INVALID', 'invalid HTTP response'));
+    else if (progress === 'invalid') this.#connection.destroy(invalidResponse());
   }
 
   onEnd(): void {
     if (this.#parser.endsAtClose) this.#complete();
   }
 
-  onClose(error = errorOf('ECONNRESET', 'socket hang up')): void {
+  onClose(error = connectionLost()): void {
     this.#finish(this.#attempt.failure(error));
   }
 
@@ -126,9 +127,4 @@ function lineReader(onLine: (line: string) => void): (bytes: Buffer) => void {
     partial = lines.pop() ?? '';
     for (const line of lines) onLine(line);
   };
-}
-
-/** With a code like that of `node:http`, because applications see it as the `cause` of an error. */
-function errorOf(code: string, message: string): Error {
-  return Object.assign(new Error(message), { code });
 }

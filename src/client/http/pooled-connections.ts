@@ -64,6 +64,11 @@ export class PooledConnections {
     return this.#pools.get(node)?.session;
   }
 
+  /** Opens connections to `node` outside the pool, for streams and uploads. They resume its TLS session. */
+  dialerFor(node: string): Dial {
+    return (target, onBytes) => this.#dial({ ...target, tlsSession: this.#pools.get(node)?.tlsSession }, onBytes);
+  }
+
   /** An idle connection, or else a new one. The caller must release or destroy it. */
   take(node: string, onFastPath: boolean): PooledConnection {
     let pool = this.#pools.get(node);

@@ -9,6 +9,8 @@
 import { maxHeaderSize, type IncomingHttpHeaders } from 'node:http';
 
 export interface ResponseSink {
+  /** Called for each `100 Continue`. */
+  onContinue?(): void;
   /** Called once, for the final response. Names are in lower case. */
   onHead(status: number, headers: IncomingHttpHeaders): void;
   /** The bytes are valid only during the call. */
@@ -119,7 +121,11 @@ export class ResponseParser {
     const announcesBody = isChunked || (length !== undefined && this.#leftBytes > 0);
     const asksToClose = /close/i.test(connection) || /close/i.test(String(headers['proxy-connection']));
     const closes = asksToClose || (isHttp10 && !/^keep-alive$/i.test(connection));
-    if (status < 200) return status === 101 || announcesBody || coding !== undefined || closes ? 'invalid' : 'head';
+    if (status < 200) {
+      if (status === 101 || announcesBody || coding !== undefined || closes) return 'invalid';
+      if (status === 100) this.#sink.onContinue?.();
+      return 'head';
+    }
     // A server that closes idle connections within a second might do so just as the next request arrives.
     this.keepsAlive = !closes && !/^timeout=[01]\b/.test(String(headers['keep-alive']));
     // A 204 has no body, but a server that announces one may still send it.

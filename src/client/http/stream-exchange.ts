@@ -1,17 +1,11 @@
 /** Sends one request with a streamed response of unlimited duration, which is read at the consumer's pace. */
-import {
-  request as httpRequest,
-  type Agent,
-  type ClientRequest,
-  type IncomingHttpHeaders,
-  type IncomingMessage,
-} from 'node:http';
-import { hostNames } from '../../base/host-names.ts';
-import { addressOf, usesTls } from './addresses.ts';
-import { HttpAttempt } from './attempt.ts';
-import { BodyReader } from './body-reader.ts';
-import { turnsAway, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
+import type { IncomingHttpHeaders } from 'node:http';
 import { clientLimits } from '../limits.ts';
+import { BodyReader } from './body-reader.ts';
+import { unsendable, type NodeResponse, type HttpFailure, type HttpRequest } from './exchange.ts';
+import { isSendable } from './plain-exchange.ts';
+import { readResponse, StreamConnection } from './stream-connection.ts';
+import type { Dial } from './tls.ts';
 
 export interface LineStream {
   readonly type: 'stream';
@@ -34,71 +28,32 @@ export interface LineStream {
  */
 export function openLines(
   request: HttpRequest,
-  agent: Agent,
+  dial: Dial,
   signal: AbortSignal,
 ): Promise<LineStream | NodeResponse | HttpFailure> {
+  if (!isSendable(request)) return Promise.resolve(unsendable());
   return new Promise((resolve) => {
-    const { outgoing, attempt } = beginRequest(request, agent);
-    const stop = (): void => void outgoing.destroy(new Error('request canceled'));
-    signal.addEventListener('abort', stop, { once: true });
-    outgoing.on('close', () => {
-      attempt.end();
-      signal.removeEventListener('abort', stop);
-    });
-    outgoing.on('error', (error) => resolve(attempt.failure(error)));
-    outgoing.on('response', (incoming) => {
-      const { statusCode: status = 0, headers } = incoming;
-      // The reader gets the error from its next read. Between reads, the event would otherwise be unhandled.
-      incoming.on('error', () => undefined);
-      if (status === 200) {
-        attempt.end();
-        const reader = new BodyReader(outgoing, incoming);
-        return resolve({
+    const stop = (): void => connection.destroy(new Error('request canceled'));
+    const connection: StreamConnection = new StreamConnection(request, dial, {
+      onFailure: resolve,
+      onResponse(response) {
+        if (response.status !== 200) return resolve(readResponse(connection, response, clientLimits.problemBytesMax));
+        connection.attempt.end();
+        const reader = new BodyReader(response.body);
+        resolve({
           type: 'stream',
-          status,
-          headers,
+          status: 200,
+          headers: response.headers,
           lines: reader.lines(),
           chunks: (silenceMs) => reader.chunks(silenceMs),
           broken: () => reader.broken,
           close: stop,
         });
-      }
-      readBody(incoming).then(
-        (body) => resolve({ type: 'answer', status, headers, body }),
-        (error: unknown) => resolve(attempt.failure(error as Error)),
-      );
+      },
     });
+    // A stream has its own timeout for silence, and thousands of idle watches would each send a probe every second.
+    connection.socket.setKeepAlive(false).once('close', () => signal.removeEventListener('abort', stop));
+    signal.addEventListener('abort', stop, { once: true });
     if (signal.aborted) stop();
-    outgoing.end();
   });
-}
-
-/** Begins a request on `node:http`. The agent provides TLS, must match the node's scheme, and reuses no connection. */
-export function beginRequest(request: HttpRequest, agent: Agent): { outgoing: ClientRequest; attempt: HttpAttempt } {
-  const { method, node, path, headers, body } = request;
-  const { host, port, prefix } = addressOf(node);
-  const length = body === undefined || body.length === 0 ? {} : { 'Content-Length': String(body.length) };
-  const outgoing = httpRequest({
-    ...{ method, protocol: usesTls(node) ? 'https:' : 'http:', host, port, path: prefix + path, agent },
-    headers: { ...headers, ...length },
-  });
-  const attempt = new HttpAttempt(request, { host, isReused: false, destroy: (error) => outgoing.destroy(error) });
-  // Node.js too holds the request back until it has verified the certificate.
-  outgoing.once('socket', (socket) => attempt.start(socket));
-  outgoing.once('response', ({ statusCode = 0, socket }) => {
-    attempt.responded = true;
-    if (turnsAway(statusCode)) hostNames.demote(host, socket.remoteAddress);
-  });
-  return { outgoing, attempt };
-}
-
-async function readBody(incoming: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of incoming as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > clientLimits.problemBytesMax) throw new Error('error response too large');
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }

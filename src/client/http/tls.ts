@@ -1,6 +1,5 @@
 /** Opens the client's connections. For TLS, it checks the trusted CAs and explains handshake failures. */
 import { X509Certificate } from 'node:crypto';
-import { Agent } from 'node:http';
 import { connect, isIP, type Socket } from 'node:net';
 import { isUint8Array } from 'node:util/types';
 import { hostNames } from '../../base/host-names.ts';
@@ -19,10 +18,8 @@ export interface DialTarget {
 export type Dial = (target: DialTarget, onBytes: (bytes: Buffer) => void) => Socket;
 
 export interface Transport {
-  /** Opens the pooled connections. */
+  /** Opens every connection of the store. */
   readonly dial: Dial;
-  /** Opens a connection for each stream or upload. */
-  readonly streamAgent: Agent;
   /** Names the other end in errors, if its address would mislead. */
   readonly describe?: () => string;
 }
@@ -34,10 +31,10 @@ export function createTransport(useTls: boolean, ca: readonly string[] | undefin
   if (!useTls) {
     // The `onread` option would save an allocation, but the sockets of nock and msw ignore it.
     const dial: Dial = ({ host, port }, onBytes) => tuned(connect({ host, port, ...resolving })).on('data', onBytes);
-    return { dial, streamAgent: new Agent(resolving) };
+    return { dial };
   }
   // Loaded on demand, so that a plaintext command starts faster.
-  const [https, tls] = [process.getBuiltinModule('node:https'), process.getBuiltinModule('node:tls')];
+  const tls = process.getBuiltinModule('node:tls');
   // A cluster's CA may be an intermediate.
   const trust = ca && { ca: [...ca], allowPartialTrustChain: true };
   // Explicit, because NODE_TLS_REJECT_UNAUTHORIZED=0 would otherwise hand the token to any server.
@@ -55,8 +52,7 @@ export function createTransport(useTls: boolean, ca: readonly string[] | undefin
     if ('bun' in process.versions) socket.once('secureConnect', checkHost);
     return tuned(socket).on('data', onBytes);
   };
-  // Bun's agent ignores `secureContext`.
-  return { dial, streamAgent: new https.Agent({ ...verified, ...trust }) };
+  return { dial };
 }
 
 /** Validates the `tls` option and returns its CAs as PEM. Throws a FlotillaError (`invalid_argument`). */

@@ -119,7 +119,7 @@ export class ClusterPin {
     const admitted = await this.#admit(request, signal);
     if ('type' in admitted) return this.#excuse(admitted, startedAtMs);
     const sent = this.#timeoutLimit.apply(admitted);
-    const response = await openLines(this.#pinned(sent), this.#exchanger.streamAgent, signal);
+    const response = await openLines(this.#pinned(sent), this.#exchanger.pooled.dialerFor(request.node), signal);
     const failure = this.#checkResponse(sent, response);
     if (failure !== undefined && response.type === 'stream') response.close();
     return this.#excuse(failure ?? response, startedAtMs);

@@ -1,5 +1,4 @@
 /** The lines of a streamed response, however it is cut into chunks and however slowly it is read. */
-import type { ClientRequest, IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
@@ -8,7 +7,7 @@ import { BodyReader } from '../../../src/client/http/body-reader.ts';
 
 function start() {
   const body = new PassThrough();
-  return { body, reader: new BodyReader(body as unknown as ClientRequest, body as unknown as IncomingMessage) };
+  return { body, reader: new BodyReader(body) };
 }
 
 test('yields each complete line once', async () => {

@@ -1,5 +1,4 @@
 /** Scripted nodes on virtual time, so that a test can count round trips exactly. */
-import { Agent } from 'node:http';
 import { Duplex } from 'node:stream';
 import { vi } from 'vitest';
 import * as tls from '../../../src/client/http/tls.ts';
@@ -53,6 +52,6 @@ export function serveVirtually(
     });
     return Object.assign(socket, { ref: () => socket, unref: () => socket }) as never;
   };
-  vi.spyOn(tls, 'createTransport').mockReturnValue({ dial, streamAgent: new Agent() });
+  vi.spyOn(tls, 'createTransport').mockReturnValue({ dial });
   return requests;
 }

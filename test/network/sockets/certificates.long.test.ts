@@ -151,11 +151,10 @@ it('lets the client and the doctor trust an intermediate without its root', asyn
   const socket = transport.dial({ host: 'localhost', port }, () => undefined);
   await once(socket, 'secureConnect');
   socket.destroy();
-  for (const agent of [createHttpsAgent([middle.cert]), transport.streamAgent]) {
-    const [response] = (await once(get({ host: '127.0.0.1', port, servername: 'db', agent }), 'response')) as unknown[];
-    expect(response).toMatchObject({ statusCode: 200 });
-    agent.destroy();
-  }
+  const agent = createHttpsAgent([middle.cert]);
+  const [response] = (await once(get({ host: '127.0.0.1', port, servername: 'db', agent }), 'response')) as unknown[];
+  expect(response).toMatchObject({ statusCode: 200 });
+  agent.destroy();
 });
 
 describe('while a node runs', () => {
