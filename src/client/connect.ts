@@ -48,8 +48,8 @@ export type { TlsOptions } from './options/security.ts';
 export function connect(servers: string | readonly string[], options: ConnectOptions = {}): Store {
   optionCheckers.connect.check(options);
   const { connectionsPerNode = clientLimits.connectionsPerNodeDefault, failFast = false } = options;
-  const { timeoutMs, clusterId, autoBatch, tls, token, allowTokenOverHttp } = options;
+  const { timeoutMs, clusterId, autoBatch, discovery, tls, token, allowTokenOverHttp } = options;
   const security = { ca: tls === undefined ? undefined : trustedCas(tls), token, allowTokenOverHttp };
-  const urls = parseServers(servers, { tls: tls !== undefined });
-  return new Store({ servers: urls, connectionsPerNode, failFast, timeoutMs, clusterId, autoBatch, ...security });
+  const addresses = { servers: parseServers(servers, { tls: tls !== undefined }), clusterId, discovery };
+  return new Store({ ...addresses, connectionsPerNode, failFast, timeoutMs, autoBatch, ...security });
 }

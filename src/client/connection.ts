@@ -47,8 +47,10 @@ export class Connection implements LeaseConnection {
     this.caller = caller;
     this.operations = new Operations(caller, options.autoBatch ?? true);
     const learnNodes = (node: string): void => caller.learnNodes(node);
-    const streams = { nodes: caller.nodes, pin: caller.pin, failFast: options.failFast, learnNodes };
-    this.watches = new Watches({ ...streams, placement: new WatchPlacement(caller.routing, caller.nodes) });
+    const hasCandidateOrProbe = (except: ReadonlySet<string>): boolean => caller.routing.hasCandidateOrProbe(except);
+    const { nodes, pin } = caller;
+    const streams = { nodes, pin, failFast: options.failFast, learnNodes, hasCandidateOrProbe };
+    this.watches = new Watches({ ...streams, placement: new WatchPlacement(caller.routing, nodes) });
     this.backups = new Backups(streams);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));

@@ -22,6 +22,11 @@ export interface ConnectOptions extends TokenOptions {
   readonly autoBatch?: boolean;
   /** Fail as soon as every known node is unreachable, instead of retrying until the deadline. Default false. */
   readonly failFast?: boolean;
+  /**
+   * Also use the addresses that the nodes advertise. Default true. If false, the store connects only to the given
+   * addresses, such as a load balancer's, and asks their nodes to forward its calls.
+   */
+  readonly discovery?: boolean;
   /** Use only nodes of this cluster; `status()` returns the id. Default: the cluster found by the first call. */
   readonly clusterId?: string;
 }

@@ -23,6 +23,7 @@ interface LabelVariable {
 /** Read or set by the client commands, not by a node. */
 const clientVariables = new Set([
   'FLOTILLA_SERVER',
+  'FLOTILLA_DISCOVERY',
   'FLOTILLA_CA',
   'FLOTILLA_TOKEN',
   'FLOTILLA_TOKEN_FILE',

@@ -233,6 +233,7 @@ export function clientCommand(program: Command, name: string, timeoutS = 5): Com
     .command(name)
     .addOption(server)
     .addOption(timeout)
+    .option('--no-discovery', 'connect only to the addresses in --server (env: FLOTILLA_DISCOVERY=false)')
     .option('--ca <file>', 'connect with TLS and trust the CAs in this file (env: FLOTILLA_CA)')
     .option('--token-file <file>', 'file with the token (env: FLOTILLA_TOKEN_FILE, or the token in FLOTILLA_TOKEN)')
     .option('--allow-token-over-http', 'send the token without TLS to addresses other than loopback')
@@ -251,7 +252,7 @@ export function commandFirst(program: Command, words: readonly string[]): readon
     const [word] = rest;
     if (word === undefined) return names;
     if (/^--(server|data|timeout|ca|token-file)$/.test(word)) options.push(...rest.splice(0, 2));
-    else if (/^--((json|allow-token-over-http)$|(server|data|timeout|ca|token-file)=)/.test(word))
+    else if (/^--((json|no-discovery|allow-token-over-http)$|(server|data|timeout|ca|token-file)=)/.test(word))
       options.push(...rest.splice(0, 1));
     else {
       names.push(...rest.splice(0, 1));

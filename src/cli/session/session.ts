@@ -15,6 +15,8 @@ export interface ClientFlags extends CredentialFlags {
   readonly server: string;
   /** Neither `--server` nor FLOTILLA_SERVER was given. */
   readonly serverIsDefault?: boolean;
+  /** False with `--no-discovery`. */
+  readonly discovery?: boolean;
   /** In ms. */
   readonly timeout: number;
   readonly json?: boolean;
@@ -56,7 +58,7 @@ export async function withStore(
       return;
     }
     const address = serverIsDefault === true ? await chooseServer(server, otherDevServers(server), timeout) : server;
-    store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true });
+    store = connect(address, { ...credentials, timeoutMs: timeout, failFast: true, discovery: usesDiscovery(flags) });
     await work(store);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
@@ -65,6 +67,11 @@ export async function withStore(
     stopFollowing();
     await store?.close();
   }
+}
+
+/** Whether the command may connect to the addresses that the nodes advertise. */
+export function usesDiscovery({ discovery }: Pick<ClientFlags, 'discovery'>): boolean {
+  return discovery !== false && !/^(false|0)$/i.test(process.env['FLOTILLA_DISCOVERY'] ?? '');
 }
 
 const hints: Partial<Record<FlotillaError['code'], string>> = {

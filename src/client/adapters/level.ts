@@ -47,6 +47,7 @@ const clusterOptions = Object.keys({
   connectionsPerNode: true,
   autoBatch: true,
   failFast: true,
+  discovery: true,
   clusterId: true,
   tls: true,
   token: true,

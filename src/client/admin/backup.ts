@@ -65,12 +65,13 @@ export class Backups {
     { timeoutMs, defaultTimeout, trace }: CallLimits,
     signal: AbortSignal,
   ): Promise<{ node: string; stream: LineStream }> {
-    const { nodes, pin, failFast, learnNodes } = this.#parts;
-    const { attemptShare, nodeTimeoutShare, connectTimeoutMs, backOffMsMax } = clientLimits;
+    const { nodes, pin, failFast, learnNodes, hasCandidateOrProbe } = this.#parts;
+    const { attemptShare, nodeTimeoutShare, connectTimeoutMs, backOffMsMin, backOffMsMax } = clientLimits;
     let deadlineAtMs = performance.now() + timeoutMs;
     const tried = new Set<string>();
     let { confirm = false } = options;
     let last: Refusal | undefined;
+    let probeWaitMs: number = backOffMsMin;
     for (;;) {
       signal.throwIfAborted();
       const node = nodes.next(tried);
@@ -112,7 +113,9 @@ export class Backups {
         if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
       }
       tried.add(node);
-      const waitMs = nodes.hasAvailable(tried) ? 0 : (last.retryAfterMs ?? backOffMsMax);
+      probeWaitMs = Math.min(backOffMsMax, 2 * probeWaitMs);
+      const pauseMs = nodes.hasAvailable(tried) ? probeWaitMs : (last.retryAfterMs ?? backOffMsMax);
+      const waitMs = hasCandidateOrProbe(tried) ? 0 : pauseMs;
       if (waitMs > 0) tried.clear();
       if (performance.now() + waitMs >= deadlineAtMs || (failFast && nodes.allFailed())) {
         throw new FlotillaError(finalRefusal(last, { tried: nodes.describe(), timeoutMs }));

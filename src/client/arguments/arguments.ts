@@ -194,6 +194,7 @@ const connection = {
     hints.connections,
   ),
   failFast: flag(),
+  discovery: flag(),
   autoBatch: flag(),
   tls: hinted(
     rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),

@@ -66,6 +66,7 @@ export interface CallerOptions extends TokenOptions {
   readonly connectionsPerNode: number;
   readonly failFast: boolean;
   readonly clusterId?: string | undefined;
+  readonly discovery?: boolean | undefined;
   /** The trusted CAs as PEM, if `servers` use TLS. */
   readonly ca?: readonly string[] | undefined;
   /** Opens the connections. An embedded store passes its own. */
@@ -93,12 +94,12 @@ export class Caller {
   #closedWith = closedRefusal;
 
   constructor(options: CallerOptions) {
-    const { servers, connectionsPerNode, failFast, clusterId, ca, transport } = options;
+    const { servers, connectionsPerNode, failFast, clusterId, discovery, ca, transport } = options;
     const nowMs = (): number => performance.now();
     const guard = new TokenGuard(servers, options);
     this.#exchanger = new HttpExchanger(connectionsPerNode, transport ?? createTransport(servers.some(usesTls), ca));
     this.#admission = new AdmissionControl(this.#exchanger.connections);
-    this.#nodes = new Nodes(servers, nowMs, transport?.describe);
+    this.#nodes = new Nodes(servers, nowMs, { nameOf: transport?.describe, discovery });
     this.pin = new ClusterPin(this.#exchanger, this.#nodes, guard, clusterId);
     const isEmbedded = transport !== undefined;
     this.routing = new Routing({ pin: this.pin, guard, exchanger: this.#exchanger, nodes: this.#nodes, isEmbedded });
@@ -148,6 +149,7 @@ export class Caller {
       await Promise.resolve();
       state.deadlineAtMs = performance.now() + timeoutMs + waitMs;
     }
+    if (state.target.node === state.call.avoid) await this.#reconsiderAvoided(state);
     for (;;) {
       const wasStalled = state.isStalled;
       if (wasStalled && !this.#closed && signal?.aborted !== true) await this.#waitForKey(state);
@@ -286,6 +288,16 @@ export class Caller {
     if (this.embedded === undefined) this.routing.prober.onRequest(node);
   }
 
+  /** No other proven address is left. Unless a probe soon finds one, the call gets a new connection to the same. */
+  async #reconsiderAvoided(state: CallState): Promise<void> {
+    const { node } = state.target;
+    this.#exchanger.pooled.discardIdle(performance.now() - clientLimits.suspectSilenceMs, node);
+    if (this.#nodes.unproven().length === 0) return;
+    this.routing.prober.checkUnproven();
+    await this.#sleep(backOffMs(1));
+    state.target = this.#choose(state);
+  }
+
   async #waitForKey(state: CallState): Promise<void> {
     state.isStalled = false;
     // A wait that is not woken has used up the call's time, although its timer may fire slightly early.
@@ -320,7 +332,7 @@ export class Caller {
   /** The calls ahead of this one may have found that the node does not respond, or which node leads. */
   #betterTarget(state: CallState): Target | undefined {
     const { target, call, redirects, refusedBy } = state;
-    if (this.#nodes.isCooling(target.node) && this.#nodes.hasAvailable(refusedBy)) return this.#choose(state);
+    if (this.#nodes.isCooling(target.node) && this.#nodes.hasCandidate(refusedBy)) return this.#choose(state);
     if (call.key === undefined || redirects > 0) return undefined;
     const now = this.#choose(state);
     return now.node === target.node && now.leaderless === target.leaderless ? undefined : now;
@@ -336,7 +348,8 @@ export class Caller {
       ? { timeoutMs: leftMs, silenceMs: leftMs }
       : attemptTimes(call, { leftMs, isOnlyNode, isFirst: attempts === 0 });
     const headers = Object.assign(waitHeaders(silenceMs), call.headers, call.trace?.headers);
-    if (target.forward) headers['Flotilla-Route'] = 'forward';
+    // Without discovery, the store could seldom follow a redirect.
+    if (target.forward || (!this.#nodes.discovery && call.key !== undefined)) headers['Flotilla-Route'] = 'forward';
     const asked = partitionToAskAbout(call, this.routing.leaders);
     if (asked !== undefined) headers['Flotilla-Leader-Of'] = String(asked);
     if (call.idempotencyKey !== undefined) headers['Idempotency-Key'] = call.idempotencyKey;
@@ -450,7 +463,7 @@ export class Caller {
   /** Waits `retryAfterMs`, and backs off if no untried node is left. Throws if the wait would pass the deadline. */
   async #backOff(state: CallState, retryAfterMs: number): Promise<void> {
     state.attempts += 1;
-    const hasUntried = this.#nodes.hasAvailable(state.refusedBy);
+    const hasUntried = this.routing.hasCandidateOrProbe(state.refusedBy);
     const waitMs = Math.max(retryAfterMs, hasUntried ? 0 : backOffMs(state.attempts));
     if (!hasUntried || retryAfterMs > 0) state.refusedBy.clear();
     if (waitMs === 0) return;

@@ -129,12 +129,16 @@ export class MemberChecks {
     return unready;
   }
 
-  /** The others start at a random node, so that a few dead ones cannot hide the rest. */
+  /** Proven addresses come first, but a few dead ones must not hide the rest. So the order is otherwise random. */
   #candidates(): string[] {
     const { nodes } = this.#parts;
     const { known } = nodes;
     const first = known.find((node) => node === this.#source) ?? nodes.any(new Set());
     const start = Math.floor(Math.random() * known.length);
-    return [...new Set([first, ...known.slice(start), ...known])].slice(0, nodesPerCheckMax);
+    const all = [...new Set([first, ...known.slice(start), ...known])];
+    const unproven = new Set(nodes.unproven());
+    const proven = all.filter((node) => !unproven.has(node));
+    const others = all.filter((node) => unproven.has(node));
+    return [...new Set([...proven.slice(0, nodesPerCheckMax - 1), ...others, ...all])].slice(0, nodesPerCheckMax);
   }
 }

@@ -1,4 +1,11 @@
-/** Tracks the known nodes, configured or discovered, and their recent failures. */
+/**
+ * Tracks the known nodes, configured or discovered, and their recent failures.
+ *
+ * A firewall may drop the packets to an advertised address, and a call sent there would only use up its time. Once any
+ * address has responded, calls therefore go only to *proven* ones, which have responded at some time. If all of those
+ * fail, calls try them again while probes find out whether another address works. A configured address counts as
+ * proven until its first probe or request has failed.
+ */
 import type { ErrorCode } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { hostOf, usesTls, withTls } from '../http/addresses.ts';
@@ -13,6 +20,8 @@ interface Health {
   reason: string;
   /** It has responded since its last failure, or the application named it and it has never failed. */
   works: boolean;
+  /** `proven`: a node of the cluster has responded there at some time. `presumed`: it is configured and untried. */
+  standing: 'proven' | 'presumed' | 'unproven';
   /** The last failure was a TLS handshake that a retry does not fix. */
   tlsFailed?: boolean;
   /** The last attempt ended because the host name had no address. */
@@ -27,10 +36,18 @@ const signsOfIsolation: ReadonlySet<string> = new Set<ErrorCode>([
   'too_stale',
 ]);
 
+interface NodesOptions {
+  /** Names a node in an error message. */
+  readonly nameOf?: ((url: string) => string) | undefined;
+  /** If false, only the configured addresses are ever known. */
+  readonly discovery?: boolean | undefined;
+}
+
 export class Nodes {
   /** The addresses given to `connect`. */
   readonly named: readonly string[];
   readonly distances: Distances;
+  readonly discovery: boolean;
   readonly #nowMs: () => number;
   readonly #nameOf: (url: string) => string;
   /** By URL, with the configured addresses first. */
@@ -41,12 +58,13 @@ export class Nodes {
   constructor(
     named: readonly string[],
     nowMs: () => number,
-    nameOf = (url: string) => url.replace(/^https?:\/\//, ''),
+    { nameOf = (url) => url.replace(/^https?:\/\//, ''), discovery = true }: NodesOptions = {},
   ) {
     this.named = named;
     this.distances = new Distances(nowMs);
     this.#nowMs = nowMs;
     this.#nameOf = nameOf;
+    this.discovery = discovery;
     for (const url of named) this.add(url);
   }
 
@@ -58,10 +76,16 @@ export class Nodes {
     return withTls(advertised, this.named.some(usesTls));
   }
 
+  /** Whether the store may connect to this address. */
+  allows(url: string): boolean {
+    return this.discovery || this.named.includes(url);
+  }
+
   add(url: string): void {
-    if (this.#health.has(url)) return;
+    if (this.#health.has(url) || !this.allows(url)) return;
     const works = this.named.includes(url);
-    this.#health.set(url, { host: hostOf(url), consecutiveFailures: 0, coolUntilMs: 0, reason: '', works });
+    const standing = works ? 'presumed' : 'unproven';
+    this.#health.set(url, { host: hostOf(url), consecutiveFailures: 0, coolUntilMs: 0, reason: '', works, standing });
     this.distances.add(url);
   }
 
@@ -121,14 +145,25 @@ export class Nodes {
     this.#turn = Math.floor(Math.random() * this.count);
   }
 
-  /** The nodes that could take the place of `url`, at any distance. */
+  /** The nodes that could take the place of `url`, at any distance, and proven or not. */
   alternativesTo(url: string): string[] {
-    return this.#preferred(new Set([url]));
+    return this.#likeliest(this.#available(new Set([url])));
   }
 
   /** Whether some node outside `except` is not cooling down. */
   hasAvailable(except: ReadonlySet<string>): boolean {
     return this.#available(except).length > 0;
+  }
+
+  /** Like `hasAvailable`, for the nodes that a call can be sent to without waiting for a probe. */
+  hasCandidate(except: ReadonlySet<string>): boolean {
+    return this.#preferred(except).length > 0;
+  }
+
+  /** The addresses that get no calls, because only others have ever responded. */
+  unproven(): string[] {
+    const eligible = new Set(this.#eligible());
+    return this.known.filter((url) => !eligible.has(url));
   }
 
   /** Whether a call can go to this address without the risk of waiting for one that does not work. */
@@ -178,10 +213,24 @@ export class Nodes {
     return this.allFailed() && (this.#lastResponder !== undefined ? !failed.includes(false) : failed.includes(true));
   }
 
+  /** A node has responded to a probe. That does not end a cool-down, because it may still fail every call. */
+  reached(url: string): void {
+    const health = this.#health.get(url);
+    if (health !== undefined) health.standing = 'proven';
+  }
+
+  /** A probe or a request has failed. */
+  missed(url: string): void {
+    const health = this.#health.get(url);
+    if (health?.standing === 'presumed') health.standing = 'unproven';
+  }
+
   responded(url: string): void {
     this.#lastResponder = url;
     const health = this.#health.get(url);
-    if (health === undefined || health.works) return;
+    if (health === undefined) return;
+    health.standing = 'proven';
+    if (health.works) return;
     health.works = true;
     health.consecutiveFailures = 0;
     health.coolUntilMs = 0;
@@ -190,7 +239,9 @@ export class Nodes {
 
   failed(url: string, reason: string, tlsFailed = false): void {
     this.add(url);
-    const health = this.#health.get(url) as Health;
+    this.missed(url);
+    const health = this.#health.get(url);
+    if (health === undefined) return;
     const coolMs = Math.min(clientLimits.coolDownMsMax, clientLimits.coolDownMsMin * 2 ** health.consecutiveFailures);
     // Failures during one cool-down count once, because concurrent requests fail together.
     if (!this.isCooling(url) || health.consecutiveFailures === 0) health.consecutiveFailures += 1;
@@ -231,8 +282,20 @@ export class Nodes {
   }
 
   #preferred(except: ReadonlySet<string>): string[] {
-    const available = narrow(this.#available(except), (url) => !this.#lacksAddress(url));
-    return narrow(available, (url) => this.#health.get(url)?.works === true);
+    return this.#likeliest(this.#available(except, this.#eligible()));
+  }
+
+  #likeliest(urls: string[]): string[] {
+    const resolved = narrow(urls, (url) => !this.#lacksAddress(url));
+    return narrow(resolved, (url) => this.#health.get(url)?.works === true);
+  }
+
+  /** The addresses that may get calls. */
+  #eligible(): string[] {
+    const { known } = this;
+    const standingOf = (url: string): Health['standing'] => (this.#health.get(url) as Health).standing;
+    const hasProven = known.some((url) => standingOf(url) === 'proven');
+    return hasProven ? known.filter((url) => standingOf(url) !== 'unproven') : known;
   }
 
   /** Its name has been looked up, so far without a result. */
@@ -241,13 +304,14 @@ export class Nodes {
     return hostNames.problem(host) !== undefined && !hostNames.hasAddress(host);
   }
 
-  #available(except: ReadonlySet<string>): string[] {
-    return [...this.#health.keys()].filter((url) => !this.isCooling(url) && !except.has(url));
+  #available(except: ReadonlySet<string>, urls = this.known): string[] {
+    return urls.filter((url) => !this.isCooling(url) && !except.has(url));
   }
 
   #soonest(): string {
-    const [first, ...others] = [...this.#health];
+    const [first, ...others] = this.#eligible();
     if (first === undefined) throw new Error('the client has no known nodes');
-    return others.reduce((best, one) => (one[1].coolUntilMs < best[1].coolUntilMs ? one : best), first)[0];
+    const untilMs = (url: string): number => (this.#health.get(url) as Health).coolUntilMs;
+    return others.reduce((best, one) => (untilMs(one) < untilMs(best) ? one : best), first);
   }
 }

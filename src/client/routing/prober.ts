@@ -44,8 +44,17 @@ export class Prober {
 
   /** Finds out whether an address works. Returns whether it sent a probe. */
   maybeCheck(node: string): boolean {
+    return !this.#parts.nodes.isCooling(node) && this.#maybeProbe(node);
+  }
+
+  /** No proven address is left for a call. The others are probed even while they cool down, as one may have started. */
+  checkUnproven(): void {
+    for (const node of this.#parts.nodes.unproven()) this.#maybeProbe(node);
+  }
+
+  #maybeProbe(node: string): boolean {
     const { nodes, pin, exchanger } = this.#parts;
-    if (this.#probing.has(node) || nodes.isCooling(node) || !exchanger.connections.maybeTake(node)) return false;
+    if (this.#probing.has(node) || !nodes.allows(node) || !exchanger.connections.maybeTake(node)) return false;
     this.#probing.add(node);
     void pin.send(probeOf(node, '/livez')).then((response) => {
       this.#probing.delete(node);
@@ -73,9 +82,13 @@ export class Prober {
 
   /** Call at the end of each request. */
   onResult({ node, path }: HttpRequest, result: NodeResponse | HttpFailure, ms: number): void {
-    const { distances } = this.#parts.nodes;
-    if (path === '/livez' || path === '/readyz') distances.probed(node, isFromNode(result) ? ms : undefined);
-    else if (isFromNode(result)) distances.responded(node, ms);
+    const { nodes, pin } = this.#parts;
+    if (path === '/livez' || path === '/readyz') {
+      nodes.distances.probed(node, isFromNode(result) ? ms : undefined);
+      const clusterId = result.type === 'answer' ? result.headers['flotilla-cluster'] : undefined;
+      if (clusterId !== undefined && clusterId === (pin.clusterId ?? clusterId)) nodes.reached(node);
+      else nodes.missed(node);
+    } else if (isFromNode(result)) nodes.distances.responded(node, ms);
   }
 
   #review(target: string): void {

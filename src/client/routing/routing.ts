@@ -185,6 +185,13 @@ export class Routing {
     return false;
   }
 
+  /** Whether a retry can go to a node outside `except` at once. If not, probes look for one while it backs off. */
+  hasCandidateOrProbe(except: ReadonlySet<string>): boolean {
+    if (this.#parts.nodes.hasCandidate(except)) return true;
+    this.prober.checkUnproven();
+    return false;
+  }
+
   /** Probes the addresses that are not known to work. */
   probeAll(): void {
     for (const node of this.#parts.nodes.toProbe()) this.prober.maybeCheck(node);

@@ -68,6 +68,7 @@ export interface StreamParts {
   readonly failFast: boolean;
   /** Refreshes the member list from `node`, which has just responded. */
   readonly learnNodes: (node: string) => void;
+  readonly hasCandidateOrProbe: (except: ReadonlySet<string>) => boolean;
 }
 
 export interface WatchParts extends StreamParts {
@@ -341,9 +342,9 @@ export class ResumableStream {
 
   /** Always waits, because many watches may have lost their node. `retryAfterMs` applies if no other node is left. */
   async #backOff(retryAfterMs: number): Promise<void> {
-    const { nodes, failFast } = this.#parts;
+    const { nodes, failFast, hasCandidateOrProbe } = this.#parts;
     const hasUntried = nodes.hasAvailable(this.#refusedBy);
-    if (!hasUntried) this.#refusedBy.clear();
+    if (!hasCandidateOrProbe(this.#refusedBy)) this.#refusedBy.clear();
     if (this.#attempts === 0) this.#failingSinceMs = performance.now();
     else if (performance.now() - this.#failingSinceMs >= clientLimits.watchWarningMs) this.#warn();
     this.#attempts += 1;
