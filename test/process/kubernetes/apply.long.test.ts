@@ -1,5 +1,6 @@
 /** What a real control plane makes of the chart and the manifests. No pod runs: `routine-work.soak.test.ts` does that. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { releasesFrom } from '../../release/support/builds.js';
 import { ControlPlane, hasKubernetes } from './support/control-plane.ts';
 import { machine, storageClass, volumes, type Pod } from './support/objects.ts';
 
@@ -49,12 +50,12 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await expect.poll(kinds, patience).toEqual(['db', 'db', 'db', 'db', 'db', 'db-archive', 'db-backup']);
   });
 
-  test('the manifests apply over those of bb443d0b, and have the same objects', async () => {
-    await createRestricted('released');
+  test.each(releasesFrom('bb443d0b'))('the manifests apply over those of %s, with the same objects', async (commit) => {
+    await createRestricted(commit);
     const apply = async (file: string, input?: string) =>
-      (await plane.run(`kubectl -n released apply -o name -f ${file}`, input)).split('\n').sort();
+      (await plane.run(`kubectl -n ${commit} apply -o name -f ${file}`, input)).split('\n').sort();
     for (const file of manifests) {
-      const before = await apply('-', await plane.run(`git show bb443d0b:${file}`));
+      const before = await apply('-', await plane.run(`git show ${commit}:${file}`));
       expect(await apply(file)).toEqual(before);
     }
   });
