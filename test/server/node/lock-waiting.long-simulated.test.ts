@@ -110,3 +110,16 @@ test('a node that is full of waiters still grants another lock', async () => {
   kv().locks.waiters = lockLimits.waitersMax;
   expect(await ask({ ttlMs: 5000 }, { name: 'other' }).done()).toEqual(expect.any(Number));
 });
+
+test('a leader needs no watch for a contender that only joins, or that returns when it is first', async () => {
+  const { ask, release, holder, leases, entriesOf, backend } = await held(2);
+  const [first, second] = leases as [LeaseId, LeaseId];
+  const watch = vi.spyOn(backend(), 'watch');
+  const join = (id: LeaseId) => ask(id, { waitMs: 0, stay: true }).done();
+  expect([await join(first), await join(second)]).toEqual(['lock_held', 'lock_held']);
+  await release(holder.id);
+  const returning = async (): Promise<void> => {
+    expect([await join(second), await ask(first).done()]).toEqual(['lock_held', holder.token + 3]);
+  };
+  expect([await entriesOf(returning), watch.mock.calls.length]).toEqual([0, 0]);
+});

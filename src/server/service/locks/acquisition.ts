@@ -35,8 +35,8 @@ export interface AcquisitionOptions {
   /** Set if the lease was granted for this request, which then renews it, and revokes it unless it gets the lock. */
   readonly ownTtlMs: number | undefined;
   readonly stay: boolean;
-  /** The request first tries without a copy of the queue. */
-  readonly seemsFree: boolean;
+  /** The contenders that this node's own state showed, if the request may try without a copy of the queue. */
+  readonly glanced: readonly Place[] | undefined;
   /** On the monotonic clock. */
   readonly waitUntil: number;
 }
@@ -54,14 +54,14 @@ export class Acquisition {
   #denied: Refusal | undefined;
   /** Set while the contender is known to have joined the queue and not to have left it. */
   #queued: { readonly place: Place; readonly ahead: () => Iterable<Place> } | undefined;
-  #seemsFree: boolean;
+  #glanced: readonly Place[] | undefined;
   #resume: (() => void) | undefined;
 
   constructor(options: AcquisitionOptions) {
     const { ports, context, name, lease, waitUntil } = options;
     this.#options = options;
     this.#waitUntil = waitUntil;
-    this.#seemsFree = options.seemsFree;
+    this.#glanced = options.glanced;
     this.#deadlineAt = waitUntil + timeoutOf(ports, context);
     const key = contenderKey(name, formatLeaseId(lease));
     this.#contender = new ContenderSteps(
@@ -104,19 +104,36 @@ export class Acquisition {
     }
   }
 
+  /**
+   * A copy of the queue costs a watch, which only a request that waits needs. One that seems to be first does not wait,
+   * and neither does one that only joins the queue. A standby sends those two for each of its locks.
+   */
   async #attempt(): Promise<Grant | Refusal> {
-    if (!this.#seemsFree) return this.#attemptWithCopy(undefined);
-    this.#seemsFree = false;
+    const glanced = this.#glanced;
+    this.#glanced = undefined;
+    const own = glanced?.find(({ key }) => key.equals(this.#contender.key));
+    const seemsFirst = glanced?.every(({ revision }) => own !== undefined && revision >= own.revision);
+    if (glanced === undefined || !(seemsFirst === true || this.#onlyJoins())) return this.#attemptWithCopy(undefined);
     const { ports, name, lease, value } = this.#options;
-    const place = (await this.#prepare()) ?? this.#denied ?? (await this.#contender.enqueue(lease, value, undefined));
+    const place =
+      (await this.#prepare()) ??
+      this.#denied ??
+      (own && (await this.#contender.find(lease, () => false))) ??
+      (await this.#contender.enqueue(lease, value, undefined));
     if (isRefusal(place)) return place;
     const seen = await glance(ports, lockPrefix(name), this.#now() + this.#stepContext().timeoutMs);
     const ahead = seen?.places.filter(({ revision }) => revision < place.revision) ?? [];
     this.#queued = { place, ahead: () => ahead };
     // Safety: the leader that applied the contender's key has every earlier one, and revisions only rise.
     const isFirst = seen !== undefined && this.#contender.wasServedBy(seen.origin) && ahead.length === 0;
+    const isWaiting = ahead.length > 0 && seen?.places.some(({ revision }) => revision === place.revision) === true;
+    if (isWaiting && this.#onlyJoins()) return this.#denied ?? stillQueued;
     const outcome = isFirst ? await this.#confirm(place, place.revision) : undefined;
     return outcome === undefined || outcome === 'outdated' ? this.#attemptWithCopy(place) : outcome;
+  }
+
+  #onlyJoins(): boolean {
+    return this.#options.stay && this.#now() >= this.#waitUntil;
   }
 
   /** `taken` is the contender's place if it has joined the queue already. */

@@ -152,8 +152,8 @@ export class Locks {
     const { name, value, stay, waitMs } = request;
     const [ports, leases, queues] = [this.#ports, this.#leases, this.#queues];
     const waitUntil = ports.clock.monotonicMs() + waitMs;
-    const seemsFree = await this.#seemsFree(name, context);
-    if (waitMs === 0 && !stay && !seemsFree) {
+    const glanced = await this.#maybeGlance(name, context);
+    if (waitMs === 0 && !stay && glanced?.length !== 0) {
       const lease = 'ttlMs' in request.lease ? undefined : request.lease;
       const refused = await probe({ ports, leases, queues, context, name, lease });
       if (refused !== undefined) return refused;
@@ -163,7 +163,7 @@ export class Locks {
         ? await leases.grant({ ttlMs: request.lease.ttlMs, near: lockPrefix(name) }, context)
         : { id: request.lease, ttlMs: undefined };
     if (isRefusal(granted)) return granted;
-    const contender = { name, value, stay, waitUntil, seemsFree, lease: granted.id, ownTtlMs: granted.ttlMs };
+    const contender = { name, value, stay, waitUntil, glanced, lease: granted.id, ownTtlMs: granted.ttlMs };
     const acquisition = new Acquisition({ ports, leases, renewals: this.#renewals, queues, context, ...contender });
     const recheck = (): void => {
       const denied = this.#mayContend(name, context);
@@ -181,7 +181,7 @@ export class Locks {
   }
 
   /** Only a hint. Contenders that arrive together need a copy of the queue, and one that exists is as fast. */
-  async #seemsFree(name: string, context: RequestContext): Promise<boolean> {
+  async #maybeGlance(name: string, context: RequestContext): Promise<Glance['places'] | undefined> {
     const prefix = lockPrefix(name);
     const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && !this.#queues.has(prefix);
     if (isAlone()) {
@@ -191,7 +191,8 @@ export class Locks {
         glancing.finally(() => this.#glances.delete(name)),
       );
     }
-    return (await this.#glances.get(name))?.places.length === 0 && isAlone();
+    const seen = await this.#glances.get(name);
+    return isAlone() ? seen?.places : undefined;
   }
 
   /** The outcome shows whether others contend, so a contender needs read access too. */
