@@ -21,8 +21,9 @@ interface Renewal {
   readonly limits: CallLimits;
   /** When its timeout began. */
   startedAtMs: number;
-  /** Ends the call's own request if the shared one succeeds after all. */
+  /** Ends the call's own request if its signal aborts, or the shared request succeeds after all. */
   alone?: AbortController;
+  stopListening?: (() => void) | undefined;
   readonly resolve: (term: LeaseTerm) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -53,7 +54,12 @@ export class SharedKeepAlives {
   renewOnce(id: string, limits: CallLimits): Promise<LeaseTerm> {
     if (this.#queued.length === 0) setImmediate(() => this.#flush());
     const startedAtMs = performance.now();
-    return new Promise((resolve, reject) => void this.#queued.push({ id, limits, startedAtMs, resolve, reject }));
+    let renewal: Renewal;
+    const renewed = new Promise<LeaseTerm>((resolve, reject) => {
+      this.#queued.push((renewal = { id, limits, startedAtMs, resolve, reject }));
+    });
+    // The call ends with the first of its two requests.
+    return renewed.finally(() => renewal.stopListening?.());
   }
 
   #flush(): void {
@@ -83,17 +89,23 @@ export class SharedKeepAlives {
     const waiting = new Set(renewals);
     const detach = (renewal: Renewal, mayApply = true): void => {
       if (!waiting.delete(renewal)) return;
-      renewal.alone = new AbortController();
+      renewal.alone ??= new AbortController();
       this.#sendAlone(renewal, mayApply);
     };
     const [{ limits }] = renewals as [Renewal];
     const sharedMs = Math.min(sharedMsMax, limits.timeoutMs * sharedTimeoutShare);
     // Responses that have arrived are read first: this process may be the one that was slow.
     const timer = setTimeout(() => setImmediate(() => waiting.forEach((renewal) => detach(renewal))), sharedMs);
-    const listeners = renewals.map((one) => one.limits.signal && onAbort(one.limits.signal, () => detach(one)));
+    for (const renewal of renewals) {
+      const { signal } = renewal.limits;
+      const abort = (): void => {
+        (renewal.alone ??= new AbortController()).abort(signal?.reason);
+        detach(renewal);
+      };
+      renewal.stopListening = signal && onAbort(signal, abort);
+    }
     const { results, mayApply } = await this.#request(renewals);
     clearTimeout(timer);
-    for (const stopListening of listeners) stopListening?.();
     for (const [position, renewal] of renewals.entries()) {
       const { id } = renewal;
       const result = results?.[position];
@@ -126,7 +138,7 @@ export class SharedKeepAlives {
 
   /** `mayApply`: a shared request may have renewed the lease, so an error must not be `not_applied`. */
   #sendAlone({ id, limits, startedAtMs, alone, resolve, reject }: Renewal, mayApply: boolean): void {
-    const signal = limits.signal ?? alone?.signal;
+    const signal = alone?.signal ?? limits.signal;
     const policy: CallPolicy = { deadlineAtMs: startedAtMs + limits.timeoutMs, ...limits, signal };
     const sent: CallPolicy = mayApply ? { sentBefore: true, ...policy } : policy;
     this.#keeper.renewOnce(id, sent).then(resolve, reject);

@@ -1,4 +1,5 @@
 /** Concurrent calls of `keepAlive` share requests, and each keeps its own result, deadline and signal. */
+import { getEventListeners } from 'node:events';
 import { beforeEach, expect, it, vi } from 'vitest';
 import type { CallOptions, FlotillaError, Store } from '../../../src/client/connect.ts';
 import { ok, refusal } from '../support/stub-node.ts';
@@ -94,4 +95,15 @@ it('a signal ends only its own call, and closing ends all', async () => {
   const last = renewAll(store, ['1-1', '1-2']);
   await store.close();
   expect(await last).toEqual(['closed not_applied', 'closed not_applied']);
+});
+
+it.each([
+  ['its own request', (path: string) => path === shared && { afterMs: 60_000 }],
+  ['the shared request', (path: string) => path.endsWith('keepalive') && { afterMs: path === shared ? 300 : 60_000 }],
+])('a call that %s has renewed leaves no listener while the other is in flight', async (_, delay) => {
+  const { store, script } = virtualCluster();
+  script.override = ({ path }) => delay(path);
+  const { signal } = new AbortController();
+  expect(await renewAll(store, ['1-1', '1-2'], { signal })).toEqual(['1-1 1000', '1-2 1000']);
+  expect(getEventListeners(signal, 'abort')).toEqual([]);
 });
