@@ -5,6 +5,7 @@ import { Backups } from './admin/backup.ts';
 import { Caller, type CallerOptions, type CallLimits } from './calls/caller.ts';
 import { ClusterCalls } from './admin/cluster.ts';
 import type { LeaseConnection } from './leases/connection.ts';
+import { IdleLocks } from './leases/idle-locks.ts';
 import { LeaseKeeper } from './leases/keeper.ts';
 import type { LeaseState } from './leases/lease-state.ts';
 import { LeaseRevocations } from './leases/revocations.ts';
@@ -38,6 +39,9 @@ export class Connection implements LeaseConnection {
   readonly revocations: LeaseRevocations;
   readonly spareLeases = new SpareLeases((lease) => this.#discardSpare(lease));
   readonly waitingLines = new WaitingLines();
+  readonly idleLocks = new IdleLocks((prefix, signal) =>
+    this.watches.begin({ prefix, signal, initial: true, bookmarks: true }, this.limits({})),
+  );
   readonly nestedCalls = new NestedCalls();
   readonly #timeoutMs: number | undefined;
   #closing = Promise.resolve();
@@ -100,7 +104,9 @@ export class Connection implements LeaseConnection {
 
   /** Warns instead of rejecting, because programs close their store while they shut down or handle another error. */
   async #revokeOnClose(ids: readonly string[], used: ReadonlyMap<string, LeaseState>): Promise<void> {
-    const limits = { timeoutMs: Math.min(this.limits({}).timeoutMs, leaseLimits.revokeTimeoutMs) };
+    // As with the default timeout, the deadline moves while earlier revocations succeed, because there may be thousands.
+    const timeoutMs = Math.min(this.limits({}).timeoutMs, leaseLimits.revokeTimeoutMs);
+    const limits = { timeoutMs, defaultTimeout: true };
     const failures: { readonly id: string; readonly error: unknown }[] = [];
     const revoke = async (id: string): Promise<void> => {
       const lease = used.get(id);

@@ -457,6 +457,7 @@ export class Store {
       lock: (own) => waitForLock(this.#connection, this.#keys, name, { ...own, ...ttl }),
       inspect: (own) => this.locks.get(name, own),
       mirror: (own) => new Store(this.#connection).mirror(prefix, own),
+      follow: () => this.#connection.idleLocks.follow(prefix),
     });
   }
 

@@ -2,6 +2,7 @@
 import type { WriteSettings } from '../keys/sender.ts';
 import type { BatchOptions } from '../options.ts';
 import type { TransactionConnection } from '../transactions/connection.ts';
+import type { IdleLocks } from './idle-locks.ts';
 import type { LeaseKeeper } from './keeper.ts';
 import type { LeaseRevocations } from './revocations.ts';
 import type { SharedKeepAlives } from './shared-renewals.ts';
@@ -14,5 +15,6 @@ export interface LeaseConnection extends TransactionConnection {
   readonly revocations: LeaseRevocations;
   readonly spareLeases: SpareLeases;
   readonly waitingLines: WaitingLines;
+  readonly idleLocks: IdleLocks;
   writing(options: BatchOptions): WriteSettings;
 }

@@ -14,6 +14,7 @@ import { leaseLimits } from './limits.ts';
 import type { LeaseState } from './lease-state.ts';
 import type { LockName } from './lock-names.ts';
 import type { LockOptions } from '../options/leases.ts';
+import { Parking } from './parking.ts';
 import { change } from './requests.ts';
 import type { Ticket } from './waiting-lines.ts';
 
@@ -41,6 +42,7 @@ export class Contender {
   readonly #leaseKind: string;
   /** An attempt to join has no known outcome. It may still arrive, even after the release, and join the queue again. */
   #hasStrayRequest = false;
+  #parking: Parking | undefined;
 
   /** Takes a spare lease, or grants one in the lock's partition. */
   static async create(
@@ -91,6 +93,7 @@ export class Contender {
       throw reason ?? error;
     } finally {
       ticket.leave();
+      this.#parking?.leave();
       stopListening?.();
     }
   }
@@ -150,7 +153,7 @@ export class Contender {
         if (error.code === 'lock_held') {
           this.hasUnconfirmedLease = false;
           if (!stay) return undefined;
-          isNew = ticket.isLineLong && (await this.#rest(wait));
+          isNew = await this.#betweenRequests(wait);
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
           await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
@@ -165,8 +168,16 @@ export class Contender {
     return openRequests >= leaseLimits.openRequestsMax || joins.hasWaiting(this.name.path);
   }
 
-  /** Waits while other contenders of this store are ahead. Returns true if the line's order was reset meanwhile. */
-  async #rest({ ticket, untilMs, limits }: Wait): Promise<boolean> {
+  /** Returns true if many contenders may continue at once, so that they must not all open a request that waits. */
+  async #betweenRequests(wait: Wait): Promise<boolean> {
+    const rested = wait.ticket.isLineLong ? await this.#rest(wait) : 'no';
+    if (rested !== 'no') return rested === 'reset';
+    this.#parking ??= new Parking(this.#connection, this.name, this.lease.id);
+    return this.#parking.park(wait.untilMs, wait.limits.signal);
+  }
+
+  /** Waits while many contenders of this store are ahead, until the line has moved or its order is reset. */
+  async #rest({ ticket, untilMs, limits }: Wait): Promise<'no' | 'moved' | 'reset'> {
     const key = Buffer.concat([this.name.prefix, Buffer.from(this.lease.id)]);
     const read = this.#connection.operations.get(key, {}, limits).then(
       (entry) => ticket.setRevision(entry?.revision),
@@ -175,8 +186,10 @@ export class Contender {
     // A contender that has a place only checks it, which must not delay a hand-off.
     if (!ticket.hasPlace) await read;
     const hadPlace = ticket.hasPlace;
-    await ticket.rest(untilMs, limits.signal);
-    return hadPlace && !ticket.hasPlace;
+    const hasRested = await ticket.rest(untilMs, limits.signal);
+    const { hasPlace } = ticket;
+    if (hadPlace && !hasPlace) return 'reset';
+    return hasRested ? 'moved' : 'no';
   }
 
   async #request(

@@ -1,12 +1,13 @@
 /** Leader election: a lock whose holder publishes a value. */
 import { abortedRefusal, onAbort } from '../abort.ts';
-import { closedRefusal } from '../calls/responses.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { Mirror } from '../watch/mirror.ts';
 import type { CallOptions } from '../options.ts';
-import type { MirrorEntry, MirrorOptions } from '../options/watch.ts';
+import type { MirrorOptions } from '../options/watch.ts';
+import type { LockFollower } from './idle-locks.ts';
 import type { Lock } from './lock.ts';
+import { Observation } from './observation.ts';
 import type { LockHolder, LockInfo, LockOptions, WaitOptions } from '../options/leases.ts';
 
 /** The store's calls, bound to the election's name and TTL. */
@@ -15,6 +16,7 @@ export interface ElectionSource {
   readonly inspect: (options: CallOptions) => Promise<LockInfo>;
   /** Mirrors the keys of the candidates. */
   readonly mirror: (options: MirrorOptions) => Promise<Mirror>;
+  readonly follow: () => LockFollower;
 }
 
 interface Campaign {
@@ -111,33 +113,26 @@ export class Election implements AsyncDisposable {
   async *#leaders(options: CallOptions, stop: AbortController): AsyncGenerator<LockHolder | undefined, void> {
     const { stopListening } = following(options.signal, stop);
     this.#observers.add(stop);
+    const { signal } = stop;
+    const follower = this.#source.follow();
+    // Not in `finally`, which does not run while the consumer holds a value.
+    const cleanUp = (): void => {
+      follower.leave();
+      stopListening?.();
+      this.#observers.delete(stop);
+    };
+    if (signal.aborted) return cleanUp();
+    onAbort(signal, cleanUp);
     try {
-      const mirror = await this.#source.mirror({ ...options, signal: stop.signal });
-      let wake = (): void => undefined;
-      mirror.on('change', () => wake()).on('error', () => wake());
-      void mirror.finished.then(() => wake());
-      for (let token: number | undefined = -1; !mirror.closed;) {
-        const leader = leaderIn(mirror);
-        if (leader?.token === token) await new Promise<void>((resolve) => (wake = resolve));
-        else yield leader;
-        token = leader?.token;
-      }
-      throw mirror.error ?? new FlotillaError(closedRefusal);
+      const mirror = (): Promise<Mirror> => this.#source.mirror({ ...options, signal });
+      const observation = new Observation({ follower, mirror, signal, timeoutMs: options.timeoutMs });
+      for (;;) yield await observation.next();
     } catch (error) {
       if (!stop.signal.aborted) throw error;
     } finally {
       stop.abort();
-      stopListening?.();
-      this.#observers.delete(stop);
     }
   }
-}
-
-/** The candidate whose key has the lowest revision leads. Its key ends with its lease. */
-function leaderIn(candidates: Mirror): LockHolder | undefined {
-  let first: MirrorEntry | undefined;
-  for (const entry of candidates.values()) if (first === undefined || entry.revision < first.revision) first = entry;
-  return first && { token: first.revision, value: first.text(), lease: first.keyText.replace(/^[^}]*\}\//, '') };
 }
 
 /** Makes `stop` abort when `signal` does. */

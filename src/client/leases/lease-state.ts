@@ -22,6 +22,8 @@ export class LeaseState {
   obstacle: FlotillaError | undefined;
   /** Called once, when the lease ends. */
   onEnd: ((reason: FlotillaError) => void) | undefined;
+  /** Called after each successful renewal. */
+  onRenewed: (() => void) | undefined;
   /** A store that closes waits for this before it revokes the lease. */
   beforeClose: (() => Promise<void>) | undefined;
   #endedBy: FlotillaError | undefined;
@@ -56,6 +58,7 @@ export class LeaseState {
     if (this.check() !== undefined) return;
     this.renewedAtMs = Math.max(this.renewedAtMs, sentAtMs);
     this.obstacle = undefined;
+    this.onRenewed?.();
   }
 
   /** `predicate` completes a sentence about the lease. */

@@ -33,6 +33,21 @@ export const leaseLimits = {
    */
   openRequestsMax: 32,
   openRequestsWithSpareMax: 512,
+  /** A store that waits for more locks than this, or observes more elections, shares a watch among them. */
+  unwatchedLocksMax: 4,
+  /** A prefix is too wide for that watch if it has this many locks that the store does not follow. */
+  otherLocksMax: 20_000,
+  /**
+   * Nodes confirm that watch with a bookmark every 2.5 s by default. After this long without one, its waiters read their
+   * holders' keys, at once and then periodically. A frozen node thus delays them no longer than a request that waits.
+   */
+  queueWatchStallMs: 3500,
+  holderCheckMs: 2000,
+  /** Observers give that watch the time to move to another node, before each of them starts its own. */
+  observerStallMs: 13_000,
+  /** The least time between two starts of that watch, and the pause after an error that is not retryable. */
+  queueWatchRetryMs: 1000,
+  queueWatchPauseMs: 30_000,
   /** The limit of join requests in flight for one lock. */
   concurrentJoinsMax: 16,
   /** Contenders of one partition that get their lease or try their lock at once. */

@@ -1,10 +1,8 @@
 import { givenPutOptions } from '../../api/put-options.ts';
-import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { LeaseConnection } from './connection.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
-import { leaseLimits } from './limits.ts';
 import type {
   BatchOptions,
   CallOptions,
@@ -50,7 +48,6 @@ export class Lock implements AsyncDisposable {
   readonly #keys: KeySpace;
   readonly #contender: Contender;
   readonly #controller: AbortController;
-  readonly #keyCheck: NodeJS.Timeout;
   #released: Promise<void> | undefined;
 
   /** Use `store.lock`. */
@@ -66,7 +63,8 @@ export class Lock implements AsyncDisposable {
     contenders.set(this, contender);
     this.#controller = clockedController(() => lease.check());
     this.signal = this.#controller.signal;
-    this.#keyCheck = setInterval(() => void this.#checkKey(), lease.ttlMs * leaseLimits.leaseRenewShare).unref();
+    // Leases are renewed together, so the checks of many locks share their requests too.
+    lease.onRenewed = () => void this.#checkKey();
     lease.onEnd = (reason) => this.#leaseEnded(reason);
     const ended = lease.check();
     if (ended !== undefined) this.#leaseEnded(ended);
@@ -168,7 +166,7 @@ export class Lock implements AsyncDisposable {
   }
 
   #end(reason: FlotillaError): void {
-    clearInterval(this.#keyCheck);
+    this.#contender.lease.onRenewed = undefined;
     this.#controller.abort(reason);
   }
 }

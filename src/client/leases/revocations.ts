@@ -62,7 +62,7 @@ export class LeaseRevocations {
 
   async #repeat({ id, renewedAtMs, ttlMs }: LeaseState): Promise<void> {
     try {
-      await this.#keeper.revoke(id, { timeoutMs: leaseLimits.revokeTimeoutMs });
+      await this.#keeper.revoke(id, { timeoutMs: leaseLimits.revokeTimeoutMs, defaultTimeout: true });
       this.forget(id);
     } catch (error) {
       // An outage can prolong a lease, so only a lasting error ends the attempts after the TTL.

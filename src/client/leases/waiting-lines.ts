@@ -76,11 +76,13 @@ export class Ticket {
     }
   }
 
-  /** Resolves when the contender is near the front of the line, at `untilMs`, or when `signal` aborts. */
-  async rest(untilMs: number, signal: AbortSignal): Promise<void> {
+  /** Resolves when the contender is near the front, at `untilMs`, or when `signal` aborts. Returns whether it waited. */
+  async rest(untilMs: number, signal: AbortSignal): Promise<boolean> {
     const place = this.#place;
-    if (place === undefined || signal.aborted || this.#line.places.indexOf(place) < leaseLimits.activeWaiters) return;
+    if (place === undefined || signal.aborted) return false;
+    if (this.#line.places.indexOf(place) < leaseLimits.activeWaiters) return false;
     await pause(untilMs, signal, (wake) => (place.wake = wake));
+    return true;
   }
 
   leave(): void {

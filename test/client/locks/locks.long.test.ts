@@ -1,7 +1,7 @@
 /** Leases, locks and elections through the client, against three real nodes or an embedded store. */
 import { once } from 'node:events';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
+import { connect, type LockHolder, type Store } from '../../../src/client/connect.ts';
 import { clusterOnly, useStore } from '../support/store-setup.ts';
 import { closeAll, storeOf } from '../watch/watch-stub.ts';
 
@@ -109,6 +109,21 @@ describe('a lock', () => {
     const leaseOf = (n: number) => store.withLock(`burst/${n}`, { ttl }, ({ key }) => key.split('}')[1]);
     const leases = await Promise.all(Array.from({ length: 150 }, (_, n) => leaseOf(n)));
     expect(new Set(leases).size).toBeLessThan(leases.length);
+  });
+
+  it('reaches a standby that waits for many locks, and its observers', async () => {
+    const app = store.namespace('standby/');
+    const names = Array.from({ length: 50 }, (_, n) => `é${n}`);
+    const held = await Promise.all(names.map((name) => app.lock(name, { ttl })));
+    const observers = names.map((name) => app.election(name).observe()[Symbol.asyncIterator]());
+    const tokens = () =>
+      Promise.all(observers.map(async (leaders) => ((await leaders.next()).value as LockHolder).token));
+    expect(await tokens()).toEqual(held.map(({ token }) => token));
+    const taken = Promise.all(names.map((name) => app.lock(name, { ttl })));
+    await vi.waitUntil(async () => (await app.locks.list()).every((lock) => lock.waiters === 1), waitLimits);
+    await Promise.all(held.map((lock) => lock.release()));
+    expect(await tokens()).toEqual((await taken).map(({ token }) => token));
+    for (const leaders of observers) await leaders.return?.();
   });
 
   it('is released when the function throws', async () => {
