@@ -1,4 +1,5 @@
 /** A worker: it holds a lease, follows its queue, and fills its free slots with due jobs. */
+import { AsyncResource } from 'node:async_hooks';
 import { once } from 'node:events';
 import { clearTimeout, setImmediate, setTimeout } from '../../../base/real-timers.ts';
 import type { Lease } from '../../connect.ts';
@@ -24,6 +25,8 @@ export class QueueWorker {
   /** By the token of their claim. */
   readonly #tasks = new Map<string, Task>();
   readonly #stopping = new AbortController();
+  /** Handlers run in the async context that started the worker, even if another worker wakes it. */
+  readonly #context = new AsyncResource('FlotillaWorker');
   readonly #finished: Promise<void>;
   #session: Session | undefined;
   #isWoken = false;
@@ -83,7 +86,7 @@ export class QueueWorker {
 
   /** Collects the causes of one turn of the event loop, so that their claims share a request. */
   readonly #wake = (): void => {
-    if (!this.#isWoken) setImmediate(() => this.#fillSlots());
+    if (!this.#isWoken) setImmediate(() => this.#context.runInAsyncScope(() => this.#fillSlots()));
     this.#isWoken = true;
   };
 
