@@ -7,6 +7,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { Account } from './account.ts';
+import { LightSteps, type EndLightStep } from './light-steps.ts';
 import type { Pace } from './pace.ts';
 import { Shares } from './shares.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
@@ -50,7 +51,7 @@ const expectedKeysMin = 128;
 /** The expected keys rise to those of a larger read at once, and decay by this factor with each smaller one. */
 const expectedKeysDecay = 0.9;
 const quantum = 16;
-/** See `Shares.isLight`. */
+/** See `LightSteps`. */
 const lightCostMax = 48;
 /** One for the log and one for the state. A light read may borrow the second. */
 const spareThreads = 2;
@@ -59,6 +60,7 @@ export class RangeQueue {
   readonly #options: RangeQueueOptions;
   readonly #queue: StepQueue;
   readonly #shares = new Shares();
+  readonly #lightSteps: LightSteps;
   #inFlight = 0;
   #inFlightCost = 0;
   /** The limit of a read says little, because most ranges end long before it. */
@@ -67,6 +69,12 @@ export class RangeQueue {
   constructor(options: RangeQueueOptions) {
     const { clock, pace, wake } = options;
     this.#options = options;
+    this.#lightSteps = new LightSteps({
+      shares: this.#shares,
+      pace,
+      costMax: lightCostMax,
+      ownerCostMax: lightCostMax,
+    });
     this.#queue = new StepQueue({
       clock,
       pace,
@@ -82,11 +90,15 @@ export class RangeQueue {
   /** Returns a slot if the read may start now. If not, call `wait`. */
   maybeTake({ account, keys }: RangeRead): RangeSlot | undefined {
     const cost = this.#costOf(keys);
-    const isLight = this.#shares.isLight(account, cost, lightCostMax);
-    if (!isLight) this.#options.pace.note(account, false);
-    if (!this.#queue.maybeStart(cost, isLight)) return undefined;
+    const endLight = this.#lightSteps.maybeBegin(account, cost);
+    if (endLight === undefined) this.#options.pace.note(account, false);
+    else this.#options.pace.noteOwner(account);
+    if (!this.#queue.maybeStart(cost, endLight !== undefined)) {
+      endLight?.();
+      return undefined;
+    }
     this.#shares.add(account, 1);
-    return this.#take(account, cost);
+    return this.#take(account, cost, endLight);
   }
 
   /** Resolves with a slot, or with the reason why the read gets none. */
@@ -115,13 +127,14 @@ export class RangeQueue {
     return costOfKeys(Math.min(keys, this.#expectedKeys));
   }
 
-  #take(account: Account, cost: number): RangeSlot {
+  #take(account: Account, cost: number, endLight?: EndLightStep): RangeSlot {
     this.#inFlight += 1;
     this.#inFlightCost += cost;
     return {
       release: (keys) => {
         this.#expectedKeys = Math.max(expectedKeysMin, keys, this.#expectedKeys * expectedKeysDecay);
         this.#shares.add(account, -1);
+        endLight?.();
         this.#inFlight -= 1;
         this.#inFlightCost -= cost;
         this.#queue.advance();

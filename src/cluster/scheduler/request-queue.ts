@@ -5,6 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { nodeAccount, type Account } from './account.ts';
+import { LightSteps } from './light-steps.ts';
 import type { LoopLag } from './loop-lag.ts';
 import type { Pace } from './pace.ts';
 import type { RangeQueue } from './range-queue.ts';
@@ -45,11 +46,13 @@ export type TakeTurn = (cost: number, request?: TurnRequest) => Promise<string |
 
 const turnCostMax = 128;
 const quantum = 16;
-/** See `Shares.isLight`. */
+/** See `LightSteps`. */
 const lightCostMax = 48;
 /** Callers below their share, and renewals of leases, are taken up to these multiples of `limits.requestsMax`. */
 const lightReserveFactor = 1.5;
 const renewalReserveFactor = 2;
+/** The clients of a heavy owner that are below their share of it may add this fraction of `limits.requestsMax`. */
+const ownerReserveShare = 0.25;
 const heavyRequestsMin = 48;
 /** The longest wait of work without a deadline, which then runs out of turn. */
 const ownWaitMsMax = 10_000;
@@ -66,11 +69,15 @@ export class RequestQueue {
   /** For the requests that read ranges. */
   readonly #rangeQueue: StepQueue;
   readonly #shares = new Shares();
+  readonly #lightSteps: LightSteps;
+  /** The requests beyond the limit that light clients of heavy owners have added. They take no other owner's place. */
+  #borrowed = 0;
   #rangeStartedAt = -Infinity;
 
   constructor(options: RequestQueueOptions) {
     const { clock, pace, wake } = options;
     this.#options = options;
+    this.#lightSteps = new LightSteps({ shares: this.#shares, pace, costMax: lightCostMax, ownerCostMax: quantum });
     const explain = (account: Account): string => `too many requests are waiting, and ${this.#describe(account)}`;
     const common = { clock, pace, wake, quantum, turnCostMax, explain };
     this.#queue = new StepQueue({ ...common, hasRoom: () => true });
@@ -92,6 +99,8 @@ export class RequestQueue {
 
   end(account: Account): void {
     this.#shares.add(account, -1);
+    if (this.#borrowed === 0) return;
+    this.#borrowed = Math.min(this.#borrowed, Math.max(0, this.inFlight - this.#options.limits.requestsMax));
   }
 
   /** The reason to refuse a request that has just begun, if there is one. A refused renewal could cost a lock. */
@@ -101,8 +110,7 @@ export class RequestQueue {
     const lagMs = lag?.lastingMs ?? 0;
     const { inFlight } = this;
     if (inFlight <= requestsMax && lagMs <= loopLagMsMax) return undefined;
-    const reserveFactor = isRenewal ? renewalReserveFactor : this.#isHeavy(account) ? 0 : lightReserveFactor;
-    if (inFlight <= reserveFactor * requestsMax) return undefined;
+    if (isRenewal ? inFlight <= renewalReserveFactor * requestsMax : this.#maybeUseReserve(account)) return undefined;
     this.#queue.countRefusal();
     const cause =
       inFlight > requestsMax
@@ -113,7 +121,7 @@ export class RequestQueue {
 
   /** Returns whether the request may start now. If not, call `wait`. */
   maybeStart(account: Account, { cost, readsRanges }: RequestWork): boolean {
-    const isLight = this.#shares.isLight(account, cost, lightCostMax);
+    const isLight = this.#lightSteps.maybeBegin(account, cost) !== undefined;
     this.#options.pace.note(account, isLight);
     return (readsRanges ? this.#rangeQueue : this.#queue).maybeStart(cost, isLight);
   }
@@ -139,6 +147,7 @@ export class RequestQueue {
   }
 
   turn(isShort: boolean): void {
+    this.#lightSteps.endAll();
     this.#queue.turn(isShort);
     this.#rangeQueue.turn(isShort);
   }
@@ -154,9 +163,19 @@ export class RequestQueue {
     return clock.monotonicMs() >= this.#rangeStartedAt + Math.max(rangeIntervalMsMin, longestWaitMs);
   }
 
-  /** In a crowd of callers with a few requests each, all have an equal share, and none is the cause. */
-  #isHeavy(account: Account): boolean {
-    return this.#shares.isHeavy(account) && this.#shares.of(account) >= Math.min(heavyRequestsMin, this.inFlight);
+  /** Clients choose their names, so the owner's sum decides first. Names only divide what the owner gets. */
+  #maybeUseReserve(account: Account): boolean {
+    const { requestsMax } = this.#options.limits;
+    const { inFlight } = this;
+    const ofOwner = this.#shares.ofOwner(account);
+    // In a crowd of owners with a few requests each, all have an equal share, and none is the cause.
+    const isOwnerHeavy = this.#shares.isOwnerHeavy(account) && ofOwner >= Math.min(heavyRequestsMin, inFlight);
+    if (!isOwnerHeavy) return inFlight - this.#borrowed <= lightReserveFactor * requestsMax;
+    const ownerReserve = Math.ceil(ownerReserveShare * requestsMax);
+    const isFull = ofOwner > requestsMax + ownerReserve || inFlight > lightReserveFactor * requestsMax;
+    if (isFull || this.#shares.isClientHeavy(account)) return false;
+    this.#borrowed = Math.min(this.#borrowed + 1, ownerReserve);
+    return true;
   }
 
   #describe(account: Account): string {

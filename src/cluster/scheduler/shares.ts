@@ -25,21 +25,33 @@ export class Shares {
     else steps.byClient.set(client, count);
   }
 
-  /** Whether the caller's steps and one more would cost no more than `costMax`, if all were like that one. */
-  isLight(account: Account, cost: number, costMax: number): boolean {
-    return cost * (this.of(account) + 1) <= costMax;
+  /** The steps of all clients of the caller's owner. */
+  ofOwner({ owner }: Account): number {
+    return this.#byOwner.get(owner)?.total ?? 0;
   }
 
   /** Whether the caller has at least an equal share of the steps. A sole caller has, and so does the heaviest. */
   isHeavy(account: Account): boolean {
+    return this.isOwnerHeavy(account) && this.isClientHeavy(account);
+  }
+
+  /** Whether the caller's owner has at least an equal share among the owners. */
+  isOwnerHeavy(account: Account): boolean {
+    return this.total > 0 && this.ofOwner(account) * this.#byOwner.size >= this.total;
+  }
+
+  /** The same among the owner's clients. One without steps counts with its first, or a new name would never be heavy. */
+  isClientHeavy(account: Account): boolean {
     const steps = this.#byOwner.get(account.owner);
-    if (steps === undefined) return false;
-    return steps.total * this.#byOwner.size >= this.total && this.of(account) * steps.byClient.size >= steps.total;
+    return steps !== undefined && Math.max(1, this.of(account)) * steps.byClient.size >= steps.total;
   }
 
   /** For a refusal. `steps` is a plural noun. */
   describe(account: Account, steps: string): string {
-    const counts = `has ${this.of(account)} of this node's ${this.total} ${steps}`;
+    const own = this.of(account);
+    const together = this.ofOwner(account);
+    const ofOwner = together > own ? `, and its token or address has ${together}` : '';
+    const counts = `has ${own} of this node's ${this.total} ${steps}${ofOwner}`;
     return this.isHeavy(account) ? `this caller has used its share: it ${counts}` : `this caller ${counts}`;
   }
 }

@@ -9,6 +9,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { operationsIn } from '../../core/kv/command.ts';
 import type { Account } from './account.ts';
+import { LightSteps, type EndLightStep } from './light-steps.ts';
 import type { Pace } from './pace.ts';
 import { Shares } from './shares.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
@@ -48,7 +49,7 @@ export interface AdmittedWrite {
 const bytesPerCost = 2048;
 /** The commands of one batch then start together, so that the client gets their results together and batches well. */
 const quantum = 64;
-/** See `Shares.isLight`. */
+/** See `LightSteps`. */
 const lightCostMax = 16;
 /** The memory of a request apart from its body: connection state, closures and headers. */
 const bytesPerWrite = 1024;
@@ -58,6 +59,7 @@ export class WriteQueue {
   readonly #queue: StepQueue;
   readonly #window: WriteWindow;
   readonly #shares = new Shares();
+  readonly #lightSteps: LightSteps;
   #waitingBytes = 0;
   /** When the current stall was first seen. */
   #stalledAt: number | undefined;
@@ -65,6 +67,12 @@ export class WriteQueue {
   constructor(options: WriteQueueOptions) {
     const { clock, pace, wake, farthestMs } = options;
     this.#options = options;
+    this.#lightSteps = new LightSteps({
+      shares: this.#shares,
+      pace,
+      costMax: lightCostMax,
+      ownerCostMax: lightCostMax,
+    });
     this.#window = new WriteWindow(farthestMs, pace);
     this.#queue = new StepQueue({
       clock,
@@ -86,12 +94,14 @@ export class WriteQueue {
   add(write: ClientWrite): void {
     const { account, body } = write;
     const cost = operationsIn(body) + Math.floor(body.length / bytesPerCost);
-    const isLight = this.#shares.isLight(account, cost, lightCostMax);
+    const endLight = this.#lightSteps.maybeBegin(account, cost);
+    const isLight = endLight !== undefined;
     this.#options.pace.note(account, isLight);
     if (this.#queue.maybeStart(cost, isLight)) {
       this.#shares.add(account, 1);
-      return write.start(this.#admit(account, cost));
+      return write.start(this.#admit(account, cost, endLight));
     }
+    endLight?.();
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();
     const cannotWait = this.#isStalled && write.deadlineAt - nowMs <= limits.stallWaitMs;
@@ -161,11 +171,14 @@ export class WriteQueue {
     this.#queue.wait({ account, cost, giveUpAt, start, refuse });
   }
 
-  #admit(account: Account, cost: number): AdmittedWrite {
+  #admit(account: Account, cost: number, endLight?: EndLightStep): AdmittedWrite {
     const { admission, clock, wake } = this.#options;
     let place: WindowPlace | undefined = this.#window.take(cost, clock.monotonicMs());
     const leaveWindow = (): void => {
-      if (place !== undefined) this.#window.release(place);
+      if (place !== undefined) {
+        this.#window.release(place);
+        endLight?.();
+      }
       place = undefined;
       if (this.#queue.size > 0) wake();
     };

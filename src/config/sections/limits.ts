@@ -155,7 +155,7 @@ export const limits = section(description, {
   requestsMax: integer({
     default: 4096,
     range: [1, 1_000_000],
-    description: 'Requests in flight. Beyond it, heavy callers get 429, and beyond 1.5 times as many, all do.',
+    description: 'Requests in flight. Beyond it, heavy callers get 429, and beyond 1.5 to 1.75 times as many, all do.',
   }),
   writeWaitMs: milliseconds({
     // A retry is better than a long queue.

@@ -153,10 +153,83 @@ describe('beyond the limit of requests', () => {
 
   test('a crowd of light callers has a reserve, and renewals have a further one', () => {
     const { send, refused } = node({ limits: { requestsMax: 100 } });
-    for (let name = 0; name < 151; name += 1) send(client(String(name)));
+    for (let name = 0; name < 151; name += 1) send(client('', String(name)));
     expect(refused.length).toBe(1);
     send(light, 51, { isRenewal: true });
     expect(refused.length).toBe(2);
+  });
+});
+
+describe('the client names of a token', () => {
+  const other = client('other', 'other');
+  /** The name of each of 640 steps. */
+  const even: Record<string, (step: number) => string> = {
+    'no name': () => '',
+    '16 names in turn': (step) => `${step % 16}`,
+    'a name for each step': (step) => `${step}`,
+  };
+  const namings: typeof even = {
+    ...even,
+    'one name after another': (step) => `${Math.floor(step / 40)}`,
+    'a heavy name, and then new ones': (step) => (step < 400 ? 'heavy' : `${step}`),
+  };
+  const accountsOf = (nameOf: (step: number) => string): Account[] =>
+    Array.from({ length: 640 }, (_, step) => client(nameOf(step)));
+
+  test.each(Object.entries(even))('get it no more requests in flight: %s', (_, nameOf) => {
+    const { send, scheduler } = node({ limits: { requestsMax: 400 } });
+    for (const account of accountsOf(nameOf)) send(account);
+    expect(scheduler.requests.inFlight).toBe(400);
+  });
+
+  test.each(Object.entries(namings))('leave another token its whole reserve: %s', (_, nameOf) => {
+    const { send, refused } = node({ limits: { requestsMax: 400 } });
+    for (const account of accountsOf(nameOf)) send(account);
+    expect(refused.length).toBeGreaterThanOrEqual(140);
+    refused.length = 0;
+    send(other, 201);
+    expect(refused.length).toBe(1);
+  });
+
+  test('do not get its own light client refused', () => {
+    const { send, refused } = node({ limits: { requestsMax: 400 } });
+    for (const account of accountsOf((step) => `${step % 16}`)) send(account);
+    expect(refused[0]).toContain("it has 26 of this node's 401 requests, and its token or address has 401");
+    refused.length = 0;
+    send(light, 10);
+    expect(refused).toEqual([]);
+  });
+
+  test.each(Object.entries(namings))('neither delay a light token nor lengthen the turns: %s', (_, nameOf) => {
+    const { send, turn, started } = node();
+    send(other);
+    for (const account of [...accountsOf(nameOf), ...accountsOf(nameOf)]) send(account);
+    started.length = 0;
+    turn();
+    for (const account of accountsOf((step) => `new ${nameOf(step)}`)) send(account);
+    expect(started.length).toBeLessThanOrEqual(128 + 16);
+    send(other);
+    expect(started.at(-1)).toBe('other');
+  });
+
+  test('get it no more slots for reads than a light client has', async () => {
+    const { send, read, slots } = node();
+    send(other);
+    read(heavy, 1, 1000);
+    slots.pop()?.release(1000);
+    read(heavy, 10, 1000);
+    for (let name = 0; name < 20; name += 1) read(client(`${name}`), 1, 300);
+    await settle();
+    expect(slots.length).toBe(1 + 2);
+  });
+
+  test('still let its light client pass the queue beside another token', () => {
+    const { send, turn, started } = node();
+    send(other, 1000);
+    send(heavy, 1000);
+    turn();
+    send(light, 10);
+    expect(started.filter((name) => name === 'light').length).toBe(10);
   });
 });
 

@@ -112,7 +112,29 @@ test('while LevelDB lags, only light writes start', () => {
   expect(fates).toEqual(['started', 'started']);
 });
 
+test('beside another token, the clients of one token pass the queue like a single light client', () => {
+  const other = { ...light, owner: 'b' };
+  isStateLagging = true;
+  come(1, { account: other });
+  come(20, megabyte);
+  for (let name = 0; name < 100; name += 1) come(1, { account: { ...heavy, client: `${name}` } });
+  expect(startedCount()).toBe(1 + 16);
+  come(1, { account: other });
+  expect(fates.at(-1)).toBe('started');
+  answer(18);
+  come(1, { account: light });
+  expect(fates.at(-1)).toBe('started');
+});
+
 describe('while the disk stalls', () => {
+  test('a new name for each write does not lift `stalledBytesMax`', () => {
+    const named = (name: number): Account => ({ ...heavy, client: `${name}` });
+    for (let name = 0; name < slot; name += 1) come(1, { account: named(name) });
+    stall(300);
+    for (let name = 0; name < 10; name += 1) come(1, { ...megabyte, account: named(slot + name) });
+    expect(waiting()).toBe(5);
+  });
+
   test('writes wait, and are admitted a window at a time once it resumes', () => {
     take(1);
     answer(1);

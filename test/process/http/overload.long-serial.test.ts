@@ -63,7 +63,7 @@ test('writes that would wait too long for the disk are refused, and nothing else
     const problem = answer.json() as Problem;
     expect(problem).toMatchObject({ code: 'overloaded', outcome: 'not_applied' });
     const [cause = '', share] = problem.detail.split(', and ');
-    expect(share).toMatch(/^this caller has used its share: it has \d+ of this node's \d+ writes$/);
+    expect(share).toMatch(/^this caller has used its share: it has \d+ of this node's \d+ writes/);
     const told = /^(\d+) writes are waiting for this node's disk, which takes ([\d.]+) ms per write$/.exec(cause);
     const [, writes, ms] = told ?? [];
     // The first writes may have been refused because the disk appeared stalled.
