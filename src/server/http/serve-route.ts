@@ -13,7 +13,7 @@ import { variableOf, type Route } from './routes/route.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
 import type { Exchange } from './server/exchange.ts';
 
-/** These responses are charged to the memory budget only once built, so they are refused while it is overdrawn. */
+/** Some of these responses cannot be refused once they are built, so none is started while the budget is overdrawn. */
 const countedAfterwards: readonly Exchange['operation'][] = ['txn', 'cluster', 'page'];
 
 export async function serveRoute(context: HttpContext, exchange: Exchange, route: Route): Promise<void> {

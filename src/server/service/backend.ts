@@ -17,6 +17,7 @@ import type { Observation } from '../../cluster/replica/read/collections.ts';
 import type { Account } from '../../cluster/scheduler/account.ts';
 import type { Layout } from './layout.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';
+import type { MemoryBudget } from './memory-budget.ts';
 
 export type LeaderState = AppliedRead & { readonly origin: Origin };
 
@@ -70,6 +71,8 @@ export interface ServicePorts {
   readonly farthestMs?: () => number;
   /** See `Transport.checksBodyLength`. Without it, no peer does. */
   readonly checksBodyLength?: (peer: NodeId) => boolean | undefined;
+  /** Shared with the calls of peers. Without it, the services have a budget of their own. */
+  readonly memory?: MemoryBudget;
   /** Without it, tokens have no quotas. */
   readonly quotas?: Quotas | undefined;
   /** How to raise the state machine's limits, while the feature level keeps them low. */

@@ -79,7 +79,7 @@ export class KvService {
   readonly #batches: Batches;
 
   constructor(ports: ServicePorts, access: KeyAccess, rates?: RequestRates) {
-    this.memory = new MemoryBudget(ports.limits);
+    this.memory = ports.memory ?? new MemoryBudget(ports.limits);
     this.transactions = new Transactions(ports);
     this.leases = new Leases(ports, access);
     this.locks = new Locks(ports, access, this.leases, this.memory);

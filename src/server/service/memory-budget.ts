@@ -13,12 +13,14 @@ const budgetFactor = 16;
 
 export class MemoryBudget {
   readonly refusal: Refusal;
+  readonly halfBytes: number;
   /** Negative while responses that could no longer be refused overdraw the budget. */
   availableBytes: number;
 
   constructor({ jsonBytesMax, batchReadBytesMax, scanPageBytesMax, scanBytesMax, valueBytesMax }: LimitsConfig) {
     const largest = Math.max(jsonBytesMax, batchReadBytesMax, scanPageBytesMax, scanBytesMax, valueBytesMax);
     this.availableBytes = budgetFactor * largest;
+    this.halfBytes = this.availableBytes / 2;
     const detail =
       `Large requests and responses have used up this node's budget of ${this.availableBytes} bytes. ` +
       'Retry later, or send fewer of them at once.';
@@ -54,6 +56,27 @@ export class RequestMemory {
     return true;
   }
 
+  /** Like `maybeReserve`, for memory that only saves time. It leaves half of the budget to other requests. */
+  maybeReserveSpare(bytes: number): boolean {
+    const growth = charged(this.#bytes + bytes) - charged(this.#bytes);
+    return (growth <= 0 || this.#budget.availableBytes - growth >= this.#budget.halfBytes) && this.maybeReserve(bytes);
+  }
+
+  /**
+   * Replaces all reservations with the size of a response, which must have a limit of its own. While the other requests
+   * leave half of the budget, any size is granted, so that a response which exceeds the budget still succeeds alone.
+   */
+  maybeHold(bytes: number): boolean {
+    if (this.#finished || this.isContended) return this.maybeReserve(bytes - this.#bytes);
+    this.#resize(bytes);
+    return true;
+  }
+
+  /** Whether the other requests hold more than half of the budget. */
+  get isContended(): boolean {
+    return this.#budget.availableBytes + charged(this.#bytes) < this.#budget.halfBytes;
+  }
+
   /** Whether the request holds more than its free allowance. */
   get isCharged(): boolean {
     return charged(this.#bytes) > 0;
@@ -80,11 +103,15 @@ export function bytesToCopy(value: Uint8Array): number {
   return 2 * value.length;
 }
 
+const escapeBytes = Uint8Array.from({ length: 256 }, (_, byte) =>
+  byte < 0x20 ? 5 : Number(byte === 0x22 || byte === 0x5c),
+);
+
 /** The approximate memory needed to return `value` in JSON: its bytes plus their encoding. */
 export function bytesToEncode(value: Uint8Array): number {
   if (!isUtf8(value)) return value.length + Math.ceil((value.length * 4) / 3);
   let bytes = 2 * value.length;
-  // A control character takes up to six characters.
-  for (let at = 0; at < value.length; at += 1) if ((value[at] as number) < 0x20) bytes += 5;
+  // A control character takes up to six characters, and a quote or a backslash two.
+  for (let at = 0; at < value.length; at += 1) bytes += escapeBytes[value[at] as number] as number;
   return bytes;
 }

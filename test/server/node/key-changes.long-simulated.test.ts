@@ -209,3 +209,27 @@ test('a long log is read over several turns, and by the next leader if the first
   world.client.node.kill();
   expect(outline((await nodes.done(report)).outcome)).toEqual(['oldest']);
 });
+
+test('a search counts its changes against the memory budget, and a leader without memory sends short pages', async () => {
+  const world = await SplitWorld.start({ nodes: 4, replicationFactor: 3 });
+  const { nodes } = world;
+  const at = nodes.others[0]!;
+  await writeAll(
+    world,
+    'k',
+    ['a', 'b', 'c'].map((letter) => letter.repeat(100_000)),
+  );
+  const heldBy = async (bytesMax: number): Promise<number[]> => {
+    const held: number[] = [];
+    const mayHold = (bytes: number): boolean => held.push(Math.floor(bytes / 100_000)) > 0 && bytes <= bytesMax;
+    const { changes } = await search(nodes, 'k', { at, mayHold });
+    expect(changes).toHaveLength(bytesMax === Infinity ? 3 : 0);
+    return held;
+  };
+  expect(await heldBy(Infinity)).toEqual([3]);
+  const budgets = nodes.all.map((node) => node.servicePorts()!.memory!);
+  for (const budget of budgets) budget.availableBytes -= 2 * budget.halfBytes;
+  expect(await heldBy(Infinity)).toEqual([1, 2, 3, 3]);
+  expect(await heldBy(150_000)).toEqual([1, 2]);
+  expect(budgets.map(({ availableBytes }) => availableBytes)).toEqual([0, 0, 0, 0]);
+});

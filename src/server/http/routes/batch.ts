@@ -14,6 +14,7 @@ import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
+import { sendJson } from '../response-memory.ts';
 import { at } from './transaction.ts';
 import type { Route } from './route.ts';
 
@@ -34,8 +35,12 @@ async function serveBatch(context: HttpContext, exchange: Exchange, _: string, m
   if (body.type === 'aborted') return exchange.abandon();
   if (body.type === 'failure') return exchange.problem(body);
   const done = await runJsonBatch(context, exchange, { ops: body.value.ops, request: options, memory });
-  if (done.type === 'failure') exchange.problem(done);
-  else exchange.json(200, checked('batch', { results: done.results }));
+  if (done.type === 'failure') return exchange.problem(done);
+  return sendJson(exchange, memory, {
+    body: checked('batch', { results: done.results }),
+    headers: [],
+    isRefusable: false,
+  });
 }
 
 interface BatchRequest {

@@ -4,11 +4,11 @@
  */
 import { problem } from '../../../api/errors.ts';
 import { operationsMax } from '../../../api/limits.ts';
-import type { JsonBatch, OutgoingBody } from '../../../api/schemas.ts';
+import type { JsonBatch, JsonOperation, OutgoingBody } from '../../../api/schemas.ts';
 import type { RequestContext } from '../../service/context.ts';
-import type { RequestMemory } from '../../service/memory-budget.ts';
+import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
 import { countBatched } from '../batch-metrics.ts';
-import { failure, type Failure } from '../failure.ts';
+import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
@@ -41,6 +41,8 @@ async function serveBatches(context: HttpContext, exchange: Exchange, _: string,
   const batches = body.value.batches as readonly JsonBatch[];
   const refused = checkLimits(batches);
   if (refused !== undefined) return exchange.problem(refused);
+  if (!memory.maybeHold(memory.bytes + echoedKeyBytes(batches)))
+    return exchange.problem(refusalFailure(memory.refusal));
 
   const lines = new Lines(exchange, batches.length);
   const run = async (one: JsonBatch, batch: number): Promise<void> => {
@@ -62,7 +64,7 @@ async function serveBatches(context: HttpContext, exchange: Exchange, _: string,
 function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
   let count = 0;
   for (const [index, batch] of batches.entries()) {
-    const operations = 'ops' in batch ? batch.ops : [...(batch.txn.then ?? []), ...(batch.txn.else ?? [])];
+    const operations = operationsOf(batch);
     if ('txn' in batch && operations.some(({ op }) => op === 'get')) {
       return failure('invalid_request', `batches[${index}].txn cannot contain a get. Send it to /v1/txn.`);
     }
@@ -72,6 +74,21 @@ function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
   if (count <= operationsMax) return undefined;
   const detail = `The batches of one request may have at most ${operationsMax} operations and comparisons in total.`;
   return failure('invalid_request', detail);
+}
+
+function operationsOf(batch: JsonBatch): readonly JsonOperation[] {
+  return 'ops' in batch ? batch.ops : [...(batch.txn.then ?? []), ...(batch.txn.else ?? [])];
+}
+
+/** Each result repeats its key. One that was sent in base64 may return as text, and so be larger than in the body. */
+function echoedKeyBytes(batches: readonly JsonBatch[]): number {
+  let bytes = 0;
+  for (const batch of batches) {
+    for (const { keyBase64 } of operationsOf(batch)) {
+      if (keyBase64 !== undefined) bytes += bytesToEncode(Buffer.from(keyBase64, 'base64'));
+    }
+  }
+  return bytes;
 }
 
 const contentType = ['Content-Type', 'application/x-ndjson', 'Cache-Control', 'no-store'] as const;

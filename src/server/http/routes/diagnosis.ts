@@ -52,22 +52,25 @@ const changesParameters = {
   revision: wholeNumber(Number.MAX_SAFE_INTEGER),
 };
 
-const listChanges = endpoint({ query: changesParameters, timed: true }, async ({ diagnosis, query, caller }) => {
-  const { key, prefix, limit = reportRows.default, until: untilMs, revision } = query;
-  if ((key === undefined) === (prefix === undefined) || key?.length === 0) {
-    return failure('invalid_request', 'Pass either a key or a prefix. Only the prefix may be empty.');
-  }
-  const target = { type: key === undefined ? 'prefix' : 'key', bytes: key ?? prefix ?? allKeys } as const;
-  const { timeoutMs = searchTimeoutMsDefault } = caller;
-  const report = await diagnosis.changes({ target, limit, untilMs, revision }, { ...caller, timeoutMs });
-  if (isRefusal(report)) return report;
-  const names = diagnosis.tokenNames();
-  const changes = report.changes.map((change) => changeInJson(change, names));
-  const horizons = report.horizons.map(({ partition, reason, detail, sinceMs }) => {
-    return { partition, reason, detail, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
-  });
-  return json('clusterChanges', { changes, more: report.more, horizons, missing: report.missing });
-});
+const listChanges = endpoint(
+  { query: changesParameters, timed: true },
+  async ({ diagnosis, query, caller, memory }) => {
+    const { key, prefix, limit = reportRows.default, until: untilMs, revision } = query;
+    if ((key === undefined) === (prefix === undefined) || key?.length === 0) {
+      return failure('invalid_request', 'Pass either a key or a prefix. Only the prefix may be empty.');
+    }
+    const target = { type: key === undefined ? 'prefix' : 'key', bytes: key ?? prefix ?? allKeys } as const;
+    const { timeoutMs = searchTimeoutMsDefault } = caller;
+    const report = await diagnosis.changes({ target, limit, untilMs, revision }, { ...caller, timeoutMs }, memory);
+    if (isRefusal(report)) return report;
+    const names = diagnosis.tokenNames();
+    const changes = report.changes.map((change) => changeInJson(change, names));
+    const horizons = report.horizons.map(({ partition, reason, detail, sinceMs }) => {
+      return { partition, reason, detail, since: sinceMs === undefined ? undefined : new Date(sinceMs).toISOString() };
+    });
+    return json('clusterChanges', { changes, more: report.more, horizons, missing: report.missing });
+  },
+);
 
 export const diagnosisRoutes = [
   route('/v1/cluster/top', 'admin', 'cluster', { GET: getTop }),

@@ -12,6 +12,7 @@ import { parseJson, readJsonBytes } from '../parse/json-body.ts';
 import { parseClientTimeout } from '../parse/key-options.ts';
 import { queryParser, type Query, type QueryTable } from '../parse/query.ts';
 import { splitTarget } from '../parse/target.ts';
+import { sendJson } from '../response-memory.ts';
 import type { Exchange } from '../server/exchange.ts';
 import type { Input, Route } from './route.ts';
 
@@ -122,9 +123,22 @@ export function route(
   const serve: Route['serve'] = (context, exchange, variable, memory) => {
     // `serveRoute` has refused all other methods.
     const reply = (byMethod.get(exchange.request.method ?? '') as Endpoint).serve(context, exchange, variable, memory);
-    return reply instanceof Promise ? reply.then((settled) => send(exchange, settled)) : send(exchange, reply);
+    const sendReply = (settled: Reply): void | Promise<void> => {
+      if (settled?.type !== 'reply' || settled.status !== 200 || settled.body === undefined)
+        return send(exchange, settled);
+      const { body, headers = [] } = settled;
+      const isRefusable = exchange.request.method === 'HEAD' || (exchange.safe && !isStatus(access));
+      return sendJson(exchange, memory, { body, headers, isRefusable });
+    };
+    return reply instanceof Promise ? reply.then(sendReply) : sendReply(reply);
   };
   return { path, access, operation, methods: [...byMethod.keys()], endpoints: byMethod, serve };
+}
+
+/** Clients and monitors need the state of the cluster most while it is overloaded. */
+function isStatus(access: Route['access']): boolean {
+  const permission = typeof access === 'string' ? access : access('GET');
+  return permission === 'status' || permission === 'monitor';
 }
 
 function send(exchange: Exchange, reply: Reply): void {

@@ -4,6 +4,7 @@ import { formatETag } from '../../../api/etag.ts';
 import { problem } from '../../../api/errors.ts';
 import type { OutgoingBody } from '../../../api/schemas.ts';
 import { costOfKeys } from '../../../cluster/scheduler/range-queue.ts';
+import { bytesToEncode } from '../../service/memory-budget.ts';
 import type { ScanEvent } from '../../service/scan/delivery.ts';
 import { formatMark } from '../../service/scan/mark.ts';
 import type { ScanItem } from '../../service/scan/merge.ts';
@@ -14,7 +15,6 @@ import { chooseType } from '../parse/accept.ts';
 import { failsOnStall } from '../parse/key-options.ts';
 import { parseScan, scanParameters, type ScanCall } from '../parse/scan-query.ts';
 import { asText } from '../parse/utf8.ts';
-import type { Exchange } from '../server/exchange.ts';
 import { endpoint, json, route, type Reply, type Request } from './endpoint.ts';
 import { deletePrefix } from './many-keys.ts';
 import { oneLineJson } from '../json-line.ts';
@@ -48,7 +48,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
     if (call.marked || call.snapshot) return onlyForPages;
     const scan = kv.scanStream(call, context, memory);
     if (scan.type === 'refused') return scan;
-    return streamLines(request, exchange, call, scan.events);
+    return streamLines(request, call, scan.events);
   }
   const isBinary = type === binaryPageType;
   const page = await kv.scanPage({ ...call, mayBeEmpty: true, isBinary }, context, memory);
@@ -78,39 +78,50 @@ const pacedItemsMin = 256;
 /** Lines are buffered up to this length before they are sent. */
 const writeCharacters = 64 * 1024;
 
+/** The line of a smaller value fits the memory that every request has. */
+const reservedValueBytesMin = 8 * 1024;
+
 /** Sends one line per item, and a last line that says how the scan ended. */
 async function streamLines(
-  context: HttpContext,
-  exchange: Exchange,
+  request: Request<typeof input>,
   call: ScanCall,
   events: AsyncIterable<ScanEvent>,
 ): Promise<void> {
+  const { exchange, memory } = request;
   const stream = exchange.stream(['Content-Type', ndjson, 'Cache-Control', 'no-store', ...scanHeaders]);
   let count = 0;
   let last: ScanItem | undefined;
   let text = '';
   const line = (value: OutgoingBody<'scanLine'>): string => `${oneLineJson(value)}\n`;
+  // The status has been sent, so the error goes in the last line, with a cursor to resume from.
+  const fail = ({ outcome }: Extract<ScanEvent, { type: 'failed' }>): void => {
+    const { code, detail, partition } = outcomeFailure(outcome, 'read', '');
+    const error = problem({ code, detail, requestId: exchange.requestId(), partition });
+    stream.end(text + line({ end: false, count, cursor: cursorAfter(call, last), error }));
+  };
   try {
     for await (const event of events) {
       if (event.type === 'end') {
         return stream.end(text + line({ end: true, count, cursor: event.more ? cursorAfter(call, last) : undefined }));
       }
-      if (event.type === 'failed') {
-        // The status has been sent, so the error goes in the last line, with a cursor to resume from.
-        const { code, detail, partition } = outcomeFailure(event.outcome, 'read', '');
-        const error = problem({ code, detail, requestId: exchange.requestId(), partition });
-        return stream.end(text + line({ end: false, count, cursor: cursorAfter(call, last), error }));
-      }
+      if (event.type === 'failed') return fail(event);
       exchange.usage.listed(event.items);
       for (const item of event.items) {
         if (stream.gone) return;
-        text += line(item.folder === undefined ? itemInJson(context, call, item) : folderInJson(item.folder));
+        const { value } = item.record;
+        const reserved = value.length < reservedValueBytesMin ? 0 : bytesToEncode(value);
+        if (reserved > 0 && !memory.maybeHold(memory.bytes + reserved)) {
+          return fail({ type: 'failed', outcome: memory.refusal });
+        }
+        text += line(item.folder === undefined ? itemInJson(request, call, item) : folderInJson(item.folder));
         count += 1;
         last = item;
-        if (text.length < writeCharacters) continue;
-        await stream.write(text);
-        text = '';
-        await exchange.takeTurn(costOfKeys(pacedItemsMin));
+        if (text.length >= writeCharacters) {
+          await stream.write(text);
+          text = '';
+          await exchange.takeTurn(costOfKeys(pacedItemsMin));
+        }
+        if (reserved > 0) memory.maybeReserve(-reserved);
       }
     }
   } catch (error) {

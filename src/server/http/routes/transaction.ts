@@ -22,6 +22,7 @@ import { originHeaders, expiryTime, type Call } from './key-call.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
+import { sendJson } from '../response-memory.ts';
 import { retagOverwritten } from '../transaction-etags.ts';
 import { writeFailure, writtenHeaders } from './write-key.ts';
 import { forwardedInstead } from './redirect.ts';
@@ -55,8 +56,10 @@ async function serveTransaction(
   if (body.type === 'failure') return exchange.problem(body);
   exchange.bodyBytes = read.bytes.length;
   const done = await runJsonTransaction({ context, exchange }, body.value, options);
-  if (done.type === 'failure') exchange.problem(done);
-  else exchange.json(200, checked('transaction', done.body), done.headers);
+  if (done.type === 'failure') return exchange.problem(done);
+  const performed = (done.body.succeeded ? body.value.then : body.value.else) ?? [];
+  const isRefusable = performed.every(({ op }) => op === 'get');
+  return sendJson(exchange, memory, { body: checked('transaction', done.body), headers: done.headers, isRefusable });
 }
 
 interface TransactionResponse {

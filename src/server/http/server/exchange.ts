@@ -10,6 +10,7 @@ import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import type { Diagnosis } from '../../service/diagnosis/diagnosis.ts';
 import type { RequestUsage } from '../../service/diagnosis/request-usage.ts';
+import { freeBytesPerRequest } from '../../service/memory-budget.ts';
 import { checked, type CheckedBody } from '../checked-body.ts';
 import { ResponseStream } from './response-stream.ts';
 import type { DirectCarrier, NodeCarrier, RequestHead } from './carrier.ts';
@@ -199,7 +200,8 @@ export class Exchange {
     const lingers = this.#leavesBodyUnread();
     this.#writeHead(status, headers, lingers);
     if (lingers) this.#linger(body);
-    else this.#response.end(body);
+    // A socket counts a string in characters, and the memory budget needs the bytes of a large one.
+    else this.#response.end(length > body.length + freeBytesPerRequest ? Buffer.from(body) : body);
     this.#finish();
   }
 

@@ -79,6 +79,7 @@ export function buildServices(
     frameBytesMax,
     farthestMs: () => farthestMs(ports),
     checksBodyLength: (peer) => transport.checksBodyLength?.(peer),
+    memory: subsystems.memory,
     quotas,
     limitAdvice: () => (stampedFactor() < limitFactor ? limitAdvice(deployment) : undefined),
   };

@@ -28,6 +28,7 @@ import { AuditLog } from '../../service/auth/audit-log.ts';
 import { BackupCoordinator } from '../../service/backup/coordinator.ts';
 import { CutSource } from '../../service/backup/source.ts';
 import { KeyChanges } from '../../service/changes/key-changes.ts';
+import { MemoryBudget } from '../../service/memory-budget.ts';
 import { ChangeServer } from '../../service/watch/change-server.ts';
 import { ChangeSource } from '../../service/watch/change-source.ts';
 import { clusterTag } from '../../service/watch/cursor.ts';
@@ -156,8 +157,10 @@ export function buildRouting(groups: Groups) {
     },
     point: points.ask,
   });
+  const memory = new MemoryBudget(config.limits);
   const keyChanges = new KeyChanges({
     ...ports,
+    memory,
     point: points.ask,
     replica: (partition) => replicas.readable(partition),
     takeTurn: host.scheduler.requests.takeTurn,
@@ -165,7 +168,7 @@ export function buildRouting(groups: Groups) {
     onCorruption: (error) => host.fail(error),
   });
   const transfers = new LeaderTransfers(ports);
-  return { ...groups, ports, router, sharedReads, changes, changeServer, watches, keyChanges, transfers };
+  return { ...groups, ports, router, sharedReads, changes, changeServer, watches, memory, keyChanges, transfers };
 }
 
 /** Monitoring, cluster metadata and bootstrap. */

@@ -15,7 +15,7 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { keysOf } from '../watch/cursor.ts';
 import type { AskPoint } from '../watch/positions.ts';
 import { soleHashOf } from '../watch/watched-partitions.ts';
-import { detached } from './log-search.ts';
+import { bytesOf, detached } from './log-search.ts';
 import type { Authors, AuthorsRequest, FoundChange, SearchPage, SearchPosition, SearchRequest } from './messages.ts';
 import type { ChangesQuery, ChangesReport, Horizon } from './types.ts';
 
@@ -68,6 +68,7 @@ export class ClusterSearch {
   #pages = 0;
   /** The newest so far. One more than the limit shows that there are more. */
   #changes: FoundChange[] = [];
+  #isOutOfMemory = false;
 
   constructor(query: ChangesQuery, ports: ClusterSearchPorts) {
     this.#query = query;
@@ -157,7 +158,8 @@ export class ClusterSearch {
   }
 
   async #readPage(partition: PartitionId, history: HashHistory): Promise<LogEnd> {
-    const { target, limit, untilMs, revision, account } = this.#query;
+    if (this.#isOutOfMemory) return 'done';
+    const { target, limit, untilMs, revision, account, mayHold } = this.#query;
     const { hashes, generation, position, offsetMs } = history;
     const newer = this.#changes.filter(({ atMs }) => atMs >= history.oldestMs);
     const payload = {
@@ -186,6 +188,8 @@ export class ClusterSearch {
       this.#changes.push(detached({ ...change, atMs: history.oldestMs }));
     }
     this.#changes = newest(this.#changes, limit + 1);
+    this.#isOutOfMemory ||= mayHold?.(this.#changes.reduce((bytes, change) => bytes + bytesOf(change), 0)) === false;
+    if (this.#isOutOfMemory) this.#changes = [];
     return page.end;
   }
 

@@ -7,6 +7,7 @@ import { decodeAccount } from '../../../cluster/scheduler/account.ts';
 import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { RequestMemory, type MemoryBudget } from '../memory-budget.ts';
 import { ClusterSearch, type ClusterSearchPorts } from './cluster-search.ts';
 import { findAuthors, findChanges, type LogSearch } from './log-search.ts';
 import { authorsCall, searchCall } from './messages.ts';
@@ -19,6 +20,7 @@ export interface KeyChangesPorts extends LeaderCallsPorts, Pick<ClusterSearchPor
   readonly replica: (partition: PartitionId) => Replica | undefined;
   readonly takeTurn: TakeTurn;
   readonly frameBytesMax: number;
+  readonly memory: MemoryBudget;
   readonly onCorruption: (error: unknown) => void;
 }
 
@@ -42,9 +44,10 @@ export class KeyChanges {
         await sleep(clock, limits.leaderRetryDelayMs);
       }
       const bytesMax = Math.min(pageBytesMax, frameBytesMax / 2);
-      return this.#pace(partition, request, deadlineAt, (replica) =>
-        findChanges(replica, request, { clock, bytesMax }),
-      );
+      const memory = new RequestMemory(this.#ports.memory);
+      const begin = (replica: Replica): LogSearch<SearchPage> =>
+        findChanges(replica, request, { clock, bytesMax, memory });
+      return this.#pace(partition, request, deadlineAt, begin).finally(() => memory.finish(0));
     },
   };
 

@@ -11,6 +11,7 @@ import { containsKey } from '../../../core/kv/range-record.ts';
 import { recordNameOf } from '../../../core/kv/sessions.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
+import type { RequestMemory } from '../memory-budget.ts';
 import type { Authors, FoundChange, SearchPage, SearchRequest } from './messages.ts';
 
 /** Resumed with false, it returns what it has found so far. */
@@ -21,11 +22,18 @@ const changeOverheadBytes = 256;
 /** Log time that is this close to wall time counts as exact. */
 const toleranceMs = 1000;
 
+interface PageLimits {
+  readonly clock: Clock;
+  readonly bytesMax: number;
+  /** Holds the page while the search is paused. If it has no room, the page ends early. */
+  readonly memory: Pick<RequestMemory, 'maybeReserveSpare'>;
+}
+
 /** Reads backwards. Only a page of one change exceeds `bytesMax`. */
 export function* findChanges(
   replica: Replica,
   request: SearchRequest,
-  { clock, bytesMax }: { readonly clock: Clock; readonly bytesMax: number },
+  { clock, bytesMax, memory }: PageLimits,
 ): LogSearch<SearchPage> {
   const { generation, limit, untilMs = Infinity, floorMs = -Infinity } = request;
   const offsetMs = request.offsetMs ?? Math.floor(clock.wallMs()) - replica.logClock.now();
@@ -65,6 +73,7 @@ export function* findChanges(
         changes.push(detached(change));
         skip += 1;
         if (changes.length >= limit) return page('done');
+        if (!memory.maybeReserveSpare(bytesOf(change))) return page('paused');
       }
     }
     index -= 1;
@@ -150,6 +159,6 @@ function ownerOf(dedup: Dedup | undefined): string {
   return dedup === undefined ? '' : ownerOfRecord(recordNameOf(dedup.name));
 }
 
-function bytesOf({ key, value, contentType = '' }: FoundChange): number {
+export function bytesOf({ key, value, contentType = '' }: FoundChange): number {
   return changeOverheadBytes + key.length + (value?.length ?? 0) + Buffer.byteLength(contentType);
 }

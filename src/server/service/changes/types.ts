@@ -12,6 +12,8 @@ export interface ChangesQuery {
   /** On the monotonic clock. */
   readonly deadlineAt: number;
   readonly account: Account | undefined;
+  /** Gets the memory that the changes found so far need. Once it returns false, the search ends without any. */
+  readonly mayHold?: (bytes: number) => boolean;
 }
 
 export interface LoggedChange {

@@ -139,14 +139,24 @@ export class Diagnosis {
 
   /** Only the logs say what has changed. The nodes' tables add nothing but callers. */
   async changes(
-    request: Omit<ChangesQuery, 'deadlineAt' | 'account'>,
+    request: Omit<ChangesQuery, 'deadlineAt' | 'account' | 'mayHold'>,
     context: RequestContext,
+    memory: RequestMemory,
   ): Promise<AttributedChanges | Refusal> {
     const { access, kv, keyChanges } = this.#ports;
     const refused = access.check(context.principal, 'admin', 'cluster.read');
     if (refused !== undefined) return refused;
     const deadlineAt = kv.clock.monotonicMs() + timeoutOf(kv, this.#forReading(context));
-    const report = await keyChanges.read({ ...request, deadlineAt, account: context.account });
+    let refusal: Refusal | undefined;
+    const mayHold = (bytes: number): boolean => {
+      if (refusal === undefined && memory.maybeHold(bytes)) return true;
+      refusal = memory.refusal;
+      // At once, or concurrent searches would all fail for each other's memory.
+      memory.finish(0);
+      return false;
+    };
+    const report = await keyChanges.read({ ...request, deadlineAt, account: context.account, mayHold });
+    if (refusal !== undefined) return refusal;
     const writes = report.changes.map(writeIdOf);
     const { responses, missing } = await this.#askPeers(writersRpc, writes, this.#peersMs(context));
     const byNode = [this.#tables.writers.find(writes), ...responses];

@@ -8,6 +8,7 @@
 import type { WatchConfig } from '../../../config/config.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { Clock } from '../../../base/clock.ts';
+import { bytesToEncode } from '../memory-budget.ts';
 import type { Watcher } from './watcher.ts';
 
 type Limits = Pick<WatchConfig, 'bufferBytesMax' | 'buffersBytesMax'>;
@@ -39,6 +40,17 @@ const reservationMs = 1000;
 
 export function bytesOfChange(change: Change): number {
   return eventOverheadBytes + change.key.length + (change.type === 'put' ? change.value.length : 0);
+}
+
+/** Many watchers get the same change, so a large value is measured once. */
+const renderedValueBytes = new WeakMap<Change, number>();
+
+/** The size of a change in a watcher's buffer, where it is JSON. A small value counts as it is. */
+function bytesOfEvent(change: Change): number {
+  if (change.type !== 'put' || change.value.length < freeBytesPerWatcher) return bytesOfChange(change);
+  const bytes = renderedValueBytes.get(change) ?? bytesToEncode(change.value) - change.value.length;
+  renderedValueBytes.set(change, bytes);
+  return eventOverheadBytes + change.key.length + bytes;
 }
 
 export class WatchBuffers {
@@ -83,7 +95,7 @@ export class WatchBuffers {
   /** Returns whether the change may be queued for the watcher now, and if so counts it. */
   maybeAdmit(watcher: Watcher, change: Change): boolean {
     const queued = watcher.sink.queuedBytes();
-    const bytes = bytesOfChange(change);
+    const bytes = bytesOfEvent(change);
     const fits =
       queued <= this.#limits.bufferBytesMax &&
       (queued + bytes <= freeBytesPerWatcher || this.#reservations.delete(watcher) || this.#hasSpace());

@@ -8,15 +8,16 @@ import type { Term } from '../../../../src/core/raft/types.ts';
 import type { ChangePoint } from '../../../../src/cluster/replica/change-log.ts';
 import { MemoryBudget } from '../../../../src/server/service/memory-budget.ts';
 import type { ChangeSource, Polled, PollOptions } from '../../../../src/server/service/watch/change-source.ts';
+import { WatchBuffers } from '../../../../src/server/service/watch/buffers.ts';
 import { WatchHub, type WatchCall } from '../../../../src/server/service/watch/hub.ts';
 import { ListingPage } from '../../../../src/server/service/watch/listing-page.ts';
-import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
+import type { Watcher, WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 
 const partition = 1 as PartitionId;
 const incarnation = 1;
 const MiB = 1024 * 1024;
-const value = Buffer.alloc(MiB);
+const value = Buffer.alloc(MiB, 'x');
 const limits = { ...defaults.watch, buffersBytesMax: 8 * MiB };
 /** One more event may be admitted while a sixteenth of the budget is not measured yet. */
 const nearBudget = limits.buffersBytesMax + 2 * MiB;
@@ -170,6 +171,26 @@ describe.each(['live', 'from a cursor', 'initial'])('%s', (kind) => {
     for (const reader of readers) expect(reader).toMatchObject({ revisions: [1, 2, 3, 4], ended: undefined });
     expect(world.hub.queuedBytes).toBe(0);
   });
+});
+
+test('waiting watchers are woken for as many events as fit in JSON', async () => {
+  const clock = new VirtualClock();
+  const buffers = new WatchBuffers(clock, limits);
+  const watcherOf = (reader: Reader) => ({ sink: reader.sink(() => undefined), ended: false }) as unknown as Watcher;
+  const zeros = { type: 'put', key: Buffer.from('k'), value: Buffer.alloc(MiB / 2) } as unknown as Change;
+  const holder = new Reader();
+  buffers.maybeAdmit(watcherOf(holder), { ...zeros, value } as Change);
+  holder.queued = limits.buffersBytesMax;
+  let woken = 0;
+  for (let at = 0; at < 20; at += 1) {
+    const watcher = watcherOf(new Reader());
+    expect(buffers.maybeAdmit(watcher, zeros)).toBe(false);
+    void buffers.waitForSpace(watcher).then(() => (woken += 1));
+  }
+  await settle();
+  holder.take();
+  await clock.advance(10);
+  expect(woken).toBe(3);
 });
 
 test('a watcher that does not read stays connected while no other needs its memory', async () => {
