@@ -17,7 +17,7 @@ const callerGroupFields = {
 
 const callerShares = {
   ...list(object({ share: { ...amount, description: 'From 0 to 1.' } }, callerGroupFields)),
-  description: 'Up to three callers, largest share first.',
+  description: 'Up to three callers, ordered by the sum of their token or address, and then by their own share.',
 } as const;
 
 /** Exactly one of the four is present. */

@@ -80,7 +80,7 @@ export interface ReportedLoad {
 }
 
 export interface TopRow extends ReportedTarget, ReportedLoad {
-  /** Up to three, largest share first. */
+  /** Up to three, ordered by the sum of their token or address, and then by their own share. */
   readonly callers: readonly ReportedShare[];
 }
 

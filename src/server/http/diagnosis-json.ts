@@ -1,9 +1,10 @@
 /** Renders the reports of `Diagnosis`. */
 import { topLimits } from '../../api/limits.ts';
 import type { OutgoingBody } from '../../api/schemas.ts';
+import type { CallerGroup } from '../service/diagnosis/caller-rows.ts';
 import type { CallerId } from '../service/diagnosis/caller.ts';
 import type { AttributedChange, TopReport, WrittenEntry } from '../service/diagnosis/diagnosis.ts';
-import type { CallerGroup, CallerShare, Load, TargetLoad } from '../service/diagnosis/load-tables.ts';
+import type { CallerShare, Load, TargetLoad } from '../service/diagnosis/load-tables.ts';
 import { asText } from './parse/utf8.ts';
 
 type TokenNames = ReadonlyMap<string, string>;

@@ -22,12 +22,13 @@ import {
   type SizesFailure,
   type SizesRequest,
 } from './folder-sizes.ts';
-import { callerShares, groupBy, loadTables, sumOf } from './load-tables.ts';
-import type { CallerShare, LoadTables, Samples } from './load-tables.ts';
+import { callerShares, loadTables } from './load-tables.ts';
+import type { CallerShare, LoadTables } from './load-tables.ts';
 import { callsRpc, writersRpc } from './messages.ts';
 import { nameBytesMax, RecentCalls, type Measure, type UsageQuery } from './recent-calls.ts';
 import { RecentWriters, writeIdOf } from './recent-writers.ts';
 import { RequestUsage, type UsageTables } from './request-usage.ts';
+import { groupBy, sumOf, type Samples } from './samples.ts';
 
 export interface DiagnosisBackend {
   readonly peers: () => readonly NodeId[];
@@ -113,7 +114,11 @@ export class Diagnosis {
     // The overloaded node is the one whose calls matter, so the peers get most of the time.
     const timeoutMs = Math.ceil((1 - peersShare) * timeoutOf(this.#ports.kv, context));
     const { samples, missing } = await this.#samples(prefix, { lastMs, callers, writesOnly: false }, timeoutMs);
-    return { ...loadTables(samples, sort, limit), sampled: samples.some(({ scale }) => scale > 1), missing };
+    return {
+      ...loadTables(samples, { sort, limit, lastMs }),
+      sampled: samples.some(({ scale }) => scale > 1),
+      missing,
+    };
   }
 
   async sizes(

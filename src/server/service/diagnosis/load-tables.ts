@@ -1,19 +1,12 @@
 /** Sums sampled calls by caller, by key and by prefix. */
-import { callerText, ownerOf, programOf, type CallerId } from './caller.ts';
-import type { Scaled } from './priority-sample.ts';
+import { callerRows, routineSamples, type CallerGroup } from './caller-rows.ts';
 import type { Measure, Usage } from './recent-calls.ts';
-
-export type Samples = readonly Scaled<Usage>[];
+import { groupBy, sumOf, type Samples } from './samples.ts';
 
 export interface Load extends Readonly<Record<Measure, number>> {
   /** The operation with the largest share. */
   readonly operation: string;
   readonly transactionKeys: number;
-}
-
-/** One client, or several of one owner. Then only the parts that they have in common are set. */
-export interface CallerGroup extends CallerId {
-  readonly clients: number;
 }
 
 export interface CallerShare extends CallerGroup {
@@ -34,6 +27,13 @@ export interface LoadTables {
   readonly watches: readonly TargetLoad[];
 }
 
+export interface TableLayout {
+  readonly sort: Measure;
+  readonly limit: number;
+  /** The period that the samples cover. */
+  readonly lastMs: number;
+}
+
 interface TargetGroup {
   readonly target: 'key' | 'prefix';
   readonly name: string;
@@ -51,11 +51,9 @@ const dominantShare = 0.9;
 /** The others are minor, or the many subfolders of one cause would displace all other causes. */
 const majorSubfoldersMax = 3;
 const folderDepthMax = 8;
-/** Of an owner with more clients, only the heavy ones are listed by themselves. The others add up by program. */
-const separateClientsMax = 8;
 const callersPerTargetMax = 3;
 
-export function loadTables(samples: Samples, sort: Measure, limit: number): LoadTables {
+export function loadTables(samples: Samples, { sort, limit, lastMs }: TableLayout): LoadTables {
   const table = (groups: readonly TargetGroup[], measure: Measure): TargetLoad[] =>
     chooseRows(groups, measure, limit).map(({ target, name, samples: own }) => ({
       target,
@@ -66,7 +64,7 @@ export function loadTables(samples: Samples, sort: Measure, limit: number): Load
   const targeted = samples.filter(({ item }) => item.target !== 'none');
   const watched = targeted.filter(({ item }) => item.operation === 'watch');
   const total = loadOf(samples, sort);
-  const callers = largest(callerGroups(samples, sort), sort, limit);
+  const callers = callerRows(samples, { measure: sort, limit, routine: routineSamples(samples, lastMs) });
   return {
     total,
     callers: callers.map(({ caller, samples: own }) => ({ ...caller, ...loadOf(own, sort) })),
@@ -78,23 +76,8 @@ export function loadTables(samples: Samples, sort: Measure, limit: number): Load
 
 export function callerShares(samples: Samples, measure: Measure): CallerShare[] {
   const total = sumOf(samples, measure);
-  const groups = largest(callerGroups(samples, measure), measure, callersPerTargetMax);
+  const groups = callerRows(samples, { measure, limit: callersPerTargetMax });
   return groups.map(({ caller, samples: own }) => ({ ...caller, share: sumOf(own, measure) / total }));
-}
-
-export function sumOf(samples: Samples, measure: Measure): number {
-  return samples.reduce((sum, { item, scale }) => sum + item[measure] * scale, 0);
-}
-
-export function groupBy(samples: Samples, nameOf: (usage: Usage) => string): { name: string; samples: Samples }[] {
-  const groups = new Map<string, { name: string; samples: Scaled<Usage>[] }>();
-  for (const sample of samples) {
-    const name = nameOf(sample.item);
-    const group = groups.get(name);
-    if (group === undefined) groups.set(name, { name, samples: [sample] });
-    else group.samples.push(sample);
-  }
-  return [...groups.values()];
 }
 
 function chooseRows(groups: readonly TargetGroup[], measure: Measure, limit: number): TargetGroup[] {
@@ -114,32 +97,6 @@ function loadOf(samples: Samples, measure: Measure): Load {
     watches: sumOf(samples, 'watches'),
     operation: largest(operations, measure, 1)[0]?.name ?? 'none',
     transactionKeys: samples.reduce((widest, { item }) => Math.max(widest, item.transactionKeys), 0),
-  };
-}
-
-function callerGroups(samples: Samples, measure: Measure): { caller: CallerGroup; samples: Samples }[] {
-  return groupBy(samples, ({ caller }) => ownerOf(caller)).flatMap((owner) => {
-    const clients = groupBy(owner.samples, ({ caller }) => callerText(caller)).map((client) => client.samples);
-    const heavyFrom = clients.length > separateClientsMax ? sumOf(owner.samples, measure) / separateClientsMax : 0;
-    const heavy = clients.filter((own) => sumOf(own, measure) >= heavyFrom);
-    const light = clients.filter((own) => sumOf(own, measure) < heavyFrom).flat();
-    const fleets = groupBy(light, ({ caller }) => programOf(caller)).map((fleet) => fleet.samples);
-    return [...heavy, ...fleets].map((own) => ({ caller: commonTo(own), samples: own }));
-  });
-}
-
-function commonTo(samples: Samples): CallerGroup {
-  const distinct = (partOf: (caller: CallerId) => string): Set<string> =>
-    new Set(samples.map(({ item }) => partOf(item.caller)));
-  const common = (partOf: (caller: CallerId) => string): string => {
-    const [first = '', second] = distinct(partOf);
-    return second === undefined ? first : '';
-  };
-  return {
-    tokenId: common(({ tokenId }) => tokenId),
-    address: common(({ address }) => address),
-    client: common(({ client }) => client) || common(programOf),
-    clients: distinct(callerText).size,
   };
 }
 

@@ -32,6 +32,8 @@ export class RequestUsage {
   readonly caller: CallerId;
   /** The scheduler's estimate. It counts unless the request's operations are counted one by one. */
   cost = 1;
+  /** Replaces the label of the request's route. */
+  operation: string | undefined;
   /** Set if the request, or an operation of it, was refused. */
   refusal: string | undefined;
   readonly #tables: UsageTables;
@@ -66,7 +68,7 @@ export class RequestUsage {
     if (this.#isCounted) return;
     this.#isCounted = true;
     const amounts = this.refusal === undefined ? { calls: 1, cost: this.cost } : { calls: 1, cost: 1, refusals: 1 };
-    this.#tables.calls.add('other', this.#ofTarget(operation, amounts));
+    this.#tables.calls.add('other', this.#ofTarget(this.operation ?? operation, amounts));
   }
 
   /** A redirected call counts at the leader. */

@@ -1,8 +1,9 @@
 /** The sample of calls, and the tables that are summed from it. */
 import { beforeEach, expect, test } from 'vitest';
-import { loadTables, sumOf } from '../../../../src/server/service/diagnosis/load-tables.ts';
+import { loadTables } from '../../../../src/server/service/diagnosis/load-tables.ts';
 import { callsRpc } from '../../../../src/server/service/diagnosis/messages.ts';
 import { RecentCalls, type Measure, type Usage } from '../../../../src/server/service/diagnosis/recent-calls.ts';
+import { sumOf } from '../../../../src/server/service/diagnosis/samples.ts';
 import { seededRandom } from '../../../seed.ts';
 
 let nowMs: number;
@@ -23,7 +24,7 @@ function call(name: string, more: Partial<Usage> = {}): Usage<Uint8Array> {
 
 const select = (query = {}) =>
   calls.select({ lastMs: 60_000, prefix: '', callers: [], writesOnly: false, samplesMax: 2000, ...query });
-const tables = (sort: Measure = 'cost') => loadTables(select(), sort, 10);
+const tables = (sort: Measure = 'cost') => loadTables(select(), { sort, limit: 10, lastMs: 10_000 });
 const names = (rows: readonly { name: Buffer }[]) => rows.map(({ name }) => name.toString());
 
 test('few calls are counted exactly, within the period and the filters', () => {
@@ -101,6 +102,43 @@ test('light clients add up by program, and the name of a program selects its cli
     { client: 'cron:1:a', clients: 1 },
   ]);
   expect(select({ callers: ['web'] })).toHaveLength(19);
+});
+
+test.each<[string, (client: number) => string]>([
+  ['HOST:PID', (client) => `host${client}:1`],
+  ['a few hosts', (client) => `host${client % 6}:${client}`],
+  ['eight names', (client) => `${client % 8}`],
+])('a token ranks by its sum, and leaves a row to the next: %s', (_, nameOf) => {
+  for (let n = 0; n < 400; n += 1) calls.add('other', call('k', from(nameOf(n % 60), 'many')));
+  for (let n = 0; n < 100; n += 1) calls.add('other', call('k', from('app', 'one')));
+  const { callers, keys } = tables();
+  for (const rows of [callers, keys[0]!.callers]) {
+    expect(rows.map(({ tokenId }) => tokenId).join(' ')).toMatch(/^(many )+one$/);
+  }
+  expect(callers.reduce((sum, row) => sum + row.calls, 0)).toBe(500);
+  expect(keys[0]!.callers[0]!.share).toBeGreaterThan(0.6);
+  const [only] = loadTables(select(), { sort: 'cost', limit: 1, lastMs: 10_000 }).callers;
+  expect(only).toMatchObject({ tokenId: 'many', calls: 400 });
+});
+
+test('a token ranks first with more names than the sample holds', () => {
+  for (let n = 0; n < 11_000; n += 1) calls.add('other', call('k', n % 11 ? from(`h${n}:1`, 'many') : from('', 'one')));
+  expect(tables().callers.map(({ tokenId }) => tokenId)).toEqual(['many', 'one']);
+});
+
+test('the polls of a console rank last, but its name hides neither other calls nor a flood', () => {
+  const poll = (count: number, client: (n: number) => string): void => {
+    const status = { target: 'none', operation: 'cluster', cost: 32 } as const;
+    for (let n = 0; n < count; n += 1) calls.add('other', call('', { ...status, ...from(client(n), 'admin') }));
+  };
+  const ranking = () => tables().callers.map(({ tokenId, cost }) => `${tokenId} ${cost}`);
+  poll(40, () => 'console');
+  for (let n = 0; n < 2; n += 1) calls.add('other', call('k', from('app', 'shop')));
+  expect(ranking()).toEqual(['shop 2', 'admin 1280']);
+  for (let n = 0; n < 3; n += 1) calls.add('other', call('k', from('console', 'sly')));
+  expect(ranking()[0]).toBe('sly 3');
+  poll(200, (n) => `flotilla:${n}`);
+  expect(ranking()[0]).toMatch(/^admin/);
 });
 
 test('idle watches count until they close', () => {
