@@ -60,7 +60,10 @@ export function parseRoute(hash: string): Route {
   if (view === 'node' && key !== '') return { view, id: keyLabel(key) };
   if (view === 'load') return { view, prefix: key, caller: options.get('caller') ?? '' };
   if (view === 'sizes') return { view, prefix: key, delimiter };
-  if (view === 'changes') return { view, name: key, delimiter, isPrefix: key === '' || options.has('prefix') };
+  if (view === 'changes') {
+    const isFolder = key.endsWith(delimiter) && !options.has('key');
+    return { view, name: key, delimiter, isPrefix: key === '' || isFolder || options.has('prefix') };
+  }
   if (view === 'new') return { view, folder: key, delimiter };
   if (view === 'queues' || view === 'operations' || view === 'leases' || view === 'access') return { view };
   return { view: view === '' ? 'overview' : 'unknown' };
@@ -90,24 +93,27 @@ export const newKeyHref = (folder: Key, delimiter: Key): string =>
   `#/new/${percentEncode(folder)}${queryOf({ delimiter })}`;
 export const sizesHref = (prefix: Key, delimiter: Key): string =>
   `#/sizes/${percentEncode(prefix)}${queryOf({ delimiter })}`;
+/** A name that ends with the delimiter stands for a folder, unless the URL says that it is a key. */
 export const changesHref = (name: Key, options: KeyOptions): string =>
-  `#/changes/${percentEncode(name)}${queryOf(options)}`;
+  `#/changes/${percentEncode(name)}${queryOf({ ...options, isKey: options.isPrefix !== true && name.endsWith(options.delimiter) })}`;
 export const loadHref = (prefix: Key, caller = ''): string =>
   `#/load/${percentEncode(prefix)}${caller && `?caller=${percentEncode(keyFromText(caller))}`}`;
 
 interface KeyOptions {
   readonly delimiter: Key;
   readonly isPrefix?: boolean;
+  readonly isKey?: boolean;
   readonly flat?: boolean;
   readonly table?: boolean;
   readonly cursor?: string | undefined;
 }
 
 /** Omits the defaults. */
-function queryOf({ delimiter, isPrefix, flat, table, cursor }: KeyOptions): string {
+function queryOf({ delimiter, isPrefix, isKey, flat, table, cursor }: KeyOptions): string {
   const options = [
     delimiter !== slash && `delimiter=${percentEncode(delimiter)}`,
     isPrefix === true && 'prefix',
+    isKey === true && 'key',
     flat === true && 'flat',
     table === true && 'table',
     cursor !== undefined && `cursor=${encodeURIComponent(cursor)}`,

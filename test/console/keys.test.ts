@@ -14,7 +14,7 @@ import {
   type Key,
 } from '../../src/console/keys/key.ts';
 import { editableText, editedBytes, valueText } from '../../src/console/keys/value.ts';
-import { folderHref, keyHref, newKeyHref, parseRoute } from '../../src/console/route.ts';
+import { changesHref, folderHref, keyHref, newKeyHref, parseRoute } from '../../src/console/route.ts';
 import { parseBase64UrlKey, parsePathKey } from '../../src/server/http/parse/key.ts';
 
 const runs = { numRuns: 300 };
@@ -60,6 +60,17 @@ describe('a key', () => {
 });
 
 describe('a delimiter', () => {
+  it('at the end of a typed URL selects the changes of a folder, and a link can still name such a key', () => {
+    for (const hash of ['#/changes/shop/', '#/changes/shop:?delimiter=:', '#/changes/']) {
+      expect(parseRoute(hash), hash).toMatchObject({ isPrefix: true });
+    }
+    for (const name of ['shop', 'shop/'] as Key[]) {
+      for (const isPrefix of [true, false]) {
+        expect(parseRoute(changesHref(name, { delimiter: slash, isPrefix }))).toMatchObject({ name, isPrefix });
+      }
+    }
+  });
+
   it('comes back from the URL of every view of keys', () => {
     const parts = fc.constantFrom(':', '&', '+', '#', '?', '%', '=', ' ', '/', 'é');
     const delimiters = fc.array(parts, { minLength: 1, maxLength: 3 }).map((some) => keyFromText(some.join('')));

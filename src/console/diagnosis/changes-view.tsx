@@ -57,7 +57,14 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
       >
         <ErrorNote error={error} />
         <MissingNodes missing={missing} />
-        {data && changes.length === 0 && <Empty>No change was found.</Empty>}
+        {data && changes.length === 0 && (
+          <Empty>
+            No change was found.{' '}
+            {!isPrefix && (
+              <a href={changesHref(name, { delimiter, isPrefix: true })}>Search all keys that start with this name</a>
+            )}
+          </Empty>
+        )}
         <ol>
           {changes.map((change, index) => {
             const key = keyFromJson(change);
