@@ -5,6 +5,7 @@
 import { hostPortPattern } from '../api/member-fields.ts';
 import { dirname, resolve } from 'node:path';
 import { formatAddress, isWildcard } from '../base/addresses.ts';
+import { trimmedLabels } from '../base/labels.ts';
 import { isSameAddress, withScheme } from '../base/url-scheme.ts';
 import type { AdvertiseOrigins, Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
@@ -59,6 +60,7 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   for (const flag of [...environment.labels, ...input.flags]) addFlag(draft, flag);
   normalizeOrigins(draft);
   derive(draft, input.file);
+  trimLabels(draft);
   refuseAccidentalStore(draft, environment.empty);
   const result = draft.toObject();
   // A joining node needs no bootstrap section, so its settings must not be reported as missing.
@@ -73,6 +75,21 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   const notices = [...draft.notices, ...bootstrapMismatches(config)];
   const setsLabels = draft.sourceOf('labels') !== 'default';
   return { type: 'ok', config, settings: draft.settings(), advertiseOrigins, setsLabels, notices };
+}
+
+/** `bootstrap.nodes` stays as it is, because it must equal the list that the other members have stored. */
+function trimLabels(draft: ConfigDraft): void {
+  const isText = (value: unknown): value is string => typeof value === 'string';
+  const replace = (path: string, value: unknown): void => draft.set(path, value, draft.sourceOf(path) ?? 'default');
+  const labels = draft.get('labels');
+  if (isPlainObject(labels) && Object.values(labels).every(isText))
+    replace('labels', trimmedLabels(labels as Config['labels']));
+  const zones = draft.get('placement.leaderZones');
+  if (Array.isArray(zones) && zones.every(isText))
+    replace(
+      'placement.leaderZones',
+      zones.map((zone) => zone.trim() || zone),
+    );
 }
 
 function advertiseOrigin(draft: ConfigDraft, listener: 'http' | 'peer'): AdvertiseOrigins['http'] {

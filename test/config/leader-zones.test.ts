@@ -13,6 +13,7 @@ it.each([
   ['1', ['1']],
   ['East 1, b,', ['East 1', 'b']],
   ['["a,b"]', ['a,b']],
+  ['[" west "]', ['west']],
   ['', []],
   ['[]', []],
 ])('reads the leader zones %j', (given, zones) => {

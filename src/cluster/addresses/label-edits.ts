@@ -1,4 +1,5 @@
 /** How a member's labels change. An edit names only some labels, so those that were recorded otherwise stay. */
+import { trimmedLabels } from '../../base/labels.ts';
 import { isFields } from '../../base/shapes.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 import type { MapNode } from '../map/partition-map.ts';
@@ -8,9 +9,9 @@ export type Labels = NodeDescriptor['labels'];
 /** Changed labels are recorded after this long without a further change. A rolling restart takes less per node. */
 export const labelsSettleMs = 60_000;
 
-/** An empty value stands for a missing label. */
+/** An empty value stands for a missing label. Surrounding spaces are dropped. */
 export function labelOf(labels: Labels, name: string): string {
-  return Object.hasOwn(labels, name) ? (labels[name] ?? '') : '';
+  return Object.hasOwn(labels, name) ? (labels[name] ?? '').trim() : '';
 }
 
 export function filterLabels(labels: Labels, keeps: (name: string, value: string) => boolean): Labels {
@@ -19,7 +20,7 @@ export function filterLabels(labels: Labels, keeps: (name: string, value: string
 
 /** Undefined if the edits change nothing. An empty value removes its label. */
 export function editedLabels(labels: Labels, edits: Labels = {}): Labels | undefined {
-  const changes = filterLabels(edits, (name, value) => labelOf(labels, name) !== value);
+  const changes = filterLabels(trimmedLabels(edits), (name, value) => labelOf(labels, name) !== value);
   if (Object.keys(changes).length === 0) return undefined;
   return filterLabels({ ...labels, ...changes }, (name) => changes[name] !== '');
 }
@@ -27,7 +28,7 @@ export function editedLabels(labels: Labels, edits: Labels = {}): Labels | undef
 /** A wiped member keeps the labels that its request omits. A removed one does so only at the same address. */
 export function labelsAtAdmission(node: NodeDescriptor, known: MapNode | undefined): Labels {
   const isReturning = known !== undefined && (known.standing !== 'removed' || known.peer === node.peer);
-  const labels = { ...(isReturning && known.labels), ...node.labels };
+  const labels = trimmedLabels({ ...(isReturning && known.labels), ...node.labels });
   return filterLabels(labels, (name, value) => value !== '' || (name !== 'zone' && name !== 'host'));
 }
 

@@ -2,6 +2,7 @@
  * This node's view of the partition map: the bootstrap map, overlaid with the records of the metadata group. It is only
  * a directory. Each group's own log decides its membership, so a stale map costs time but never safety.
  */
+import { trimmedLabels } from '../../base/labels.ts';
 import { isSameAddress } from '../../base/url-scheme.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type {
@@ -40,6 +41,7 @@ export class LiveMap implements PartitionMap {
   constructor(initial: PartitionMap) {
     this.initial = initial;
     this.#current = initial;
+    if (initial.nodes.some((node) => withTrimmedLabels(node) !== node)) this.#current = this.#build(initial.epoch);
   }
 
   /** The revision of the newest known record. The bootstrap map has epoch 1. */
@@ -226,7 +228,7 @@ export class LiveMap implements PartitionMap {
     return createPartitionMap({
       epoch,
       replicationFactor: this.#replication?.record.factor ?? initial.replicationFactor,
-      nodes,
+      nodes: nodes.map(withTrimmedLabels),
       partitions: narrowed([...initial.partitions, ...children]).map(current),
       forming: this.splits.filter(isForming).map(childOf).map(current),
       metadata: current(initial.metadata),
@@ -237,6 +239,13 @@ export class LiveMap implements PartitionMap {
 /** Enabling TLS does not move a node, so the scheme is ignored. */
 export function haveSameAddresses(one: NodeAddresses, other: NodeAddresses): boolean {
   return one.peer === other.peer && isSameAddress(one.http, other.http);
+}
+
+/** Safety: the bootstrap map keeps its labels as they are, because the initial voters were derived from them. */
+function withTrimmedLabels(node: MapNode): MapNode {
+  if (Object.values(node.labels).every((value) => value === value.trim())) return node;
+  const present = Object.entries(trimmedLabels(node.labels)).filter(([, value]) => value !== '');
+  return { ...node, labels: Object.fromEntries(present) };
 }
 
 function byChild(one: SplitRecord, other: SplitRecord): number {

@@ -6,6 +6,7 @@
  * counts. The resulting edits are announced at every start, so they outlast restarts and a forced recovery.
  */
 import { isDeepStrictEqual } from 'node:util';
+import { trimmedLabels } from '../../../base/labels.ts';
 import type { Logger } from '../../../base/logger.ts';
 import {
   editedLabels,
@@ -50,10 +51,11 @@ function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recor
     const added = isNew ? filterLabels(configured, (name) => labelOf(recorded, name) === '') : {};
     return { configured, edits: applyLabels ? configured : added };
   }
-  if (!setsLabels || (!applyLabels && isDeepStrictEqual(configured, stored.configured))) return stored;
+  const before = trimmedLabels(stored.configured);
+  if (!setsLabels || (!applyLabels && isDeepStrictEqual(trimmedLabels(configured), before))) return stored;
   // A `labels` object that only means to add a zone replaces the whole setting, so omitting `host` does not remove it.
   const inEffect = { ...recorded, ...stored.edits };
-  const removable = filterLabels(stored.configured, (name, value) => name !== 'host' && inEffect[name] === value);
+  const removable = filterLabels(before, (name, value) => name !== 'host' && inEffect[name]?.trim() === value);
   const removals = Object.fromEntries(Object.keys(removable).map((name) => [name, '']));
   return { configured, edits: { ...stored.edits, ...removals, ...configured } };
 }

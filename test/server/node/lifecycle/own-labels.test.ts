@@ -111,3 +111,24 @@ test('a new member adds labels to its record, but overrides none', () => {
 test('an edit of bootstrap.nodes is reported', () => {
   expect(member({})(undefined, { listed: { zone: 'a' } })).toEqual([{}, editedList]);
 });
+
+describe('spaces around a label', () => {
+  test('are dropped from the configuration', () => {
+    const flags = [{ name: '--set', path: 'labels.zone', text: ' west ' }];
+    const loaded = loadConfiguration({ file: undefined, flags, environment: { FLOTILLA_LABELS: '{"rack":"r 1\\t"}' } });
+    expect(loaded.type === 'ok' && loaded.config.labels).toEqual({ zone: 'west', rack: 'r 1' });
+  });
+
+  test('that are stored are ignored by the map, but stay in the bootstrap map', () => {
+    const map = new LiveMap(buildPartitionMap(listWith({ zone: ' west ', host: ' ' })));
+    expect(map.nodes[0]?.labels).toEqual({ zone: 'west' });
+    expect(map.initial.nodes[0]?.labels).toEqual({ zone: ' west ', host: ' ' });
+  });
+
+  test('that are stored cause no edit at an upgrade, and do not prevent a removal', () => {
+    const start = member({ zone: ' west ', rack: 'old' });
+    start({ zone: ' west ', rack: 'new' });
+    expect(start({ zone: 'west', rack: 'new' })).toEqual([{ zone: ' west ', rack: 'old' }, differs]);
+    expect(start({ rack: 'old' })).toEqual([{ rack: 'old' }, changed]);
+  });
+});
