@@ -56,3 +56,29 @@ test.each([
 ])('a client that runs as %s calls itself %s', (script, program) => {
   expect(clientName(script)).toMatch(new RegExp(`^${program}:${process.pid}:[0-9a-f]{6}$`));
 });
+
+test('`du` and `changes` fit a terminal, and keep the names and values that they can', () => {
+  const writer = { tokenName: 'deploy', address: '10.0.0.4', client: 'migrate-orders:31197:07c3e1', share: 1 };
+  const entry = {
+    prefix: 'shop/orders/2030/',
+    keys: 804_112,
+    bytes: 1e9,
+    writtenBytesPerSecond: 9e4,
+    writers: [writer],
+  };
+  const put = { at: new Date(0), type: 'put', revision: 1, partition: 1, size: 9, caller: writer } as const;
+  const du = (prefix: string, width?: number) =>
+    duLines({ ...entry, entries: [{ ...entry, prefix }], missing: [] }, width);
+  const changes = (key: string, value: string, width?: number) =>
+    changeLines({ changes: [{ ...put, key, value }], more: false, missing: [], horizons: [] }, width);
+  const columnsOf = (line: string): number => line.replaceAll('語', '..').length;
+  for (const text of [entry.prefix, 'x'.repeat(300), '語'.repeat(60), hostile.repeat(20)]) {
+    for (const width of [40, 80, 120]) {
+      const lines = [...du(text, width), ...changes(text, text, width)];
+      expect(Math.max(...lines.map(columnsOf)), lines.join('\n')).toBeLessThanOrEqual(width);
+    }
+  }
+  expect(du(entry.prefix, 80)[1]).toMatch(/ deploy@10.0.0.4.* shop\/orders\/2030\/$/);
+  expect(changes('config/limit', '250', 80).at(-1)).toBe('  config/limit  250');
+  expect([du('k', 200), changes('k', 'v', 200)]).toEqual([du('k'), changes('k', 'v')]);
+});

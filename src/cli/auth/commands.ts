@@ -5,6 +5,7 @@ import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 
 const load = (): Promise<typeof import('./run.ts')> => import('./run.ts');
+const tokenHelp = 'the id or the name, as shown by "flotilla token ls"';
 const ratePattern = /^[1-9]\d{0,8}$/;
 
 export function addAuthCommands(program: Command): void {
@@ -46,7 +47,7 @@ function addTokenCommands(token: Command): void {
     .action(async (name: string, flags: TokenFlags) => (await load()).runTokenCreate(name, flags));
   clientCommand(token, 'get')
     .description('show the name, roles, expiry and rate of a token')
-    .argument('<id>')
+    .argument('<id>', tokenHelp)
     .action(async (id: string, flags: ClientFlags) => (await load()).runTokenGet(id, flags));
   clientCommand(token, 'ls')
     .alias('list')
@@ -54,19 +55,19 @@ function addTokenCommands(token: Command): void {
     .action(async (flags: ClientFlags) => (await load()).runTokenList(flags));
   clientCommand(token, 'limit')
     .description('limit the rate of one token, without changing its grants')
-    .argument('<id>', 'as shown by "flotilla token ls"')
+    .argument('<id>', tokenHelp)
     .requiredOption('--rate <number>', 'operations per second on each node, or "none" to lift the limit', parseLimit)
     .action(async (id: string, flags: LimitFlags) => (await load()).runTokenLimit(id, flags));
   clientCommand(token, 'rotate')
     .description('print a new secret for a token, which keeps its id and leases')
-    .argument('<id>', 'as shown by "flotilla token ls"')
+    .argument('<id>', tokenHelp)
     .option('--overlap <time>', 'how much longer the earlier secrets work, or 0 (default: 1h)')
     .option('--ttl <time>', "the new secret's time to live (default: as for the last one)")
     .action(async (id: string, flags: RotateFlags) => (await load()).runTokenRotate(id, flags));
   clientCommand(token, 'revoke')
     .aliases(['del', 'delete', 'rm'])
     .description('revoke a token')
-    .argument('<id>', 'as shown by "flotilla token ls"')
+    .argument('<id>', tokenHelp)
     .option('--force', 'revoke it even if it is the last admin token')
     .action(async (id: string, flags: RevokeFlags) => (await load()).runTokenRevoke(id, flags));
 }

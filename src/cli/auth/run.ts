@@ -5,6 +5,7 @@ import { FlotillaError } from '../../client/flotilla-error.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { resolveToken } from './token-name.ts';
 
 export interface RoleFlags extends ClientFlags {
   readonly read?: readonly string[];
@@ -93,7 +94,7 @@ export function runTokenCreate(name: string, flags: TokenFlags): Promise<void> {
 /** Like `runTokenCreate`, prints only the secret to stdout. */
 export function runTokenRotate(id: string, flags: RotateFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
-    const rotated = await auth.rotateToken(id, { ttl: flags.ttl, overlap: flags.overlap });
+    const rotated = await auth.rotateToken(await resolveToken(auth, id), { ttl: flags.ttl, overlap: flags.overlap });
     if (flags.json === true) return print(line(rotated));
     const { expiresAt, rotatedAt, overlapEndsAt = new Date() } = rotated;
     const expiry = expiresAt === undefined ? '' : `, which now expires ${expiresAt.toISOString()}`;
@@ -108,7 +109,7 @@ export function runTokenRotate(id: string, flags: RotateFlags): Promise<void> {
 
 export function runTokenLimit(id: string, flags: LimitFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
-    const token = await auth.limitToken(id, flags.rate === 'none' ? null : flags.rate);
+    const token = await auth.limitToken(await resolveToken(auth, id), flags.rate === 'none' ? null : flags.rate);
     if (token.rate !== undefined && !token.enforced) {
       printNotice('warning: the rate has no effect until the cluster requires tokens; see "flotilla auth status"');
     } else if (token.rate !== undefined && token.rate !== flags.rate) {
@@ -120,7 +121,7 @@ export function runTokenLimit(id: string, flags: LimitFlags): Promise<void> {
 
 export function runTokenGet(id: string, flags: ClientFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
-    const token = await auth.getToken(id);
+    const token = await auth.getToken(await resolveToken(auth, id));
     return token === undefined ? notFound('token', id) : printLines(flags, token, tokenLines([token]));
   });
 }
@@ -134,7 +135,7 @@ export function runTokenList(flags: ClientFlags): Promise<void> {
 
 export function runTokenRevoke(id: string, flags: RevokeFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
-    const result = await auth.revokeToken(id, { force: flags.force === true });
+    const result = await auth.revokeToken(await resolveToken(auth, id), { force: flags.force === true });
     if (!result.deleted) return notFound('token', result.id);
     printNotice(
       `its leases and locks last until they expire; to end them now, run "flotilla lease revoke --owner ${result.id}"`,
@@ -177,7 +178,7 @@ export function runWhoami(flags: ClientFlags): Promise<void> {
 }
 
 function notFound(kind: 'role' | 'token', name: string): void {
-  const what = kind === 'role' ? 'role named' : 'token with the id';
+  const what = kind === 'role' ? 'role named' : 'token with the id or name';
   printNotice(`there is no ${what} ${JSON.stringify(name)}; see "flotilla ${kind} ls"`);
   process.exitCode = exitCodes.notFound;
 }

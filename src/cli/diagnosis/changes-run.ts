@@ -2,6 +2,8 @@
 import type { KeyChange, KeyChangesReport } from '../../client/connect.ts';
 import { valueOf } from '../../client/keys/values.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { escapeField } from '../terminal/escape.ts';
+import { clipped, fits, outputWidth } from '../terminal/fitting.ts';
 import { formatBytes } from '../terminal/progress.ts';
 import { table } from '../terminal/table.ts';
 import { callerCell, missingLines, targetCell } from './cells.ts';
@@ -15,12 +17,14 @@ export interface ChangesFlags extends ClientFlags {
 }
 
 const shownCharactersMax = 100;
+/** The part of a line that a key may take from its value. */
+const keyShare = 2 / 3;
 
 export function runChanges(target: { key: string } | { prefix: string }, flags: ChangesFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
     const until = flags.until === undefined ? undefined : new Date(flags.until);
     const report = await cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
-    await printLines(flags, report, changeLines(report));
+    await printLines(flags, report, changeLines(report, outputWidth()));
     for (const notice of missingLines(report.missing)) printNotice(notice);
     if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);
     if (flags.json !== true && 'key' in target && report.changes.length === 0) {
@@ -45,14 +49,24 @@ export function runOldValue(key: string, revision: number, flags: ChangesFlags):
   });
 }
 
-export function changeLines({ changes }: KeyChangesReport): string[] {
+/** If the table is wider than the terminal, each change gets a second line for its key and value. */
+export function changeLines({ changes }: KeyChangesReport, width = Infinity): string[] {
   const rows = changes.map((change) => {
     const { at, revision, type, caller } = change;
     const author = callerCell(caller) || (type === 'expire' ? '' : 'unknown');
     const time = `${change.mayBeEarlier === true ? '<' : ''}${at.toISOString()}`;
     return [time, String(revision), type, author, targetCell(change), valueCell(change)];
   });
-  return table([['TIME', 'REVISION', 'CHANGE', 'CALLER', 'KEY', 'VALUE'], ...rows]);
+  const cells = [['TIME', 'REVISION', 'CHANGE', 'CALLER', 'KEY', 'VALUE'], ...rows];
+  const whole = table(cells);
+  if (fits(whole, width)) return whole;
+  const origins = table(cells.map((row) => row.slice(0, -2)));
+  const lines = cells.flatMap((row, at) => {
+    const [key = '', value = ''] = row.slice(-2);
+    const shownKey = value === '' ? key : clipped(key, Math.ceil(keyShare * width));
+    return [origins[at] as string, `  ${shownKey}  ${escapeField(value)}`.trimEnd()];
+  });
+  return lines.map((line) => clipped(line, width));
 }
 
 /** Says where the list ends. Of the partitions with the same reason, it names the one that is known for the least time. */

@@ -1,6 +1,7 @@
 /** Runs `flotilla du`. */
 import type { SizesReport } from '../../client/connect.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { clipped, fits, narrowed, outputWidth } from '../terminal/fitting.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { table } from '../terminal/table.ts';
 import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
@@ -9,6 +10,10 @@ export interface DuFlags extends ClientFlags {
   readonly delimiter: string;
   readonly limit: number;
 }
+
+/** A narrow terminal shortens the writers to this width, and then loses these columns, first to last. */
+const writerWidthMin = 24;
+const optionalColumns = ['SHARE', 'WRITER', 'WRITTEN/S'];
 
 export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
@@ -20,22 +25,29 @@ export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void>
     };
     const { delimiter, limit } = flags;
     const report = await cluster.sizes({ prefix, delimiter, limit, onProgress }).finally(() => progress.clear());
-    await printLines(flags, report, duLines(report));
+    await printLines(flags, report, duLines(report, outputWidth()));
     for (const notice of missingLines(report.missing)) printNotice(notice);
   });
 }
 
-export function duLines({ keys, bytes, entries }: SizesReport): string[] {
+export function duLines(report: SizesReport, width = Infinity): string[] {
+  const whole = table(rowsOf(report, Infinity));
+  if (fits(whole, width)) return whole;
+  return narrowed(rowsOf(report, writerWidthMin), optionalColumns, width).map((line) => clipped(line, width));
+}
+
+function rowsOf({ keys, bytes, entries }: SizesReport, writerWidth: number): string[][] {
   const rows = entries.map((entry) => {
-    const writes = [bytesCell(entry.writtenBytesPerSecond), ...shareCells(entry.writers)];
+    const [writer = '', share = ''] = shareCells(entry.writers);
+    const writes = [bytesCell(entry.writtenBytesPerSecond), clipped(writer, writerWidth), share];
     return [bytesCell(entry.bytes), String(entry.keys), ...writes, targetCell(entry)];
   });
   const otherKeys = entries.reduce((rest, entry) => rest - entry.keys, keys);
   const otherBytes = entries.reduce((rest, entry) => rest - entry.bytes, bytes);
-  return table([
+  return [
     ['SIZE', 'KEYS', 'WRITTEN/S', 'WRITER', 'SHARE', 'NAME'],
     ...rows,
     ...(otherKeys === 0 ? [] : [[bytesCell(otherBytes), String(otherKeys), '', '', '', '(others)']]),
     [bytesCell(bytes), String(keys), '', '', '', '(total)'],
-  ]);
+  ];
 }

@@ -1,6 +1,6 @@
 /** The text of `flotilla top`. */
 import type { ReportedLoad, TopReport, TopRow } from '../../client/connect.ts';
-import { table } from '../terminal/table.ts';
+import { narrowed } from '../terminal/fitting.ts';
 import { bytesCell, callerCell, missingLines, shareCells, targetCell } from './cells.ts';
 
 const loadHeading = ['COST/S', 'CALLS/S', 'READ/S', 'WRITTEN/S', 'REFUSED/S', 'MOSTLY'];
@@ -50,13 +50,6 @@ export function fittedLines(
   const height = lines.reduce((sum, line) => sum + Math.max(1, Math.ceil(line.length / screen.columns)), 0);
   if (height < screen.rows || layout.limit === 1) return lines;
   return fittedLines(report, { ...layout, limit: layout.limit - 1 }, screen);
-}
-
-function narrowed(rows: readonly string[][], [next, ...later]: readonly string[], width: number): string[] {
-  const lines = table(rows);
-  if (next === undefined || lines.every((line) => line.length <= width)) return lines;
-  const without = rows.map((row) => row.filter((_, column) => rows[0]?.[column] !== next));
-  return narrowed(without, later, width);
 }
 
 function loadCells(load: ReportedLoad): string[] {

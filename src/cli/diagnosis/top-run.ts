@@ -1,9 +1,10 @@
-/** Runs `flotilla top`: once into a pipe or as JSON, and on a terminal until it is interrupted. */
+/** Runs `flotilla top`: once into a pipe or as JSON, and on a terminal until `q` or an interruption. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { FlotillaError, type TopOptions, type TopReport } from '../../client/connect.ts';
 import { exitCodeOf, exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { Interruption } from '../terminal/interruption.ts';
+import { onQuitKey } from '../terminal/quit-key.ts';
 import { writeStdout } from '../terminal/write-failure.ts';
 import { fittedLines, topLines, type TopLayout } from './top-lines.ts';
 
@@ -21,8 +22,13 @@ export function runTop(prefix: string | undefined, flags: TopFlags): Promise<voi
   return withStore(flags, async ({ cluster }) => {
     const first = await cluster.top(options);
     const refreshes = process.stdout.isTTY && process.env['TERM'] !== 'dumb' && !once && !json;
-    if (refreshes) await keepShowing(first, flags, (signal) => cluster.top({ ...options, signal }));
-    else await printLines(flags, first, topLines(first, flags));
+    if (!refreshes) return printLines(flags, first, topLines(first, flags));
+    const quit = new AbortController();
+    const signal = AbortSignal.any([new Interruption().signal, quit.signal]);
+    const restoreTerminal = onQuitKey(() => quit.abort());
+    return keepShowing(first, flags, { signal, read: () => cluster.top({ ...options, signal }) }).finally(
+      restoreTerminal,
+    );
   });
 }
 
@@ -30,9 +36,8 @@ export function runTop(prefix: string | undefined, flags: TopFlags): Promise<voi
 async function keepShowing(
   first: TopReport,
   layout: TopLayout,
-  read: (signal: AbortSignal) => Promise<TopReport>,
+  { signal, read }: { readonly signal: AbortSignal; readonly read: () => Promise<TopReport> },
 ): Promise<void> {
-  const { signal } = new Interruption();
   let report = first;
   let problem: string[] = [];
   for (;;) {
@@ -41,7 +46,7 @@ async function keepShowing(
     await writeStdout(`${clearScreen}${[...fittedLines(report, layout, screen), ...problem].join('\n')}\n`);
     try {
       await delay(refreshMs, undefined, { signal });
-      report = await read(signal);
+      report = await read();
       problem = [];
     } catch (error) {
       if (signal.aborted) return;

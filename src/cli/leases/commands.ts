@@ -60,7 +60,7 @@ function addLease(lease: Command): void {
     .aliases(['del', 'delete', 'rm'])
     .description('end a lease, or all leases of a token, and delete their keys')
     .argument('[id]')
-    .option('--owner <token-id>', 'end all leases of this token, even if it is revoked')
+    .option('--owner <token-id>', 'end all leases of this token, by name or id; a revoked one needs its id')
     .action(async (id: string | undefined, flags: ClientFlags & { readonly owner?: string }) => {
       const { owner } = flags;
       if (id !== undefined && owner === undefined) await (await leases()).runRevoke(id, flags);

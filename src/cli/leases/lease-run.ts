@@ -1,6 +1,7 @@
 /** Runs the `flotilla lease` commands. */
 import type { LeaseInfo } from '../../client/connect.ts';
 import { definedOnly, keyInJson } from '../keys/run.ts';
+import { resolveToken } from '../auth/token-name.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
@@ -57,8 +58,9 @@ export function runRevoke(id: string, flags: ClientFlags): Promise<void> {
   });
 }
 
-export function runRevokeAll(owner: string, flags: ClientFlags): Promise<void> {
-  return withStore(flags, async ({ leases }) => {
+export function runRevokeAll(token: string, flags: ClientFlags): Promise<void> {
+  return withStore(flags, async ({ auth, leases }) => {
+    const owner = await resolveToken(auth, token);
     const { revoked } = await leases.revokeAll(owner);
     return printLines(flags, { owner, revoked }, [`revoked ${revoked} ${revoked === 1 ? 'lease' : 'leases'}`]);
   });
