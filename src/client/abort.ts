@@ -26,6 +26,30 @@ export function onAbort(signal: AbortSignal, handler: () => void): () => void {
   };
 }
 
+/** Makes `stop` abort when `signal` does. It stops listening as soon as `stop` has aborted, for whatever reason. */
+export function abortWith(signal: AbortSignal | null | undefined, stop: AbortController): void {
+  if (signal === undefined || signal === null || stop.signal.aborted) return;
+  const abort = (): void => stop.abort(signal.reason);
+  if (signal.aborted) abort();
+  else onAbort(stop.signal, onAbort(signal, abort));
+}
+
+/** For concurrent requests, whose first failure ends the call. The others then end too, and leave the caller's signal. */
+export async function withOwnSignal<Limits extends { readonly signal?: AbortSignal | undefined }, Result>(
+  limits: Limits,
+  run: (limits: Limits) => Promise<Result>,
+): Promise<Result> {
+  if (limits.signal === undefined) return run(limits);
+  const stop = new AbortController();
+  abortWith(limits.signal, stop);
+  try {
+    return await run({ ...limits, signal: stop.signal });
+  } finally {
+    // Without a reason, each call would pay for the stack trace of a DOMException.
+    stop.abort('The call has ended.');
+  }
+}
+
 function listenTo(signal: AbortSignal): SharedListener {
   const handlers = new Set<() => void>();
   const listener = (): void => {

@@ -1,4 +1,5 @@
 /** The client's public methods. Each checks its arguments, applies the namespace and delegates. */
+import { withOwnSignal } from './abort.ts';
 import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts';
 import { AuthCalls } from './admin/auth.ts';
 import { clusterStatus, ClusterCalls } from './admin/cluster.ts';
@@ -161,8 +162,9 @@ export class Store {
         this.#connection.operations.transaction(prepareTransaction(gets, this.#keys), this.#connection.limits(options)),
       );
     }
-    const limits = this.#connection.limits(options);
-    return getMany(keys, this.#keys, (key) => this.#connection.operations.get(key, options, limits));
+    return withOwnSignal(this.#connection.limits(options), (limits) =>
+      getMany(keys, this.#keys, (key) => this.#connection.operations.get(key, options, limits)),
+    );
   }
 
   /**

@@ -22,13 +22,21 @@ const noBody = Buffer.alloc(0);
 /** The application's end. */
 export function sendWhole(socket: PortSocket): PortSocket & WholeSender {
   let receiver: WholeReceiver | undefined;
+  // An idle connection must not keep the last call, with its value and its signal.
+  const forget = (): void => (receiver = undefined);
+  let isListening = false;
   socket.onMessage = (message) => {
     const [status, headers, body, isText] = message as ResponseMessage;
-    receiver?.onWhole(status, headersOf(headers), Buffer.from(body, isText ? 'utf8' : 'latin1'));
+    const waiting = receiver;
+    forget();
+    waiting?.onWhole(status, headersOf(headers), Buffer.from(body, isText ? 'utf8' : 'latin1'));
   };
   const maybeSendWhole: WholeSender['maybeSendWhole'] = ({ method, path, body }, headerText, waiting) => {
     if (body !== undefined && body.length > bodyLengthMax) return false;
     receiver = waiting;
+    // A large response arrives as bytes. Only a pooled connection gets here, and it is being read already.
+    if (!isListening) socket.on('data', forget);
+    isListening = true;
     const text = body === undefined ? '' : Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1');
     socket.post([method, path, headerText, text] satisfies RequestMessage);
     return true;

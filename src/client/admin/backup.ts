@@ -1,7 +1,7 @@
 /** Downloads a backup. It tries each node until the download starts, and cannot resume after that. */
 import { performance } from 'node:perf_hooks';
 import { sleep } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../abort.ts';
+import { abortedRefusal, abortWith } from '../abort.ts';
 import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -28,8 +28,8 @@ export class Backups {
   async *download(options: BackupOptions, limits: CallLimits): AsyncGenerator<Uint8Array, void> {
     const { signal } = limits;
     const stop = new AbortController();
-    if (this.#closed || signal?.aborted === true) stop.abort();
-    const stopListening = signal && onAbort(signal, () => stop.abort());
+    if (this.#closed) stop.abort();
+    abortWith(signal, stop);
     this.#open.add(stop);
     try {
       const { node, stream } = await this.#begin(options, limits, stop.signal);
@@ -45,7 +45,6 @@ export class Backups {
     } finally {
       stop.abort();
       this.#open.delete(stop);
-      stopListening?.();
     }
   }
 

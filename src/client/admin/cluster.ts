@@ -1,6 +1,7 @@
 import type { Documented } from '../../api/schemas.ts';
 import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
+import { withOwnSignal } from '../abort.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { optionCheckers, partCheckers } from '../arguments/arguments.ts';
 import type { Call, Caller, CallLimits } from '../calls/caller.ts';
@@ -309,9 +310,11 @@ export class ClusterCalls {
 }
 
 export async function clusterStatus(caller: Caller, limits: CallLimits): Promise<StoreStatus> {
-  const read = async (path: string): Promise<unknown> =>
-    jsonOf(await caller.call({ method: 'GET', path, ...limits }), 'not_applied');
-  const [cluster, partitions] = await Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
+  const [cluster, partitions] = await withOwnSignal(limits, (own) => {
+    const read = async (path: string): Promise<unknown> =>
+      jsonOf(await caller.call({ method: 'GET', path, ...own }), 'not_applied');
+    return Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
+  });
   const { clusterId, name, nodes, leaderZones } = cluster as ClusterBody;
   // Older nodes omit these fields.
   const { replication, metadata, survival } = cluster as Partial<ClusterBody>;

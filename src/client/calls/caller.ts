@@ -294,7 +294,7 @@ export class Caller {
     this.#exchanger.pooled.discardIdle(performance.now() - clientLimits.suspectSilenceMs, node);
     if (this.#nodes.unproven().length === 0) return;
     this.routing.prober.checkUnproven();
-    await this.#sleep(backOffMs(1));
+    await this.#sleep(backOffMs(1), state.call.signal);
     state.target = this.#choose(state);
   }
 
@@ -468,17 +468,20 @@ export class Caller {
     if (!hasUntried || retryAfterMs > 0) state.refusedBy.clear();
     if (waitMs === 0) return;
     if (waitMs >= leftMsOf(state)) throw this.#giveUp(state);
-    await this.#sleep(waitMs);
+    await this.#sleep(waitMs, state.call.signal);
   }
 
-  #sleep(ms: number): Promise<void> {
+  #sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+    if (signal?.aborted === true) return Promise.resolve();
     return new Promise((resolve) => {
       const wake = (): void => {
         clearTimeout(timer);
+        stopListening?.();
         this.#sleepers.delete(wake);
         resolve();
       };
       const timer = setTimeout(wake, ms);
+      const stopListening = signal && onAbort(signal, wake);
       this.#sleepers.add(wake);
     });
   }

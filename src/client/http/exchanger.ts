@@ -11,6 +11,9 @@ import { PooledConnections } from './pooled-connections.ts';
 import type { Transport } from './tls.ts';
 import { startUpload } from './upload.ts';
 
+/** Closes the sockets of a store that was dropped without `close`. A request in flight keeps its store, so all are idle. */
+const dropped = new FinalizationRegistry<PooledConnections>((pooled) => pooled.discardIdle(Infinity));
+
 export class HttpExchanger {
   /** A sender takes a connection here first, so that its timeout does not run while it waits for one. */
   readonly connections: ConnectionLimiter;
@@ -26,6 +29,7 @@ export class HttpExchanger {
   constructor(connectionsPerNode: number, { dial }: Transport) {
     this.pooled = new PooledConnections(dial);
     this.connections = new ConnectionLimiter(connectionsPerNode);
+    dropped.register(this, this.pooled, this);
   }
 
   get isClosed(): boolean {
@@ -50,6 +54,7 @@ export class HttpExchanger {
   /** Fails the requests in flight and those that wait for a connection. */
   close(): void {
     this.#closed = true;
+    dropped.unregister(this);
     this.connections.close();
     this.stalls.close();
     for (const { carrier } of this.#open) carrier.destroy(new Error('the store was closed'));

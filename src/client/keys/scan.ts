@@ -101,6 +101,7 @@ function readAhead(request: (limits: CallLimits) => Promise<ReceivedPage>, limit
   const stop = new AbortController();
   if (signal?.aborted === true) stop.abort(signal.reason);
   const stopListening = signal && onAbort(signal, () => stop.abort(signal.reason));
+  if (stopListening !== undefined) onAbort(stop.signal, stopListening);
   const page = request({ ...limits, signal: stop.signal });
   void page.catch(() => undefined).then(stopListening);
   return { page, stop };

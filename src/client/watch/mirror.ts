@@ -148,6 +148,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     const { signal } = this.#source;
     if (signal?.aborted === true) return this.#fail(new FlotillaError(abortedRefusal(signal)));
     const stopListening = signal && onAbort(signal, () => this.#fail(new FlotillaError(abortedRefusal(signal))));
+    if (stopListening !== undefined) onAbort(this.#stop.signal, stopListening);
     let failingSinceMs = 0;
     for (let attempt = 0; !this.closed; attempt += 1) {
       const confirmedAtMs = this.#confirmedAtMs;
@@ -160,7 +161,6 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
         await this.#pauseOrFail(error as Error, { attempt, failingSinceMs });
       }
     }
-    stopListening?.();
   }
 
   /** Safety: the listing fills a separate map, so readers never see a partial one. */

@@ -1,7 +1,7 @@
 /** Turns the lines of a watch stream into events, at the consumer's pace. */
 import { isListingCursor } from '../../base/watch-cursor.ts';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { abortedRefusal, onAbort } from '../abort.ts';
+import { abortedRefusal, abortWith } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
@@ -109,9 +109,8 @@ export class Watches {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
     const request = { ...requestOf(options, limits), acceptsPages };
-    const abort = (): void => stop.abort();
-    if (this.#closed || signal?.aborted === true) abort();
-    const stopListening = signal && onAbort(signal, abort);
+    if (this.#closed) stop.abort();
+    abortWith(signal, stop);
     this.#open.add(stop);
     try {
       for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
@@ -122,7 +121,6 @@ export class Watches {
     } finally {
       stop.abort();
       this.#open.delete(stop);
-      stopListening?.();
     }
     if (this.#closed && signal?.aborted !== true) throw new FlotillaError(this.#closedWith);
   }
