@@ -45,6 +45,7 @@ export class Connection implements LeaseConnection {
   readonly nestedCalls = new NestedCalls();
   readonly #timeoutMs: number | undefined;
   #closing = Promise.resolve();
+  #draining: Promise<void> | undefined;
 
   constructor(options: StoreOptions) {
     const caller = new Caller(options);
@@ -55,9 +56,11 @@ export class Connection implements LeaseConnection {
     const { nodes, pin } = caller;
     const streams = { nodes, pin, failFast: options.failFast, learnNodes, hasCandidateOrProbe };
     this.watches = new Watches({ ...streams, placement: new WatchPlacement(caller.routing, nodes) });
-    this.backups = new Backups(streams);
+    this.backups = new Backups(streams, caller.openCalls);
     this.cluster = new ClusterCalls(caller, (own) => this.limits(own));
     this.auth = new AuthCalls(caller, (own) => this.limits(own));
+    caller.openCalls.adopt(this.cluster);
+    caller.openCalls.adopt(this.auth);
     this.keeper = new LeaseKeeper(caller);
     this.revocations = new LeaseRevocations(this.keeper);
     this.renewals = options.autoBatch === false ? this.keeper : new SharedKeepAlives(caller, this.keeper);
@@ -78,6 +81,14 @@ export class Connection implements LeaseConnection {
   writing(options: BatchOptions): WriteSettings {
     const { timeoutMs, defaultTimeout = false, signal, trace } = this.limits(options);
     return { timeoutMs, defaultTimeout, signal, trace, idempotencyKey: options.idempotencyKey };
+  }
+
+  /** Like `close`, but with `drainMs` it first waits for the calls in flight. Later calls do not cut that wait short. */
+  closeAfter(drainMs: number | undefined): Promise<void> {
+    if (drainMs !== undefined && !this.keeper.isClosed) {
+      this.#draining ??= this.caller.openCalls.drain(drainMs).then(() => this.close());
+    }
+    return this.#draining ?? this.close();
   }
 
   close(): Promise<void> {

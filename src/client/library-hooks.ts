@@ -1,6 +1,7 @@
 /**
  * What collections and queues may ask of a store and a transaction besides their public calls. The hooks only detect
- * mistakes of the application, take back the writes of a refused call, and size pages. They are found by registered
+ * mistakes of the application, take back the writes of a refused call, size pages, and
+ * let a call finish while the store closes. They are found by registered
  * symbols, because the store may come from another copy of the client, and a store of an older release has none.
  */
 
@@ -29,6 +30,8 @@ export interface StoreHooks extends KeyHome {
   readonly checkOutside: (call: string, instead: string) => void;
   /** Runs `start` without that warning, for reads that are deliberately not part of the transaction. */
   readonly unchecked: <Result>(start: () => Result) => Result;
+  /** Begins a call that consists of several, and returns its end. Throws `closed` during a drain. Since version 0.8. */
+  readonly beginCall?: () => () => void;
 }
 
 export interface TxHooks extends KeyHome {

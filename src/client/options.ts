@@ -31,6 +31,14 @@ export interface ConnectOptions extends TokenOptions {
   readonly clusterId?: string;
 }
 
+export interface CloseOptions {
+  /**
+   * Waits up to this long for the calls in flight, and ends watches without an error. New calls fail with `closed`,
+   * except while an earlier call that makes calls itself is still running, such as `withLock` or a loop over a scan.
+   */
+  readonly drainMs?: number | undefined;
+}
+
 export interface CallOptions {
   /** Overrides the store's timeout for this call. */
   readonly timeoutMs?: number;

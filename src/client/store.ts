@@ -27,6 +27,7 @@ import type {
   BatchOptions,
   BatchResult,
   CallOptions,
+  CloseOptions,
   CountOptions,
   DeletePrefixResult,
   DeleteResult,
@@ -80,6 +81,7 @@ import type {
   WatchOptions,
   WatchSynced,
 } from './options/watch.ts';
+import { trackMethods } from './calls/open-calls.ts';
 import { inCurrentTrace, traceMethods } from './calls/tracing.ts';
 import type {
   BatchOf,
@@ -115,11 +117,12 @@ export class Store {
       get(this: Store): StoreHooks | undefined {
         // An application's test double may inherit from a store, or be a proxy of one.
         if (!(#connection in this)) return undefined;
-        const { nestedCalls } = this.#connection;
+        const { nestedCalls, caller } = this.#connection;
         return {
           ...keyHomeOf(this.#connection, this.#keys),
           checkOutside: (call, instead) => nestedCalls.checkCall(call, instead),
           unchecked: (start) => nestedCalls.unchecked(start),
+          beginCall: () => caller.openCalls.beginCompound(),
         };
       },
     });
@@ -133,6 +136,7 @@ export class Store {
     this.auth = this.#connection.auth;
     this.leases = new LeaseCalls(this.#connection, keys);
     this.locks = new LockCalls(this.#connection, keys);
+    for (const calls of [this, this.leases, this.locks]) this.#connection.caller.openCalls.adopt(calls);
   }
 
   /** Reads a key. Returns undefined if it does not exist. */
@@ -386,7 +390,8 @@ export class Store {
   watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
   watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchEvent> {
     const options = this.#keys.target(withPrefix(optionCheckers.watch, first, second));
-    return this.#keys.strip(this.#connection.watches.begin(options, this.#connection.limits(options)));
+    const { draining } = this.#connection.caller.openCalls;
+    return this.#keys.strip(this.#connection.watches.begin(options, { ...this.#connection.limits(options), draining }));
   }
 
   /**
@@ -456,6 +461,7 @@ export class Store {
     const { prefix } = lockNameOf(name, this.#keys);
     const ttl = options.ttl === undefined ? {} : { ttl: options.ttl };
     return new Election(name, {
+      draining: this.#connection.caller.openCalls.draining,
       lock: (own) => waitForLock(this.#connection, this.#keys, name, { ...own, ...ttl }),
       inspect: (own) => this.locks.get(name, own),
       mirror: (own) => new Store(this.#connection).mirror(prefix, own),
@@ -518,13 +524,20 @@ export class Store {
     return abortWhileProgressing(abort, { timeoutMs, countKeys });
   }
 
+  /** Like `close()`, but with `drainMs` it first lets the calls in flight finish, and ends watches without an error. */
+  // oxlint-disable-next-line typescript/unified-signatures -- Only the overload without a parameter fits any callback.
+  close(options: CloseOptions): Promise<void>;
   /**
    * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls
    * fail with `closed`; writes already sent have outcome `unknown`. A running function of `withLock` first gets a second
    * to end. Never rejects: a lease that is not revoked expires, and causes the warning `FLOTILLA_LEASE_NOT_REVOKED`.
    */
-  close(): Promise<void> {
-    return this.#connection.close();
+  close(): Promise<void>;
+  async close(options?: CloseOptions | null): Promise<void> {
+    // As a listener or in `then`, the method gets some other argument, which is ignored.
+    const drainMs = options?.drainMs;
+    optionCheckers.close.check({ drainMs });
+    return this.#connection.closeAfter(drainMs);
   }
 
   /** Closes the store at the end of an `await using` scope. */
@@ -538,6 +551,19 @@ export class Store {
     return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
   }
 }
+
+trackMethods(Store, {
+  ...{ update: 'compound', transaction: 'compound', withLock: 'compound', lock: 'wait' },
+  // A scan and a backup count themselves, from their first iteration.
+  ...{ scan: 'untracked', backup: 'untracked', watch: 'untracked' },
+  ...{ namespace: 'untracked', election: 'untracked', close: 'untracked' },
+});
+trackMethods(ClusterCalls);
+trackMethods(AuthCalls, { useToken: 'untracked' });
+trackMethods(LeaseCalls, { revoke: 'cleanup' });
+trackMethods(Lease, { revoke: 'cleanup', abandon: 'untracked' });
+trackMethods(LockCalls);
+trackMethods(Lock, { transaction: 'compound', release: 'cleanup' });
 
 // `withLock` appears as its `lock` and `lock.release`, without the time of the application's work.
 traceMethods(Store, '', ['namespace', 'election', 'withLock', 'close']);

@@ -1,9 +1,10 @@
 /** Addresses for `connect`, or a store. Structural, so that a store from `flotilla` fits an adapter of `flotilla-client`. */
 export type Source = string | readonly string[] | Pick<Store, 'get' | 'getMany' | 'set' | 'delete' | 'txn' | 'scan'>;
 
-/** The client of one adapter. Unlike `Store.close`, `close` lets calls in flight finish, as Level and Keyv expect. */
+/** The client of one adapter. `close` lets its calls in flight finish, as Level and Keyv expect. */
 import { connect, type ConnectOptions, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { libraryHooks, type StoreHooks } from '../library-hooks.ts';
 
 export class AdapterConnection {
   readonly #store: Store;
@@ -25,12 +26,16 @@ export class AdapterConnection {
   }
 
   async run<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
-    const result = call(this.#store);
-    this.#inFlight.add(result);
+    // The call may consist of several, all of which a store that drains must let finish.
+    const end = (Reflect.get(this.#store, libraryHooks) as StoreHooks | undefined)?.beginCall?.();
+    let result: Promise<Result> | undefined;
     try {
+      result = call(this.#store);
+      this.#inFlight.add(result);
       return await result;
     } finally {
-      this.#inFlight.delete(result);
+      if (result !== undefined) this.#inFlight.delete(result);
+      end?.();
     }
   }
 

@@ -4,6 +4,7 @@ import { sleep } from '../../base/real-timers.ts';
 import { abortedRefusal, abortWith } from '../abort.ts';
 import { closedRefusal, finalRefusal, classifyResponse, tlsRefusal, type Refusal } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
+import type { OpenCalls } from '../calls/open-calls.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { clientLimits } from '../limits.ts';
 import type { BackupOptions } from '../options.ts';
@@ -18,14 +19,17 @@ const slowReaderAdvice =
 
 export class Backups {
   readonly #parts: StreamParts;
+  readonly #calls: OpenCalls;
   readonly #open = new Set<AbortController>();
   #closed = false;
 
-  constructor(parts: StreamParts) {
+  constructor(parts: StreamParts, calls: OpenCalls) {
     this.#parts = parts;
+    this.#calls = calls;
   }
 
   async *download(options: BackupOptions, limits: CallLimits): AsyncGenerator<Uint8Array, void> {
+    const endCall = this.#calls.beginCompound();
     const { signal } = limits;
     const stop = new AbortController();
     if (this.#closed) stop.abort();
@@ -45,6 +49,7 @@ export class Backups {
     } finally {
       stop.abort();
       this.#open.delete(stop);
+      endCall();
     }
   }
 

@@ -183,6 +183,9 @@ function optionsOf<Type>(method: string, rules: Rules<Type> & Readonly<Record<st
   return new OptionChecker(`the options of ${method}`, rules);
 }
 
+/** A longer timer would fire at once. */
+const timerMsMax = 2 ** 31 - 1;
+
 const connection = {
   timeoutMs,
   connectionsPerNode: hinted(
@@ -324,6 +327,12 @@ export const optionCheckers = {
   campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: misplaced(ttl, 'pass it to election()') }),
   resign: optionsOf<Options.CallOptions>('resign', change),
   observe: optionsOf<Options.CallOptions>('observe', call),
+  close: optionsOf<Options.CloseOptions>('close', {
+    drainMs: rule(
+      `a number from 0 to ${timerMsMax}`,
+      (value) => typeof value === 'number' && value >= 0 && value <= timerMsMax,
+    ),
+  }),
   status: optionsOf<Options.CallOptions>('status', call),
   backup: optionsOf<Options.BackupOptions>('backup', {
     credentials: flag('includeCredentials', 'auth'),

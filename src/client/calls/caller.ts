@@ -40,6 +40,7 @@ import { turnsAway, type NodeResponse, type HttpFailure } from '../http/exchange
 import { HttpExchanger } from '../http/exchanger.ts';
 import { clientLimits } from '../limits.ts';
 import { Nodes } from '../routing/nodes.ts';
+import { OpenCalls } from './open-calls.ts';
 import { changesState, labelledError } from './outcome.ts';
 import { Routing, type Target } from '../routing/routing.ts';
 import { createTransport, type Transport } from '../http/tls.ts';
@@ -85,6 +86,8 @@ export class Caller {
   readonly guard: TokenGuard;
   /** Undefined unless the store is embedded. */
   readonly embedded: EmbeddedTransport | undefined;
+  /** The application's calls, each of which may make any number of calls here. */
+  readonly openCalls = new OpenCalls();
   readonly #exchanger: HttpExchanger;
   readonly #nodes: Nodes;
   readonly #admission: AdmissionControl;

@@ -3,6 +3,7 @@ import type { Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkOwner, plainCall } from '../library/arguments.ts';
 import { insideTransaction, outsideTransaction, type WriteGuard } from '../library/transactions.ts';
+import { asWholeCalls } from '../library/whole-calls.ts';
 import { boundCheck } from './bound-check.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
@@ -38,15 +39,20 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   }));
   return {
     ...recordCalls(definition, lookups, storeScope(store), outsideTransaction(store, name)),
-    clear: async (given = {}) => clear(definition, plainCall(given)),
+    ...asWholeCalls<Pick<Collection<Input, Value, Indexes>, 'clear' | 'buildIndexes' | 'repairIndexes' | 'dropIndex'>>(
+      store,
+      {
+        clear: async (given = {}) => clear(definition, plainCall(given)),
+        buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
+        repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
+        dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
+      },
+    ),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
       return recordCalls(definition, lookups, transactionScope(tx), guard);
     },
     watch: (given = {}) => watch(definition, given),
-    buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
-    repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
-    dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
   };
 }
 
@@ -62,14 +68,16 @@ function recordCalls<Input, Value, Indexes>(
   scope: Scope,
   guard: WriteGuard,
 ): Records<Input, Value, Indexes> {
+  const whole = <Calls extends object>(calls: Calls): Calls =>
+    scope.isTransaction ? calls : asWholeCalls(definition.store, calls);
   return {
-    ...listings(definition, scope),
-    ...recordReads(definition, scope),
-    ...guard(recordWrites<Input, Value>(definition, scope)),
-    ...guard(bulkWrites<Input, Value>(definition, scope)),
+    ...whole(listings(definition, scope)),
+    ...whole(recordReads(definition, scope)),
+    ...guard(whole(recordWrites<Input, Value>(definition, scope))),
+    ...guard(whole(bulkWrites<Input, Value>(definition, scope))),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
-      if (lookup !== undefined) return indexCalls(definition, scope, lookup) as never;
+      if (lookup !== undefined) return whole(indexCalls(definition, scope, lookup)) as never;
       throw invalidArgument(`The collection ${definition.name} has no index "${String(name)}".`);
     },
   };

@@ -62,6 +62,7 @@ export async function* scanPages(
   let ahead: PageAhead | undefined;
   const request = (within = limits): Promise<ReceivedPage> =>
     requestPage(caller, options, { limit: Math.min(left, pageSize), isSizeFixed, cursor }, within);
+  const endCall = caller.openCalls.beginCompound();
   try {
     while (left > 0) {
       // A consumer that has become slow may have blocked the event loop until the request timed out.
@@ -87,6 +88,7 @@ export async function* scanPages(
     }
   } finally {
     ahead?.stop.abort();
+    endCall();
   }
 }
 

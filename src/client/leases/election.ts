@@ -12,6 +12,8 @@ import type { LockHolder, LockInfo, LockOptions, WaitOptions } from '../options/
 
 /** The store's calls, bound to the election's name and TTL. */
 export interface ElectionSource {
+  /** Ends the observers without an error. */
+  readonly draining: AbortSignal;
   readonly lock: (options: LockOptions) => Promise<Lock>;
   readonly inspect: (options: CallOptions) => Promise<LockInfo>;
   /** Mirrors the keys of the candidates. */
@@ -92,9 +94,18 @@ export class Election implements AsyncDisposable {
     optionCheckers.observe.check(options);
     const left = new AbortController();
     const leaders = this.#leaders(options, left);
+    let hasStarted = false;
     const iterator: AsyncIterableIterator<LockHolder | undefined> = {
       [Symbol.asyncIterator]: () => iterator,
-      next: () => leaders.next(),
+      next: () => {
+        if (!hasStarted && !left.signal.aborted) {
+          // This ignores a drain that has begun already, so a later observer fails with `closed`.
+          const stopListening = onAbort(this.#source.draining, () => left.abort());
+          onAbort(left.signal, stopListening);
+        }
+        hasStarted = true;
+        return leaders.next();
+      },
       return: () => {
         // A generator's own `return` would wait for the next leader.
         left.abort();

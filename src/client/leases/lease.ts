@@ -22,6 +22,7 @@ export class Lease implements AsyncDisposable {
   constructor(connection: LeaseConnection, state: LeaseState) {
     connection.keeper.keep(state);
     connection.revocations.forget(state.id);
+    connection.caller.openCalls.adopt(this);
     const controller = clockedController(() => state.check());
     state.onEnd = (reason) => controller.abort(reason);
     this.id = state.id;

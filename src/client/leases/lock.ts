@@ -60,6 +60,7 @@ export class Lock implements AsyncDisposable {
     this.#connection = connection;
     this.#keys = keys;
     this.#contender = contender;
+    connection.caller.openCalls.adopt(this);
     contenders.set(this, contender);
     this.#controller = clockedController(() => lease.check());
     this.signal = this.#controller.signal;

@@ -7,6 +7,7 @@ import { encode, maybeDecode } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import type { Schema } from '../library/schema.ts';
 import { insideTransaction, outsideTransaction } from '../library/transactions.ts';
+import { asWholeCalls } from '../library/whole-calls.ts';
 import { QueueAdmin } from './jobs/admin.ts';
 import { QueueKeys } from './jobs/layout.ts';
 import { setSchedule } from './jobs/schedules.ts';
@@ -53,8 +54,8 @@ export function queue<Input = unknown, Data = Input>(
   const producer = new Producer(store, declaration.keys, schema);
   const rules = { ...declaration, attempts, backoff, timeoutMs: durationMs(timeout), keepMs: durationMs(keepFor) };
   return {
-    ...readsOf(declaration),
-    ...outsideTransaction(store, name)(writesOf<Input>(declaration, producer)),
+    ...asWholeCalls(store, readsOf(declaration)),
+    ...outsideTransaction(store, name)(asWholeCalls(store, writesOf<Input>(declaration, producer))),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
       return guard<Pick<Queue<Input>, 'add' | 'cancel'>>({

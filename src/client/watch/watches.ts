@@ -16,7 +16,11 @@ import type { WatchedKeys } from './placement.ts';
 import { WatchStarts } from './start-limiter.ts';
 
 type Options = Partial<InitialWatchOptions>;
-type Limits = CallLimits & Pick<WatchRequest, 'onBegun'>;
+
+interface Limits extends CallLimits, Pick<WatchRequest, 'onBegun'> {
+  /** Ends a running watch without an error, and makes a later one fail with `closed`. */
+  readonly draining?: AbortSignal;
+}
 
 interface Decoding<Event> extends Pick<WatchRequest, 'acceptsPages'> {
   /** Undefined skips the line. */
@@ -109,8 +113,11 @@ export class Watches {
     const { signal, bookmarks = false, initial = false } = options;
     const skipped = [bookmarks ? '' : 'bookmark', initial ? '' : 'synced'];
     const request = { ...requestOf(options, limits), acceptsPages };
+    const isDraining = (): boolean => limits.draining?.aborted === true;
+    if (isDraining() && signal?.aborted !== true) throw new FlotillaError(closedRefusal);
     if (this.#closed) stop.abort();
     abortWith(signal, stop);
+    abortWith(limits.draining, stop);
     this.#open.add(stop);
     try {
       for await (const line of new ResumableStream(this.#parts, this.#starts, request, stop.signal).all()) {
@@ -122,7 +129,7 @@ export class Watches {
       stop.abort();
       this.#open.delete(stop);
     }
-    if (this.#closed && signal?.aborted !== true) throw new FlotillaError(this.#closedWith);
+    if (this.#closed && signal?.aborted !== true && !isDraining()) throw new FlotillaError(this.#closedWith);
   }
 }
 

@@ -125,3 +125,16 @@ export async function tuples(report: (pair: [BatchResult, BatchResult, ...BatchR
   const [first, second] = results;
   report([first, second]);
 }
+
+export async function closing(): Promise<void> {
+  await store.close({ drainMs: 1000 });
+  // @ts-expect-error The time is a number.
+  await store.close({ drainMs: '1s' });
+  // These pass another argument.
+  // oxlint-disable-next-line typescript/no-misused-promises -- Applications do this.
+  process.on('SIGTERM', store.close.bind(store));
+  await store.set('k', 'v').then(store.close.bind(store));
+  is<(signal: string) => Promise<void>>(store.close.bind(store));
+  is<Parameters<Store['close']>>([]);
+  is<Pick<Store, 'close'>>({ close: () => Promise.resolve() });
+}

@@ -21,7 +21,7 @@ test.each([
   ['docs/guides/migration.md', 4],
   ['docs/operations/monitoring.md', 2],
   ['docs/reference/metrics.md', 1],
-  ['docs/guides/client.md', 15],
+  ['docs/guides/client.md', 16],
   ['docs/guides/collections.md', 9],
   ['docs/guides/queue.md', 8],
   ['docs/reference/client.md', 4],
