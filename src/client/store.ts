@@ -141,7 +141,13 @@ export class Store {
 
   /** Reads a key. Returns undefined if it does not exist. */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
-    return this.#read('get', key, options);
+    const { openCalls } = this.#connection.caller;
+    openCalls.begin();
+    try {
+      return await this.#read('get', key, options);
+    } finally {
+      openCalls.end();
+    }
   }
 
   /** Reads a key and parses its value, or fails with `invalid_json`. The result is not checked against `Type`. */
@@ -179,7 +185,13 @@ export class Store {
     this.#connection.nestedCalls.check('set');
     optionCheckers.set.check(options);
     const operation = putOf(this.#keys.key(key), value, options);
-    return this.#connection.operations.write(operation, this.#connection.writing(options));
+    const { openCalls } = this.#connection.caller;
+    openCalls.begin();
+    try {
+      return await this.#connection.operations.write(operation, this.#connection.writing(options));
+    } finally {
+      openCalls.end();
+    }
   }
 
   /**
@@ -554,6 +566,8 @@ export class Store {
 
 trackMethods(Store, {
   ...{ update: 'compound', transaction: 'compound', withLock: 'compound', lock: 'wait' },
+  // These count themselves, because the wrapper's promise would add 3% to their CPU time in the client.
+  ...{ get: 'untracked', set: 'untracked' },
   // A scan and a backup count themselves, from their first iteration.
   ...{ scan: 'untracked', backup: 'untracked', watch: 'untracked' },
   ...{ namespace: 'untracked', election: 'untracked', close: 'untracked' },

@@ -11,7 +11,7 @@ import { closedRefusal } from './responses.ts';
 
 /**
  * How a drain treats a method, if not as a simple call. `cleanup` is never refused. `wait` is not waited for, because it
- * may take for ever. `untracked` is neither, or returns no promise.
+ * may take for ever. `untracked` is left alone: it returns no promise, or counts itself.
  */
 export type CallKind = 'compound' | 'cleanup' | 'wait' | 'untracked';
 
@@ -38,15 +38,25 @@ export class OpenCalls {
     owners.set(instance, this);
   }
 
+  /** Begins a simple call, which `end` must follow. Throws `closed` if it is refused. */
+  begin(): void {
+    if (this.#isRefusing) throw new FlotillaError(closedRefusal);
+    this.#calls += 1;
+  }
+
+  end(): void {
+    this.#calls -= 1;
+    if (this.#calls === 0) this.#onIdle?.();
+  }
+
   /** Begins a compound call, and returns the function to call once at its end. Throws `closed` if it is refused. */
   beginCompound(): () => void {
-    if (this.#isRefusing) throw new FlotillaError(closedRefusal);
+    this.begin();
     const weight = this.#onIdle === undefined ? 1 : 0;
-    this.#calls += 1;
     this.#compounds += weight;
     return () => {
       this.#compounds -= weight;
-      this.#end();
+      this.end();
     };
   }
 
@@ -88,19 +98,14 @@ export class OpenCalls {
   }
 
   readonly #succeeded = (result: unknown): unknown => {
-    this.#end();
+    this.end();
     return result;
   };
 
   readonly #failed = (error: unknown): never => {
-    this.#end();
+    this.end();
     throw error;
   };
-
-  #end(): void {
-    this.#calls -= 1;
-    if (this.#calls === 0) this.#onIdle?.();
-  }
 }
 
 /** Tracks the methods of a class. Unless `kinds` has it as `untracked`, each must return a promise. */

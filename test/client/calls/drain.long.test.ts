@@ -46,6 +46,7 @@ describe.each([
     const calls = [
       fill(store),
       store.getMany(Array.from({ length: 600 }, (_, at) => `s/${at}`)),
+      store.get('s/1'),
       store.count('s/'),
       store.deletePrefix('d/'),
       store.watchCursor(),
@@ -56,6 +57,8 @@ describe.each([
     ];
     const closing = store.close(patient);
     await expect(store.set('late', 'v')).rejects.toMatchObject({ code: 'closed', outcome: 'not_applied' });
+    await expect(store.get('late')).rejects.toMatchObject({ code: 'closed' });
+    await expect(store.count()).rejects.toMatchObject({ code: 'closed' });
     await expect(all(store.scan())).rejects.toMatchObject({ code: 'closed' });
     await expect(all(store.watch())).rejects.toMatchObject({ code: 'closed' });
     expect(await Promise.all(ends)).toMatchObject([{ done: true }, { done: true }]);
