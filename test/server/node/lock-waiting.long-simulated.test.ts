@@ -123,3 +123,21 @@ test('a leader needs no watch for a contender that only joins, or that returns w
   };
   expect([await entriesOf(returning), watch.mock.calls.length]).toEqual([0, 0]);
 });
+
+test('a node that is full of waiters admits those at the front of the queue, so that the queue moves', async () => {
+  const { nodes, kv, ask, release, holder, leases } = await held(70);
+  for (const id of leases) await ask(id, { waitMs: 0, stay: true }).done();
+  const [first, second] = leases as [LeaseId, LeaseId];
+  ask(leases[68] as LeaseId);
+  await nodes.run(100);
+  kv().locks.waiters = lockLimits.waitersMax;
+  const [last, near] = [ask(leases[69] as LeaseId), ask(second)];
+  expect(await last.done()).toBe('overloaded');
+  await release(holder.id);
+  await nodes.run(100);
+  // The waiters near the front of other locks may have taken their part of the reserve.
+  kv().locks.waiters = lockLimits.waitersMax + 200;
+  expect(await ask(first).done()).toEqual(expect.any(Number));
+  await release(first);
+  expect(await near.done()).toEqual(expect.any(Number));
+});

@@ -8,7 +8,7 @@ import { Usage } from '../../../base/quotas.ts';
 import type { KeyAccess } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, type RequestContext } from '../context.ts';
-import { checkLeaseTtl, type LeaseId, type Leases } from '../leases/leases.ts';
+import { checkLeaseTtl, formatLeaseId, type LeaseId, type Leases } from '../leases/leases.ts';
 import { Renewals } from '../leases/renewals.ts';
 import { checkKey, checkScanLimit, checkValue } from '../limits.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
@@ -48,6 +48,8 @@ export interface ListLocksRequest {
 
 /** Extra capacity for locks that have no waiter yet, so that the waiters of one lock cannot shut out all others. */
 const reservedWaiters = 256;
+/** The contenders at the front of a queue that may use half of it. A refused client takes a second to ask again. */
+const frontPlaces = 64;
 
 export class Locks {
   /** The requests in flight that try or wait for a lock. */
@@ -79,7 +81,7 @@ export class Locks {
     if (refused !== undefined) return refused;
     const { name } = request;
     const owner = context.principal.id;
-    const full = this.#checkWaiters(name, owner);
+    const full = this.#checkWaiters(owner, this.#reserveFor(request));
     if (full !== undefined) return namingLock(name, refusal('overloaded', full));
     this.#count(name, owner, 1);
     try {
@@ -130,9 +132,21 @@ export class Locks {
     );
   }
 
-  #checkWaiters(name: string, owner: string): string | undefined {
+  /**
+   * Contenders keep their places between requests, so a queue can be longer than the node's limit. If the requests of
+   * later ones filled the node, the contender whose turn it is would be refused, and the queue would stop.
+   */
+  #reserveFor({ name, lease }: AcquireRequest): number {
+    if (this.#waitersByName.of(name) === 0) return reservedWaiters;
+    if ('ttlMs' in lease) return 0;
+    const key = contenderKey(name, formatLeaseId(lease));
+    const position = this.#queues.find(lockPrefix(name))?.positionAmong(frontPlaces, key);
+    if (position === undefined) return 0;
+    return position === 0 ? reservedWaiters : reservedWaiters / 2;
+  }
+
+  #checkWaiters(owner: string, reserve: number): string | undefined {
     const total = this.waiters;
-    const reserve = this.#waitersByName.of(name) === 0 ? reservedWaiters : 0;
     if (total >= lockLimits.waitersMax + reserve) {
       return `${total} requests are already waiting for locks on this node. Try another node.`;
     }
@@ -183,7 +197,7 @@ export class Locks {
   /** Only a hint. Contenders that arrive together need a copy of the queue, and one that exists is as fast. */
   async #maybeGlance(name: string, context: RequestContext): Promise<Glance['places'] | undefined> {
     const prefix = lockPrefix(name);
-    const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && !this.#queues.has(prefix);
+    const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && this.#queues.find(prefix) === undefined;
     if (isAlone()) {
       const glancing = glance(this.#ports, prefix, deadlineOf(this.#ports, context));
       this.#glances.set(

@@ -104,6 +104,17 @@ export class ContenderQueue {
     return this.#revisions.has(key.toString('latin1'));
   }
 
+  /** How many contenders are ahead of `key`. Undefined unless it is among the first `count`. */
+  positionAmong(count: number, key: Buffer): number | undefined {
+    const own = key.toString('latin1');
+    let position = 0;
+    for (const name of this.#revisions.keys()) {
+      if (name === own) return position;
+      if ((position += 1) === count) break;
+    }
+    return undefined;
+  }
+
   firstKey(): Buffer | undefined {
     const name = this.#first();
     return name === undefined ? undefined : Buffer.from(name, 'latin1');

@@ -36,8 +36,8 @@ export class ContenderQueues {
     return { queue: shared.queue, release: () => this.#release(shared) };
   }
 
-  has(prefix: Buffer): boolean {
-    return this.#shared.has(prefix.toString('latin1'));
+  find(prefix: Buffer): ContenderQueue | undefined {
+    return this.#shared.get(prefix.toString('latin1'))?.queue;
   }
 
   #start(name: string, prefix: Buffer, owner: string): Shared {
