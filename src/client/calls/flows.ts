@@ -28,6 +28,8 @@ const rangeCost = 64 * 1024;
 const jsonCost = 8;
 /** The cost of each partition of a transaction beyond the first. */
 const partitionCost = 16 * 1024;
+/** A request costs a connection however small it is. Otherwise a window would admit any number of small ones. */
+const requestCostMin = 1024;
 
 const kinds = {
   get: { name: 'get', fixedCost: 0, costPerByte: 1, guess: 64 * 1024 },
@@ -133,7 +135,7 @@ export class Flow {
     this.servedAtMs = performance.now();
     this.obstacle = undefined;
     this.latency.add(tookMs);
-    const cost = this.#costOf(call) + this.#responseCost();
+    const cost = Math.max(requestCostMin, this.#costOf(call) + this.#responseCost());
     if (tookMs > Math.min(call.timeoutMs, timeoutMsDefault) * quickBatchShare) {
       this.#window = Math.max(flowBytesMin, this.#window - cost);
     } else if (this.#queues[0].size + this.#queues[1].size > 0 && this.#isWindowFull()) {
@@ -162,7 +164,8 @@ export class Flow {
 
   /** The last request may exceed the window, so that one of any size is sent. */
   #isWindowFull(): boolean {
-    return this.#requestCost + this.#requests * this.#responseCost() >= this.#window;
+    const cost = this.#requestCost + this.#requests * this.#responseCost();
+    return Math.max(cost, this.#requests * requestCostMin) >= this.#window;
   }
 
   #costOf({ body, partitions = 1 }: Call): number {
