@@ -31,6 +31,12 @@ interface Wait {
   readonly limits: CallLimits & { readonly signal: AbortSignal };
 }
 
+/**
+ * A parked contender is woken when it is first, so it only tries. That takes no connection of its own, even if thousands
+ * are woken at once, and leaves a frozen node seconds sooner than a request that waits.
+ */
+type NextRequest = 'wait' | 'wait_unless_crowded' | 'try';
+
 export class Contender {
   readonly name: LockName;
   readonly lease: LeaseState;
@@ -129,9 +135,10 @@ export class Contender {
   async #wait(value: string | undefined, wait: Wait): Promise<Grant | undefined> {
     const { ticket, untilMs, onStarted, limits } = wait;
     const { joins } = this.#connection.waitingLines;
-    for (let isNew = true; ;) {
+    for (let next: NextRequest = 'wait_unless_crowded'; ;) {
       const leftMs = Math.max(0, Math.ceil(untilMs - performance.now()));
-      const onlyJoins = isNew && leftMs > 0 && !limits.signal.aborted && this.#isCrowded(ticket);
+      const mayWait = next === 'wait' || (next === 'wait_unless_crowded' && !this.#isCrowded(ticket));
+      const onlyJoins = !mayWait && leftMs > 0 && !limits.signal.aborted;
       const stay = onlyJoins || leftMs > leaseLimits.lockWaitMs;
       const waitMs = onlyJoins ? 0 : Math.min(leftMs, leaseLimits.lockWaitMs);
       // Waiting must not keep the contenders of other locks from starting.
@@ -153,7 +160,7 @@ export class Contender {
         if (error.code === 'lock_held') {
           this.hasUnconfirmedLease = false;
           if (!stay) return undefined;
-          isNew = await this.#betweenRequests(wait);
+          next = await this.#betweenRequests(wait);
         } else if (isTransient(error) && performance.now() < untilMs) {
           // The lease bounds these retries: it is lost if the outage lasts.
           await new Promise((resolve) => setTimeout(resolve, leaseLimits.lockRetryMs));
@@ -168,12 +175,11 @@ export class Contender {
     return openRequests >= leaseLimits.openRequestsMax || joins.hasWaiting(this.name.path);
   }
 
-  /** Returns true if many contenders may continue at once, so that they must not all open a request that waits. */
-  async #betweenRequests(wait: Wait): Promise<boolean> {
+  async #betweenRequests(wait: Wait): Promise<NextRequest> {
     const rested = wait.ticket.isLineLong ? await this.#rest(wait) : 'no';
-    if (rested !== 'no') return rested === 'reset';
+    if (rested !== 'no') return rested === 'reset' ? 'wait_unless_crowded' : 'wait';
     this.#parking ??= new Parking(this.#connection, this.name, this.lease.id);
-    return this.#parking.park(wait.untilMs, wait.limits.signal);
+    return (await this.#parking.park(wait.untilMs, wait.limits.signal)) ? 'try' : 'wait';
   }
 
   /** Waits while many contenders of this store are ahead, until the line has moved or its order is reset. */

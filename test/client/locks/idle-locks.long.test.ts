@@ -43,7 +43,7 @@ describe('idle waiters', () => {
     expect([node.count('') - before, node.watched()]).toEqual([0, ['locks/{shard-']]);
     node.release('shard-7');
     await node.locks[7];
-    expect(node.count('') - before).toBe(1);
+    expect([node.count('') - before, node.lastBody()]).toMatchObject([1, { wait: 0 }]);
     node.stop.abort();
     await node.outcomes;
     await until(() => node.watched().length === 0);

@@ -85,6 +85,7 @@ export async function startLockStub(refuseWatch: (prefix: string) => ReturnType<
     openRequests: () => waiting.size,
     watched: () => [...watches.values()].toSorted(),
     breakWatches: (line: object) => watches.forEach((_, response) => response.end(`${JSON.stringify(line)}\n`)),
+    lastBody: () => JSON.parse(stub.requests.at(-1)?.body ?? '') as unknown,
     count: (route: string) =>
       stub.requests.filter(({ method, url }) => `${method} ${url.pathname}`.startsWith(route)).length,
   };
