@@ -1,5 +1,5 @@
 /** The text of `top`, `du` and `changes`. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { changeLines, reachNotices } from '../../src/cli/diagnosis/changes-run.ts';
 import { duLines } from '../../src/cli/diagnosis/du-run.ts';
 import { fittedLines, topLines } from '../../src/cli/diagnosis/top-lines.ts';
@@ -36,7 +36,7 @@ test('the tables lose rows and columns to fit the screen, but not the sorted col
   expect(fittedLines(report, layout, { rows: 24, columns: 200 })).toEqual(topLines(report, { ...layout, limit: 4 }));
   const narrow = fittedLines(report, layout, { rows: 24, columns: 80 });
   expect(narrow.filter((line) => line.length <= 80)).toHaveLength(23);
-  expect(narrow[6]).toMatch(/^WRITTEN\/S +MOSTLY +CALLER +KEY$/);
+  expect(narrow[6]).toMatch(/^COST\/S +WRITTEN\/S +MOSTLY +CALLER +SHARE +KEY$/);
 });
 
 test('the end of the known changes is the latest of the partitions, for each cause', () => {
@@ -81,4 +81,46 @@ test('`du` and `changes` fit a terminal, and keep the names and values that they
   expect(du(entry.prefix, 80)[1]).toMatch(/ deploy@10.0.0.4.* shop\/orders\/2030\/$/);
   expect(changes('config/limit', '250', 80).at(-1)).toBe('  config/limit  250');
   expect([du('k', 200), changes('k', 'v', 200)]).toEqual([du('k'), changes('k', 'v')]);
+});
+
+describe('long names on a terminal', () => {
+  const writer = { address: '127.0.0.1', client: 'some-long-host-name.example.internal:12345:abcdef', share: 1 };
+  const folder = 'shop/customers-with-a-very-long-folder-name/and-another-long-one/0123456789/';
+  const put = { at: new Date(0), type: 'put', revision: 1, partition: 1, size: 1, value: 'v', caller: writer } as const;
+  const du = (keys: readonly string[], width: number): string[] => {
+    const size = { keys: 123_456_789, bytes: 1e9 };
+    const entries = keys.map((key) => ({ ...size, key, writtenBytesPerSecond: 9, writers: [writer] }));
+    return duLines({ ...size, entries, missing: [] }, width);
+  };
+  const changes = (keys: readonly string[], width: number): string[] =>
+    changeLines({ changes: keys.map((key) => ({ ...put, key })), more: false, missing: [], horizons: [] }, width);
+  const top = (keys: readonly string[], width: number): string[] => {
+    const named = keys.map((key) => ({ ...load, key, callers: [writer] }));
+    const ranges = [{ ...load, prefix: folder, callers: [writer] }];
+    const shown = { ...report, callers: [{ ...load, ...writer }], keys: named, ranges, watches: ranges };
+    return topLines(shown, { limit: 10, sort: 'cost' }, width).slice(2);
+  };
+
+  describe.each(Object.entries({ du, changes, top }))('in %s', (_, linesOf) => {
+    test.each([
+      ['at the end', (n: number) => `${folder}order-${n}`],
+      ['at the start', (n: number) => `${n}/${folder}`],
+      ['in the middle', (n: number) => `${folder}order-${n}/${folder}`],
+      ['between wide characters', (n: number) => `${'語'.repeat(60)}${n}${'😀'.repeat(60)}`],
+    ])('fit, and show a difference %s', (_, nameOf) => {
+      for (const width of [60, 80, 120]) {
+        const lines = linesOf([nameOf(1), nameOf(2)], width);
+        const text = lines.join('\n');
+        expect(Math.max(...lines.map((line) => line.replaceAll('語', '..').length)), text).toBeLessThanOrEqual(width);
+        expect(lines, text).not.toEqual(linesOf([nameOf(2), nameOf(1)], width));
+        expect(text).not.toMatch(/\p{Surrogate}/u);
+      }
+    });
+
+    test('keep both ends of the name and of its caller', () => {
+      const text = linesOf([`${folder}order-1`], 80).join('\n');
+      expect(text).toMatch(/ shop\/\S*…\S*\/order-1\b/);
+      expect(text).toMatch(/ 127\.0\.0\.1\/\S*…\S*abcdef\b/);
+    });
+  });
 });

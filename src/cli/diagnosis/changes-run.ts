@@ -3,9 +3,10 @@ import type { KeyChange, KeyChangesReport } from '../../client/connect.ts';
 import { valueOf } from '../../client/keys/values.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
-import { clipped, fits, outputWidth } from '../terminal/fitting.ts';
+import { fits, fittedTable, outputWidth, widest } from '../terminal/fitting.ts';
 import { formatBytes } from '../terminal/progress.ts';
-import { table } from '../terminal/table.ts';
+import { clipped, shortened } from '../terminal/shortening.ts';
+import { gap, table } from '../terminal/table.ts';
 import { callerCell, missingLines, targetCell } from './cells.ts';
 
 export interface ChangesFlags extends ClientFlags {
@@ -60,13 +61,13 @@ export function changeLines({ changes }: KeyChangesReport, width = Infinity): st
   const cells = [['TIME', 'REVISION', 'CHANGE', 'CALLER', 'KEY', 'VALUE'], ...rows];
   const whole = table(cells);
   if (fits(whole, width)) return whole;
-  const origins = table(cells.map((row) => row.slice(0, -2)));
-  const lines = cells.flatMap((row, at) => {
-    const [key = '', value = ''] = row.slice(-2);
-    const shownKey = value === '' ? key : clipped(key, Math.ceil(keyShare * width));
-    return [origins[at] as string, `  ${shownKey}  ${escapeField(value)}`.trimEnd()];
-  });
-  return lines.map((line) => clipped(line, width));
+  const firstCells = cells.map((row) => row.slice(0, -2));
+  const origins = fittedTable(firstCells, { width, callers: 'CALLER', optional: [] });
+  const values = cells.map((row) => escapeField(row.at(-1) ?? ''));
+  const keyWidth = Math.max(Math.ceil(keyShare * width), width - 2 * gap.length - widest(values));
+  const wholeKeys = cells.map((row) => row.at(-2) ?? '');
+  const keys = shortened(wholeKeys, keyWidth);
+  return origins.flatMap((origin, at) => [origin, clipped(['', keys[at], values[at]].join(gap).trimEnd(), width)]);
 }
 
 /** Says where the list ends. Of the partitions with the same reason, it names the one that is known for the least time. */

@@ -1,9 +1,8 @@
 /** Runs `flotilla du`. */
 import type { SizesReport } from '../../client/connect.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { clipped, fits, narrowed, outputWidth } from '../terminal/fitting.ts';
+import { fittedTable, outputWidth } from '../terminal/fitting.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { table } from '../terminal/table.ts';
 import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
 
 export interface DuFlags extends ClientFlags {
@@ -11,9 +10,8 @@ export interface DuFlags extends ClientFlags {
   readonly limit: number;
 }
 
-/** A narrow terminal shortens the writers to this width, and then loses these columns, first to last. */
-const writerWidthMin = 24;
-const optionalColumns = ['SHARE', 'WRITER', 'WRITTEN/S'];
+/** A narrow terminal loses these columns, first to last. */
+const optionalColumns = ['SHARE', 'WRITTEN/S'];
 
 export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void> {
   return withStore(flags, async ({ cluster }) => {
@@ -31,15 +29,12 @@ export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void>
 }
 
 export function duLines(report: SizesReport, width = Infinity): string[] {
-  const whole = table(rowsOf(report, Infinity));
-  if (fits(whole, width)) return whole;
-  return narrowed(rowsOf(report, writerWidthMin), optionalColumns, width).map((line) => clipped(line, width));
+  return fittedTable(rowsOf(report), { width, callers: 'WRITER', optional: optionalColumns });
 }
 
-function rowsOf({ keys, bytes, entries }: SizesReport, writerWidth: number): string[][] {
+function rowsOf({ keys, bytes, entries }: SizesReport): string[][] {
   const rows = entries.map((entry) => {
-    const [writer = '', share = ''] = shareCells(entry.writers);
-    const writes = [bytesCell(entry.writtenBytesPerSecond), clipped(writer, writerWidth), share];
+    const writes = [bytesCell(entry.writtenBytesPerSecond), ...shareCells(entry.writers)];
     return [bytesCell(entry.bytes), String(entry.keys), ...writes, targetCell(entry)];
   });
   const otherKeys = entries.reduce((rest, entry) => rest - entry.keys, keys);

@@ -1,6 +1,6 @@
 /** The text of `flotilla top`. */
 import type { ReportedLoad, TopReport, TopRow } from '../../client/connect.ts';
-import { narrowed } from '../terminal/fitting.ts';
+import { fittedTable } from '../terminal/fitting.ts';
 import { bytesCell, callerCell, missingLines, shareCells, targetCell } from './cells.ts';
 
 const loadHeading = ['COST/S', 'CALLS/S', 'READ/S', 'WRITTEN/S', 'REFUSED/S', 'MOSTLY'];
@@ -17,8 +17,9 @@ export interface TopLayout {
 export function topLines(report: TopReport, { limit, sort }: TopLayout, width = Infinity): string[] {
   const { lastMs, sampled, total, missing, ...tables } = report;
   const optional = optionalColumns.filter((column) => column !== sortedColumns[sort]);
+  const fit = { width, callers: 'CALLER', optional };
   const section = (heading: string[], rows: readonly string[][]): string[] =>
-    rows.length === 0 ? [] : ['', ...narrowed([heading, ...rows.slice(0, limit)], optional, width)];
+    rows.length === 0 ? [] : ['', ...fittedTable([heading, ...rows.slice(0, limit)], fit)];
   const rowOf = (row: TopRow): string[] => [...loadCells(row), ...shareCells(row.callers), nameCell(row)];
   const callers = tables.callers.map((row) => [
     ...loadCells(row),
@@ -40,7 +41,7 @@ export function topLines(report: TopReport, { limit, sort }: TopLayout, width = 
   ];
 }
 
-/** Shortens all tables until they fit. A line that is still too long wraps, because its end has the key. */
+/** Shortens all tables until they fit. The lines of text above them may wrap. */
 export function fittedLines(
   report: TopReport,
   layout: TopLayout,

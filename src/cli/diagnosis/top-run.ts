@@ -3,6 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { FlotillaError, type TopOptions, type TopReport } from '../../client/connect.ts';
 import { exitCodeOf, exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { outputWidth } from '../terminal/fitting.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { onQuitKey } from '../terminal/quit-key.ts';
 import { writeStdout } from '../terminal/write-failure.ts';
@@ -22,7 +23,7 @@ export function runTop(prefix: string | undefined, flags: TopFlags): Promise<voi
   return withStore(flags, async ({ cluster }) => {
     const first = await cluster.top(options);
     const refreshes = process.stdout.isTTY && process.env['TERM'] !== 'dumb' && !once && !json;
-    if (!refreshes) return printLines(flags, first, topLines(first, flags));
+    if (!refreshes) return printLines(flags, first, topLines(first, flags, outputWidth()));
     const quit = new AbortController();
     const signal = AbortSignal.any([new Interruption().signal, quit.signal]);
     const restoreTerminal = onQuitKey(() => quit.abort());
@@ -42,7 +43,7 @@ async function keepShowing(
   let problem: string[] = [];
   for (;;) {
     // Some terminals report a size of 0.
-    const screen = { rows: (process.stdout.rows || 24) - problem.length, columns: process.stdout.columns || 80 };
+    const screen = { rows: (process.stdout.rows || 24) - problem.length, columns: outputWidth() };
     await writeStdout(`${clearScreen}${[...fittedLines(report, layout, screen), ...problem].join('\n')}\n`);
     try {
       await delay(refreshMs, undefined, { signal });

@@ -4,8 +4,11 @@
  */
 import { escapeField } from './escape.ts';
 
+/** The space between two columns. */
+export const gap = '  ';
+
 /** Escapes the cells and aligns them in columns. The first row is the heading. */
-export function table(cells: readonly (readonly string[])[], separator = '  '): string[] {
+export function table(cells: readonly (readonly string[])[], separator = gap): string[] {
   const [heading = []] = cells;
   const last = heading.length - 1;
   const rows = cells.map((row) =>
