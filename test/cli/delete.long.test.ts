@@ -79,6 +79,7 @@ describe('several keys', () => {
 describe('a prefix delete', () => {
   const words = ['del', '--prefix', 'c'];
   const question =
+    'Keys that are changed meanwhile are deleted too, unless you pass --keep-changed.\n' +
     'Deleting in 10 s unless you answer.\nDelete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
 
   it.each<[string[], Setting, string]>([
@@ -187,7 +188,7 @@ describe('what is written during a question', () => {
     const { code, stdout, stderr, exist } = await deleteBesideWriter(command, []);
     expect(exist).toEqual([false, false, true]);
     expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 2')]);
-    if (command === 'import') expect(stdout).toMatch(/changed meanwhile are deleted too.*--keep-changed.*\[y\/N\]/);
+    expect(stdout).toMatch(/changed meanwhile are deleted too.*--keep-changed.*\[y\/N\]/s);
     expect(stderr).toContain('kept 1 key');
   });
 
@@ -195,8 +196,13 @@ describe('what is written during a question', () => {
     const { code, stdout, stderr, exist } = await deleteBesideWriter(command, ['--keep-changed']);
     expect(exist).toEqual([false, true, true]);
     expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 1')]);
-    if (command === 'import') expect(stdout).toMatch(/changed meanwhile are kept.*\[y\/N\]/);
+    expect(stdout).toMatch(/changed meanwhile are kept.*\[y\/N\]/s);
     expect(stderr).toContain('kept 2 keys that changed after the count');
+  });
+
+  it.each(['del', 'import'])('is counted in the JSON of %s if it is kept', async (command) => {
+    const { stdout } = await deleteBesideWriter(command, ['--keep-changed', '--json']);
+    expect(JSON.parse(stdout.slice(stdout.indexOf('{')))).toMatchObject({ deleted: 1, kept: 2 });
   });
 
   it('is kept with --keep-changed even if it is written just before its delete', async () => {

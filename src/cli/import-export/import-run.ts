@@ -65,11 +65,12 @@ async function apply(
   if (surplus && !(await confirmPrune({ prefix, records, surplus }, dryRun || flags.yes === true))) return;
   const counts = await write(file, store, dump, flags);
   // The deletes come last, so that an interrupted import leaves too many keys rather than too few.
-  const deleted = surplus && !dryRun ? await deleteShown(store, surplus) : surplus?.keys;
+  const outcome = surplus && (dryRun ? { deleted: surplus.keys, kept: 0 } : await deleteShown(store, surplus));
   for (const note of notes(dump, flags)) printNotice(note);
   const point = pointMs === undefined ? undefined : new Date(pointMs);
-  const summary = { format, dryRun, ...counts, dropped, deleted, spared: surplus?.leased, point };
-  const pruned = deleted === undefined ? '' : `; ${dryRun ? 'would delete' : 'deleted'} ${formatCount(deleted)}`;
+  const summary = { format, dryRun, ...counts, dropped, ...outcome, spared: surplus?.leased, point };
+  const pruned =
+    outcome === undefined ? '' : `; ${dryRun ? 'would delete' : 'deleted'} ${formatCount(outcome.deleted)}`;
   await printLines(flags, summary, [summaryLine(counts, flags) + pruned]);
 }
 

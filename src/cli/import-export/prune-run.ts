@@ -2,6 +2,7 @@
 import { quoteKey } from '../../base/quote-key.ts';
 import type { Key } from '../../client/connect.ts';
 import type { Surplus } from '../../client/import-export/prune.ts';
+import { fateOfChanged } from '../keys/delete-run.ts';
 import { exitCodes, printNotice } from '../session/session.ts';
 import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
@@ -33,8 +34,7 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
 }
 
 /** Applications keep writing while the question waits, so it says what happens to their writes. */
-function questionAbout({ keys, scope }: Surplus): string {
-  if (keys === 0) return 'Go on?';
-  const fate = scope.keepChanged === true ? 'kept' : 'deleted too, unless you pass --keep-changed';
-  return `Of the other keys, those that are changed meanwhile are ${fate}. Go on?`;
+function questionAbout(surplus: Surplus): string {
+  if (surplus.keys === 0) return 'Go on?';
+  return `Of the other keys, those that are changed meanwhile are ${fateOfChanged(surplus)}. Go on?`;
 }

@@ -3,7 +3,7 @@ import { quoteKey } from '../../base/quote-key.ts';
 import { FlotillaError, type DeleteResult, type Key, type Store } from '../../client/connect.ts';
 import { emptyKey } from '../../client/calls/request-parts.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { deleteSurplus, findSurplus, type Surplus } from '../../client/import-export/prune.ts';
+import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../client/import-export/prune.ts';
 import { definedOnly, notFound } from './run.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
@@ -58,23 +58,26 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);
     }
     const asked = flags.yes === true ? undefined : whoIsAsked();
-    const report = (deleted: number): Promise<boolean> =>
-      printLines(flags, { prefix, deleted }, [summary(deleted, flags)]);
+    const report = ({ deleted, kept }: Pruned): Promise<boolean> =>
+      printLines(flags, { prefix, deleted, kept }, [summary(deleted, flags)]);
     const { keepChanged = false } = flags;
     const shown = keepChanged
       ? await findSurplus(store, { prefix, keepChanged })
       : asked && (await maybeList(store, prefix));
-    if (shown?.keys === 0) return report(0);
+    if (shown?.keys === 0) return report({ deleted: 0, kept: 0 });
+    // On a line of its own and first, because scripts wait for the exact text of the question.
+    if (asked) await print(`Keys that are changed meanwhile are ${fateOfChanged(shown)}.\n`);
     if (asked && !(await isConfirmed(asked, { question: questionAbout(prefix, shown), action: 'Deleting' }))) {
       process.exitCode = exitCodes.other;
       return printNotice('nothing was deleted');
     }
-    return report(shown === undefined ? (await store.deletePrefix(prefix)).deleted : await deleteShown(store, shown));
+    if (shown !== undefined) return report(await deleteShown(store, shown));
+    return report({ deleted: (await store.deletePrefix(prefix)).deleted, kept: 0 });
   });
 }
 
-/** Deletes no key but those that the user was told of, and resolves with their number. */
-export async function deleteShown(store: Store, shown: Surplus): Promise<number> {
+/** Deletes no key but those that the user was told of. */
+export async function deleteShown(store: Store, shown: Surplus): Promise<Pruned> {
   const { deleted, kept } = await deleteSurplus(store, shown).catch((error: unknown) => {
     printNotice('Some keys may have been deleted. Run the command again for the rest.');
     throw error;
@@ -83,7 +86,13 @@ export async function deleteShown(store: Store, shown: Surplus): Promise<number>
     const cause = shown.scope.keepChanged === true ? 'that changed' : 'created';
     printNotice(`warning: kept ${keyCount(kept)} ${cause} after the count. Stop the writers, and run this again.`);
   }
-  return deleted;
+  return { deleted, kept };
+}
+
+/** What happens to keys that are rewritten during a question. `--keep-changed` needs a token that can list them. */
+export function fateOfChanged(shown: Surplus | undefined): string {
+  if (shown === undefined) return 'deleted too';
+  return shown.scope.keepChanged === true ? 'kept' : 'deleted too, unless you pass --keep-changed';
 }
 
 /** Undefined if the token may not read the keys. */
