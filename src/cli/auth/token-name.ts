@@ -9,11 +9,13 @@ import { FlotillaError, invalidArgument } from '../../client/flotilla-error.ts';
  */
 export async function resolveToken(auth: Store['auth'], given: string): Promise<string> {
   const text = given.trim();
-  if (text === '' || /^[0-9a-f]{16}$/.test(text) || isToken(text)) return given;
+  if (text === '' || isToken(text)) return given;
   const tokens = await auth.listTokens().catch((error: unknown) => {
     if (error instanceof FlotillaError && error.code === 'forbidden') return [];
     throw error;
   });
+  // A name may look like an id, so only the list tells them apart. The id wins.
+  if (tokens.some(({ id }) => id === text)) return given;
   const ids = tokens.filter(({ name }) => name === given).map(({ id }) => id);
   if (ids.length <= 1) return ids[0] ?? given;
   throw invalidArgument(

@@ -60,8 +60,10 @@ export function runRevoke(id: string, flags: ClientFlags): Promise<void> {
 
 export function runRevokeAll(token: string, flags: ClientFlags): Promise<void> {
   return withStore(flags, async ({ auth, leases }) => {
-    const owner = await resolveToken(auth, token);
-    const { revoked } = await leases.revokeAll(owner);
+    // An id wins over a name. That of a revoked token is no longer listed but may own leases, so it is tried first.
+    const byId = /^[0-9a-f]{16}$/.test(token) ? await leases.revokeAll(token) : undefined;
+    const owner = byId !== undefined && byId.revoked > 0 ? token : await resolveToken(auth, token);
+    const { revoked } = byId !== undefined && owner === token ? byId : await leases.revokeAll(owner);
     return printLines(flags, { owner, revoked }, [`revoked ${revoked} ${revoked === 1 ? 'lease' : 'leases'}`]);
   });
 }
