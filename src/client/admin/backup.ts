@@ -80,7 +80,7 @@ export class Backups {
       signal.throwIfAborted();
       const node = nodes.next(tried);
       const leftMs = Math.max(1, deadlineAtMs - performance.now());
-      const attemptMs = nodes.count === 1 ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
+      const attemptMs = nodes.hasOnlyOneNode ? leftMs : Math.min(leftMs, timeoutMs * attemptShare);
       const headers = {
         ...trace?.headers,
         'Flotilla-Timeout-Ms': String(Math.max(1, Math.floor(attemptMs * nodeTimeoutShare))),

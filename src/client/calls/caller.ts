@@ -197,7 +197,7 @@ export class Caller {
     const { path, body, deadlineAtMs, onLine } = single;
     const times = attemptTimes(single, {
       leftMs: single.timeoutMs,
-      isOnlyNode: this.#nodes.count === 1,
+      isOnlyNode: this.#nodes.hasOnlyOneNode,
       isFirst: true,
     });
     const isTaken = !this.#closed && (await this.#exchanger.connections.take(node, waitLimitsOf(times.timeoutMs)));
@@ -343,7 +343,7 @@ export class Caller {
 
   #send({ call, target, attempts }: CallState, leftMs: number): Promise<NodeResponse | HttpFailure> {
     const { connectTimeoutMs, trustedIdleMs } = clientLimits;
-    const isOnlyNode = this.#nodes.count === 1;
+    const isOnlyNode = this.#nodes.hasOnlyOneNode;
     const isOnlyAttempt = hasOneAttempt(call, isOnlyNode);
     // A single attempt cannot recover from a dead connection, so it avoids those that have been idle.
     if (isOnlyAttempt) this.#exchanger.pooled.discardIdle(performance.now() - trustedIdleMs, target.node);

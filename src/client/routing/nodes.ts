@@ -109,6 +109,11 @@ export class Nodes {
     return this.#health.size;
   }
 
+  /** Whether a retry can only reach the same node. Without discovery, one address may be a balancer for several. */
+  get hasOnlyOneNode(): boolean {
+    return this.count === 1 && this.discovery;
+  }
+
   /** A near node, for when the leader is unknown. It stays the same until it fails, so that connections are reused. */
   any(except: ReadonlySet<string>): string {
     return this.distances.nearest(this.#preferred(except))[0] ?? this.#soonest();

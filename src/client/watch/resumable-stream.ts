@@ -177,7 +177,7 @@ export class ResumableStream {
     const { attemptShare, nodeTimeoutShare, connectTimeoutMs } = clientLimits;
     // After `synced` the parameter is omitted, so that an older node can take over.
     const path = this.#request.path + (this.#isListing() ? '&initial=true' : '');
-    const timeoutMs = nodes.count === 1 ? leftMs : Math.min(leftMs, this.#request.timeoutMs * attemptShare);
+    const timeoutMs = nodes.hasOnlyOneNode ? leftMs : Math.min(leftMs, this.#request.timeoutMs * attemptShare);
     const headers: Record<string, string> = {
       ...this.#request.trace?.headers,
       Accept: 'application/x-ndjson',

@@ -190,6 +190,15 @@ describe('with discovery: false', () => {
     expect(firewalled.flatMap(({ sockets }) => sockets)).toEqual([]);
   });
 
+  it('a large write leaves time for another connection, which may lead to another node', async () => {
+    const { store, silence } = await startBehindFirewall({ discovery: false, timeoutMs: 4000 });
+    await store.set('k', 'v');
+    silence();
+    await expect(store.set('k', Buffer.alloc(200_000))).resolves.toMatchObject({
+      revision: expect.any(Number) as number,
+    });
+  });
+
   it('a call fails once the given address does', async () => {
     const { store, balancer, firewalled } = await startBehindFirewall({ discovery: false, failFast: true });
     balancer.close();
