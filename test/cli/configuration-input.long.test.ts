@@ -76,7 +76,9 @@ describe('the configuration file', () => {
 
   it('preserves strings that look like comments or syntax', () => {
     const text = fc.string({ unit: fc.constantFrom('//', '/*', '*/', ',}', '"', '\\', '\n', 'é', '😀', '\u2028') });
-    const property = fc.property(text, fc.constantFrom(...encodings), (zone, [, encode]) => {
+    const property = fc.property(text, fc.constantFrom(...encodings), (inner, [, encode]) => {
+      // The white space around a label is dropped.
+      const zone = `<${inner}>`;
       const content = encode(withMembers(`/* c */ "labels": ${JSON.stringify({ zone })}`));
       expect(accepted(content).config.labels).toStrictEqual({ zone });
     });
