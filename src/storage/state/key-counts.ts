@@ -131,7 +131,9 @@ export class KeyCounts {
   #surveyFor(gap: NameBounds, range: ValueRange): KeySurvey {
     const { spans, budget } = this.#options;
     for (const survey of this.#surveys) {
-      if (survey.request.from === gap.from && survey.request.to === gap.to) return survey;
+      const { from, to, limit } = survey.request;
+      // A survey with a lower limit would end this step early, and a short range would not be counted at one moment.
+      if (from === gap.from && to === gap.to && limit >= range.limit) return survey;
     }
     return this.survey(this.#requestFor(gap, range), ({ from, to, keys }) => {
       // The next count of this range needs a span that starts with it.

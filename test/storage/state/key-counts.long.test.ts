@@ -292,6 +292,12 @@ describe('keys that no client has read', () => {
     expect(group.opened).toBe(1);
   });
 
+  test('a count does not end at the lower limit of a concurrent one', async () => {
+    const group = await groupWith(names.slice(0, 50), { isEmpty: false });
+    const [, page] = await Promise.all([2, 100].map((limit) => group.read({ ...counting, limit })));
+    expect(page).toMatchObject({ counted: 50, moreAfter: undefined });
+  });
+
   test('large values get spans of few keys', async () => {
     const group = await groupWith([]);
     group.put(names.slice(0, 400), { value: large });
