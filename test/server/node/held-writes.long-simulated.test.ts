@@ -75,34 +75,44 @@ test('a page that arrives after a retry has succeeded deletes no later write', a
   expect(await deleteWithDelayedPage()).toEqual({ outcomes: ['incomplete', 'deleted'], keys: pageKeys.length });
 });
 
-/** A prefix delete at n2, before each of whose writes `p/0` is written again unless it is locked. */
-function deleteBesideWriter(nodes: Nodes, send: (request: KvRequest, options: RequestOptions) => Promise<KvOutcome>) {
-  const kv = serviceWith(nodes, 'n2', {
+/** A prefix delete, before each of whose writes `p/0` is written again unless it is locked. */
+function deleteBesideWriter(
+  nodes: Nodes,
+  at: string,
+  send: (request: KvRequest, options: RequestOptions) => Promise<KvOutcome>,
+) {
+  const kv = serviceWith(nodes, at, {
     delegate: () => Promise.resolve('declined'),
     async execute(request, options) {
       if (request.type === 'write' && nodes.replica('n1').unresolvedTransactions().length === 0) {
         const body = encodeCommand(put('p/0', 'rewritten'));
-        await backendOf(nodes, 'n2').execute({ type: 'write', key: Buffer.from('p/0'), body }, options);
+        await backendOf(nodes, at).execute({ type: 'write', key: Buffer.from('p/0'), body }, options);
       }
       return send(request, options);
     },
   });
-  return nodes.done(deletePrefix(nodes, 'n2', kv));
+  return nodes.done(deletePrefix(nodes, at, kv));
 }
 
 test('a key that is rewritten without a pause is deleted and counted all the same', async () => {
   const nodes = await startWithKeys();
-  const { outcome } = await deleteBesideWriter(nodes, (...call) => backendOf(nodes, 'n2').execute(...call));
+  const { outcome } = await deleteBesideWriter(nodes, 'n2', (...call) => backendOf(nodes, 'n2').execute(...call));
   expect(outcome).toEqual({ type: 'deleted', deleted: pageKeys.length });
   expect(await list(nodes, 'n3', 'p/')).toBe('');
 });
 
-test.each([2, 3])('the delete of a rewritten key is harmless if write %i of the page is late', async (lateWrite) => {
+// The leader, n1, could commit without a prepare, and that commit would not be harmless.
+test.each([
+  ['n1', 2],
+  ['n1', 3],
+  ['n2', 2],
+  ['n2', 3],
+])('the delete of a rewritten key at %s is harmless if write %i of the page is late', async (at, lateWrite) => {
   const nodes = await startWithKeys();
   const late: (() => Promise<KvOutcome>)[] = [];
   let writes = 0;
-  const { outcome } = await deleteBesideWriter(nodes, (request, options) => {
-    const backend = backendOf(nodes, 'n2');
+  const { outcome } = await deleteBesideWriter(nodes, at, (request, options) => {
+    const backend = backendOf(nodes, at);
     if (request.type !== 'write' || (writes += 1) < lateWrite) return backend.execute(request, options);
     if (writes === lateWrite) late.push(() => backend.execute(request, { ...options, deadlineAt: nodes.now() + 1000 }));
     return Promise.resolve({ type: 'unknown', partition: p1, detail: 'the connection was lost' });
@@ -110,7 +120,7 @@ test.each([2, 3])('the delete of a rewritten key is harmless if write %i of the 
   expect(outcome).toMatchObject({ type: 'incomplete', deleted: pageKeys.length - 1 });
   expect((await nodes.done(deletePrefix(nodes, 'n3'))).outcome).toEqual({ type: 'deleted', deleted: 1 });
   await write(nodes, 'n1', put('p/0', 'new'));
-  await nodes.done(started(nodes, 'n2', late[0]!()));
+  await nodes.done(started(nodes, at, late[0]!()));
   await nodes.run(3000);
   expect(await list(nodes, 'n3', 'p/')).toBe('new');
 });
