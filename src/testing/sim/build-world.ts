@@ -13,6 +13,8 @@ import { TransactionChecker } from './checkers/transaction-checker.ts';
 import { WatchChecker } from './checkers/watch-checker.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
+import type { ProtocolHooks } from './protocols/protocol.ts';
+import { selectedProtocols } from './protocols/protocols.ts';
 import { Random } from './random.ts';
 import { simConfig } from './sim-config.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
@@ -66,6 +68,7 @@ export interface Simulation {
   readonly baton: BatonClients;
   readonly metadata: MetadataClients;
   readonly sessions: SessionClient;
+  readonly protocols: readonly ProtocolHooks[];
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
   readonly hasFailed: () => boolean;
@@ -149,7 +152,8 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
 
   const hasFailed = (): boolean => violation !== undefined;
   const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
-  return {
+  const protocols: ProtocolHooks[] = [];
+  const simulation: Simulation = {
     world,
     swarm,
     nodes,
@@ -167,10 +171,14 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     baton: new BatonClients({ ...clientOptions, random: new Random(seed, 'baton') }),
     metadata: new MetadataClients({ ...clientOptions, random: new Random(seed, 'metadata') }, ranges),
     sessions,
+    protocols,
     violation: () => violation,
     hasFailed,
     run,
   };
+  for (const [name, protocol] of selectedProtocols(swarm))
+    protocols.push(protocol.create(simulation, new Random(seed, name)));
+  return simulation;
 }
 
 /** `injector` is a function because the injector is built after the nodes. */

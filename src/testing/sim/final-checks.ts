@@ -29,6 +29,7 @@ export const recoveryChecks: Checks = [checkLiveness, checkSplitsFinish];
 
 export const finalChecks: Checks = [
   checkClusterSettles,
+  checkProtocols,
   checkLeasesEnd,
   checkTransactionsResolve,
   checkSerializability,
@@ -44,7 +45,13 @@ export const finalChecks: Checks = [
 ];
 
 /** These run last, with their own clients. Their time does not count when a run's activity is measured. */
-export const epilogues: Checks = [checkSessionExpires, checkSplitOutrunsWriters, checkSplitYieldsDisk, checkProgress];
+export const epilogues: Checks = [
+  checkSessionExpires,
+  checkSplitOutrunsWriters,
+  checkSplitYieldsDisk,
+  checkProgress,
+  runProtocolEpilogues,
+];
 
 const pollMs = 100;
 /** A removed replica that missed its removal has to ask for it, and then deletes its data in steps. */
@@ -93,6 +100,14 @@ async function checkLiveness(simulation: Simulation): Promise<void> {
     `${waiting.size} of ${partitions.length} partitions took no write within ${boundMs} ms after all faults had ended, partition ${id} among them`,
     id,
   );
+}
+
+async function checkProtocols({ protocols, hasFailed }: Simulation): Promise<void> {
+  for (const protocol of protocols) if (!hasFailed()) await protocol.check?.();
+}
+
+async function runProtocolEpilogues({ protocols, hasFailed }: Simulation): Promise<void> {
+  for (const protocol of protocols) if (!hasFailed()) await protocol.epilogue?.();
 }
 
 /** No abandoned contender blocks the lock for good. The last holder also reads the fenced counter. */

@@ -96,6 +96,7 @@ export function buildReport(
     happened: sumCounters([
       raftChecker.counts,
       injector.counters(),
+      ...simulation.protocols.map((protocol) => protocol.counters?.() ?? {}),
       {
         digests: digests.count,
         rotten: digests.corruptions,

@@ -1,13 +1,20 @@
 import { defaults, type Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
+import { selectedProtocols } from './protocols/protocols.ts';
 import type { Swarm } from './swarm.ts';
 import { heavyFrameBytes } from './workload/heavy-writers.ts';
 import type { World } from './world/world.ts';
 import { labelsOf } from './zones.ts';
 
-type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
+export type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
 
 export function simConfig(swarm: Swarm): SimConfig {
+  let config = baseConfig(swarm);
+  for (const [, protocol] of selectedProtocols(swarm)) config = protocol.configure?.(config) ?? config;
+  return config;
+}
+
+function baseConfig(swarm: Swarm): SimConfig {
   const names = Array.from({ length: swarm.nodes }, (_, index) => `n${index + 1}` as NodeId);
   return {
     ...defaults,

@@ -69,11 +69,13 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   if (swarm.transactional) baton.run().catch(world.violated);
   if (swarm.transactional) metadata.run().catch(world.violated);
   if (swarm.expiringSessions) sessions.start();
+  for (const protocol of simulation.protocols) protocol.start?.();
   const writers = swarm.plan && new SteadyWriters(simulation, swarm.plan);
   writers?.start();
   await run(durationMs);
   if (swarm.plan !== undefined) await runUnderLastingFault(simulation, swarm.plan);
   writers?.stop();
+  for (const protocol of simulation.protocols) protocol.stop?.();
   const clients = [
     sessions,
     groups,

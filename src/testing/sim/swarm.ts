@@ -8,6 +8,7 @@ import { bucketBytes } from '../../storage/state/header-cache.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
 import type { LastingKind } from './liveness/lasting-faults.ts';
 import { drawLiveness, type LivenessPlan } from './liveness/plan.ts';
+import { drawProtocols } from './protocols/protocols.ts';
 import type { DiskFaults } from './world/disk.ts';
 import type { LinkQuality } from './world/network.ts';
 import { Random } from './random.ts';
@@ -100,6 +101,8 @@ export interface Swarm extends ZoneLayout {
   readonly expiringSessions: boolean;
   /** Whether the run continues after the faults until a session has expired by itself. */
   readonly outlivesSession: boolean;
+  /** The names of the protocols that run beside the clients above. See `protocols/`. */
+  readonly protocols: readonly string[];
   readonly data: DataShares;
   readonly seconds: number;
   /** Selects liveness mode, with this lasting fault or the one that the seed draws. */
@@ -212,11 +215,12 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
     heavyWriters: 0,
     imports: false,
     ...(splits && overrides.heavyWriters !== 0 && drawHeavyWriters(new Random(seed, 'heavy writers'))),
+    protocols: [],
     zoned,
     ...(zoned ? drawZones(new Random(seed, 'zones')) : noZones),
     ...overrides,
   };
-  return {
+  const consistent: Swarm = {
     ...swarm,
     requestTimeoutMs:
       overrides.requestTimeoutMs ?? swarm.requestTimeoutMs + tripsPerRequestMax * longestRoundTripMs(swarm),
@@ -234,6 +238,7 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
     faults: toleratesCorruption(swarm) ? swarm.faults : swarm.faults.filter((kind) => kind !== 'damage'),
     factorChangeEveryMs: swarm.clusterChangeEveryMs === 0 ? 0 : swarm.factorChangeEveryMs,
   };
+  return { ...consistent, protocols: overrides.protocols ?? drawProtocols(seed, consistent) };
 }
 
 /**

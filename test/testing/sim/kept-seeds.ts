@@ -7,7 +7,11 @@ interface KeptSeed {
   readonly swarm: Partial<Swarm>;
 }
 
+/** Switches off the choices that are newer than every kept seed. */
+export const basic = { protocols: [] } as const;
+
 export const plain = {
+  ...basic,
   leaders: 'spread',
   backedUp: false,
   archived: false,
@@ -20,6 +24,7 @@ export const plain = {
 } as const;
 
 export const plainSplits = {
+  ...basic,
   splits: true,
   archived: false,
   zoned: false,
@@ -36,22 +41,26 @@ export const keptSeeds: readonly KeptSeed[] = [
   {
     title: 'a split outruns writers that saturate the disk',
     seed: 5,
-    swarm: { zoned: false, archived: false, splits: true, seconds: 3 },
+    swarm: { ...basic, zoned: false, archived: false, splits: true, seconds: 3 },
   },
   {
     title: 'the last read of a counter waits for an increment in flight',
     seed: 9164,
-    swarm: { zoned: false, archived: false, splits: true },
+    swarm: { ...basic, zoned: false, archived: false, splits: true },
   },
   {
     title: 'a session is used just before a split, and retries after it',
     seed: 159,
-    swarm: { zoned: false, archived: true, splits: true, seconds: 10 },
+    swarm: { ...basic, zoned: false, archived: true, splits: true, seconds: 10 },
   },
-  { title: 'a zone gives up the majority that it got while another was lost', seed: 299, swarm: { zoned: true } },
+  {
+    title: 'a zone gives up the majority that it got while another was lost',
+    seed: 299,
+    swarm: { ...basic, zoned: true },
+  },
   {
     title: 'a split waits for a move that the writes outrun',
     seed: 2,
-    swarm: { transactional: true, splits: true, partitions: 1, heavyWriters: 0, seconds: 35 },
+    swarm: { ...basic, transactional: true, splits: true, partitions: 1, heavyWriters: 0, seconds: 35 },
   },
 ];

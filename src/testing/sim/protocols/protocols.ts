@@ -1,0 +1,17 @@
+import { Random } from '../random.ts';
+import type { Swarm } from '../swarm.ts';
+import type { Protocol } from './protocol.ts';
+
+/** A protocol's name selects its random streams, so a new one changes nothing about the seeds that do not run it. */
+export const protocols: Readonly<Record<string, Protocol>> = {};
+
+export function drawProtocols(seed: number, swarm: Swarm): readonly string[] {
+  return Object.entries(protocols)
+    .filter(([name, { share }]) => new Random(seed, `selects ${name}`).chance(share))
+    .filter(([, protocol]) => protocol.suits?.(swarm) ?? true)
+    .map(([name]) => name);
+}
+
+export function selectedProtocols(swarm: Swarm): readonly (readonly [name: string, protocol: Protocol])[] {
+  return Object.entries(protocols).filter(([name]) => swarm.protocols.includes(name));
+}
