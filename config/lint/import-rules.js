@@ -239,10 +239,20 @@ const modules = {
   testing: { values: ['client', 'api', 'testing/history', 'network/pki', ...shared], packages: ['node:'] },
   'testing/history': { values: shared },
   'testing/sim': {
-    values: ['api/backup/position', 'api/session-keys', 'server/node', 'testing/history', ...nodeParts, ...consensus],
+    values: [
+      'api/backup/position',
+      'api/session-keys',
+      'server/node',
+      'testing/history',
+      'testing/sim/coverage',
+      ...nodeParts,
+      ...consensus,
+    ],
     types: ['api/backup/format'],
     packages: ['node:'],
   },
+  /** Runs only in a checkout, so it may parse the sources with a development dependency. */
+  'testing/sim/coverage': { values: ['testing/sim'], packages: ['node:', 'typescript'] },
   /** Uses the simulator's random numbers, and reads the peer handshake to identify the dialing node. */
   'testing/chaos': {
     values: ['testing', 'testing/history', 'testing/sim/random', 'network/transport', ...shared],
@@ -256,6 +266,7 @@ const modules = {
       // `init` computes the bootstrap placement, to say which failures it survives.
       'cluster/map/partition-map',
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
+      'testing/sim/coverage',
     ],
     packages: ['node:', 'commander'],
   },
@@ -349,7 +360,7 @@ function isWithin(path, folder) {
 }
 
 function moduleOf(path) {
-  return [path.split('/').slice(0, 2).join('/'), folderOf(path)].find((name) => Object.hasOwn(modules, name));
+  return [3, 2, 1].map((depth) => path.split('/', depth).join('/')).find((name) => Object.hasOwn(modules, name));
 }
 
 function folderOf(path) {

@@ -158,7 +158,7 @@ function addDev(program: Command): void {
 
 const faultRunFlags = [
   ...['--trace', '--minimize', '--seconds', '--clients', '--nodes', '--faults', '--transactions', '--increments'],
-  ...['--cold-reads', '--zoned', '--splits', '--no-splits', '--liveness', '--workers'],
+  ...['--cold-reads', '--zoned', '--splits', '--no-splits', '--liveness', '--workers', '--coverage'],
 ];
 
 function addSim(program: Command): void {
@@ -171,6 +171,7 @@ function addSim(program: Command): void {
     .option('--minutes <minutes>', 'keep running seeds for this long', countNumber)
     .option('--trace', 'print every event (with --seed)')
     .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
+    .option('--coverage', 'list the code that the runs never executed (in a git checkout, without --bug)')
     .option('--bug <name>', 'inject a known bug that the simulator should detect (see flotilla mutants)')
     .option('--seconds <seconds>', 'simulated seconds of fault injection per run (default: 60)', countNumber)
     .option('--clients <count>', 'number of clients (default: 10)', countNumber)

@@ -8,6 +8,11 @@ import {
   type CampaignOptions,
   type Failure,
 } from '../../testing/sim/campaign.ts';
+import { coverageText } from '../../testing/sim/coverage/coverage-text.ts';
+import { addSample, CoverageUnavailableError } from '../../testing/sim/coverage/coverage.ts';
+import { loadMeasuredSimulator } from '../../testing/sim/coverage/measured-simulator.ts';
+import type { ModuleCoverage } from '../../testing/sim/coverage/module-coverage.ts';
+import { readMeasuredModules } from '../../testing/sim/coverage/sources.ts';
 import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
 import { lastingKinds, type LastingKind } from '../../testing/sim/liveness/lasting-faults.ts';
 import { minimize } from '../../testing/sim/minimize.ts';
@@ -19,7 +24,8 @@ import { loadNames, type LoadName } from '../../testing/sim/neighbours/loads.ts'
 import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
 import type { Swarm } from '../../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
-import { version } from '../../base/version.ts';
+import { usageExitCode } from '../terminal/report.ts';
+import { packageRoot, version } from '../../base/version.ts';
 
 export interface SimFlags {
   readonly seed?: number;
@@ -28,6 +34,7 @@ export interface SimFlags {
   readonly minutes?: number;
   readonly trace?: boolean;
   readonly minimize?: boolean;
+  readonly coverage?: boolean;
   readonly bug?: SeededBug;
   readonly seconds?: number;
   readonly clients?: number;
@@ -62,6 +69,9 @@ export function parseSimFlags({
   const knownBug = seededBugs.find((name) => name === bug);
   if (bug !== undefined && knownBug === undefined) {
     return { type: 'bad', problem: `unknown bug ${JSON.stringify(bug)}; choose from ${seededBugs.join(', ')}` };
+  }
+  if (bug !== undefined && others.coverage === true) {
+    return { type: 'bad', problem: '--coverage and --bug cannot be used together, because a bug changes the code' };
   }
   const names = faults?.split(',').map((name) => name.trim());
   const knownFaults = names?.flatMap((name) => faultKinds.find((kind) => kind === name) ?? []);
@@ -103,6 +113,11 @@ export async function runSim(flags: SimFlags): Promise<void> {
     if (flags.neighbours !== undefined) await runNeighbours(flags.neighbours, flags);
     else await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
   } catch (error) {
+    if (error instanceof CoverageUnavailableError) {
+      process.stderr.write(`flotilla: cannot measure coverage: ${error.message}\n`);
+      process.exitCode = usageExitCode;
+      return;
+    }
     if (!isBrokenMutant(error)) throw error;
     process.stderr.write(`flotilla: the patch of ${flags.bug} is broken: ${error.message}\n`);
     process.exitCode = brokenMutantExitCode;
@@ -110,11 +125,17 @@ export async function runSim(flags: SimFlags): Promise<void> {
 }
 
 async function runSeed(seed: number, flags: SimFlags): Promise<void> {
-  const simulate = await loadSimulate(flags.bug);
+  const modules = await modulesToMeasure(flags);
+  const measured = modules && (await loadMeasuredSimulator());
+  const simulate = measured?.simulate ?? (await loadSimulate(flags.bug));
   const swarm = swarmOf(flags);
   const startedAt = performance.now();
   const report = await simulate({ seed, swarm, ...(flags.trace === true ? { print: say } : {}) });
   printReport(report, performance.now() - startedAt);
+  if (modules !== undefined && measured !== undefined) {
+    addSample(modules, await measured.takeSample());
+    printCoverage(modules);
+  }
   if (report.violation === undefined) return;
   if (flags.bug !== undefined) rejectCrash({ seed, violation: report.violation });
   process.exitCode = 1;
@@ -126,6 +147,7 @@ async function runSeed(seed: number, flags: SimFlags): Promise<void> {
 }
 
 async function runSeeds(flags: SimFlags): Promise<void> {
+  const modules = await modulesToMeasure(flags);
   const firstSeed = flags.from ?? defaultFirstSeed();
   say(`starting at seed ${firstSeed}, ${buildName()}`);
   let printedAt = performance.now();
@@ -136,13 +158,16 @@ async function runSeeds(flags: SimFlags): Promise<void> {
     swarm: swarmOf(flags),
     ...(flags.bug === undefined ? {} : { bug: flags.bug }),
     ...(flags.workers === undefined ? {} : { workers: flags.workers }),
-    onFinished: (soFar) => {
+    measuresCoverage: modules !== undefined,
+    onFinished: (soFar, { coverage }) => {
+      if (modules !== undefined && coverage !== undefined) addSample(modules, coverage);
       if (performance.now() - printedAt < progressEveryMs) return;
       printedAt = performance.now();
       say(progress(soFar));
     },
   });
   printSummary(campaign);
+  if (modules !== undefined) printCoverage(modules);
   const { failure } = campaign;
   if (failure === undefined) return;
   if (flags.bug !== undefined) rejectCrash(failure);
@@ -218,6 +243,10 @@ async function catchMutant(bug: SeededBug, options: Pick<CampaignOptions, 'first
     say(`BROKEN  ${name} ${error.message}`);
     return false;
   }
+}
+
+async function modulesToMeasure(flags: SimFlags): Promise<readonly ModuleCoverage[] | undefined> {
+  return flags.coverage === true ? readMeasuredModules(packageRoot()) : undefined;
 }
 
 function rejectCrash({ seed, violation: { rule, message } }: Failure): void {
@@ -304,6 +333,10 @@ function printSummary(campaign: Campaign): void {
   say(`faults: ${faultList(campaign.faults)}`);
   say(`fault pairs covered: ${campaign.pairs.size} of ${pairsInAll}`);
   if (campaign.failure === undefined) say('no violations found');
+}
+
+function printCoverage(modules: readonly ModuleCoverage[]): void {
+  say(['', ...coverageText(modules)].join('\n'));
 }
 
 function printViolation(

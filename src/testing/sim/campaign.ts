@@ -17,6 +17,8 @@ export interface CampaignOptions {
   /** Seeds whose parameters it rejects are skipped, and do not count towards `seedsMax`. */
   readonly selects?: (swarm: Swarm) => boolean;
   readonly workers?: number;
+  /** Gives each `Finished` a sample of what its run executed. It excludes `bug`. */
+  readonly measuresCoverage?: boolean;
   readonly onFinished?: (campaign: Campaign, finished: Finished) => void;
 }
 
@@ -57,7 +59,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
   return new Promise((resolve, reject) => {
     const startedAt = performance.now();
     const tally = new CampaignTally(startedAt);
-    const workerData: WorkerData = { bug: options.bug };
+    const workerData: WorkerData = { bug: options.bug, measuresCoverage: options.measuresCoverage ?? false };
     const workers = Array.from(
       { length: options.workers ?? availableParallelism() },
       () =>

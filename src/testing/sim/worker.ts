@@ -1,5 +1,7 @@
 /** A worker thread of a campaign. It runs the seeds that it receives, one at a time. */
 import { parentPort, workerData } from 'node:worker_threads';
+import type { CoverageSample } from './coverage/coverage.ts';
+import { loadMeasuredSimulator } from './coverage/measured-simulator.ts';
 import { loadSimulate } from './mutants/load.ts';
 import type { SeededBug } from './mutants/mutants.ts';
 import type { SimulationReport } from './report.ts';
@@ -7,6 +9,7 @@ import type { Swarm } from './swarm.ts';
 
 export interface WorkerData {
   readonly bug: SeededBug | undefined;
+  readonly measuresCoverage: boolean;
 }
 
 export interface Task {
@@ -18,9 +21,12 @@ export interface Task {
 export type Finished = Omit<SimulationReport, 'history' | 'violation'> & {
   readonly violation: { readonly rule: string; readonly message: string } | undefined;
   readonly realMs: number;
+  readonly coverage: CoverageSample | undefined;
 };
 
-const simulate = await loadSimulate((workerData as WorkerData).bug);
+const { bug, measuresCoverage } = workerData as WorkerData;
+const measured = measuresCoverage ? await loadMeasuredSimulator() : undefined;
+const simulate = measured?.simulate ?? (await loadSimulate(bug));
 
 parentPort?.on('message', (task: Task) => {
   // Start inside a promise. Otherwise Node would run ticks before microtasks, which breaks `world/scheduler.ts`.
@@ -36,5 +42,6 @@ async function run({ seed, swarm }: Task): Promise<Finished> {
     ...report,
     violation: violation && { rule: violation.rule, message: violation.message },
     realMs: performance.now() - startedAt,
+    coverage: await measured?.takeSample(),
   };
 }

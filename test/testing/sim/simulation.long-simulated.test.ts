@@ -55,6 +55,16 @@ test('a seed and its flags produce the same run in two processes, with or withou
   expect(hashes.size).toBe(2);
 });
 
+test('measuring coverage keeps the trace, and a worker measures the same as the main thread', () => {
+  const short = ['--seconds', '2', '--nodes', '3', '--partitions', '1', '--clients', '2'];
+  const single = flotilla('sim', '--seed', '1', '--coverage', ...short);
+  const campaign = flotilla('sim', '--from', '1', '--seeds', '1', '--workers', '1', '--coverage', ...short);
+  expect([single.status, campaign.status]).toEqual([0, 0]);
+  expect(traceHashIn(single.output)).toBe(traceHashIn(flotilla('sim', '--seed', '1', ...short).output));
+  expect(single.output).toMatch(/^total +[2-8]\d\.\d%/m);
+  expect(campaign.output.split('never executed:')[1]).toBe(single.output.split('never executed:')[1]);
+});
+
 test('a failure names the rule, the commit and the command that replays it', () => {
   const caught = flotilla('sim', '--seed', '1', '--bug', 'vote-before-durable', '--partitions', '2');
   expect(caught.status).toBe(1);
@@ -68,6 +78,7 @@ test('a failure names the rule, the commit and the command that replays it', () 
 test.each([
   [['sim', '--seed', 'x'], 'Expected a whole number'],
   [['sim', '--bug', 'none'], 'unknown bug "none"'],
+  [['sim', '--bug', 'vote-before-durable', '--coverage'], '--coverage and --bug cannot be used together'],
   [['sim', '--faults', 'kill,flood'], 'unknown fault in --faults; choose from kill, power cut'],
 ])('a usage error exits with code 2: %j', (words, message) => {
   const { status, output } = flotilla(...words);

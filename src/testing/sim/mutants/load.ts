@@ -24,12 +24,17 @@ export async function loadSimulateNeighbours(bug: SeededBug | undefined): Promis
 async function importPatched(entry: string, bug: SeededBug): Promise<unknown> {
   const query = `?mutant=${bug}`;
   const sources = new Map([...patchModules(mutants[bug])].map(([file, text]) => [moduleUrl(file).href + query, text]));
-  registerHooks({ query, sources });
   try {
-    return await import(moduleUrl(entry).href + query);
+    return await importCopy(entry, { query, sources });
   } catch (cause) {
     throw new BrokenMutantError(`the patched modules do not load: ${String(cause)}`, { cause });
   }
+}
+
+/** Loads a module and its relative imports again, under URLs that end in `data.query`. */
+export function importCopy(entry: string, data: HookData): Promise<unknown> {
+  registerHooks(data);
+  return import(moduleUrl(entry).href + data.query);
 }
 
 /** Node 26 prints a deprecation warning for `register`, and Node 20 lacks its successor. */
