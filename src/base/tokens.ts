@@ -5,17 +5,20 @@ const tokenShape = /flt_[\w-]{43}/;
 const wholeToken = new RegExp(`^${tokenShape.source}$`);
 const anyToken = new RegExp(tokenShape, 'g');
 
+/** Returns `count` unpredictable bytes. */
+export type SecretBytes = (count: number) => Buffer;
+
 /** `flt_` and 32 random bytes in base64url. The prefix lets secret scanners recognize it. */
-export function newToken(): string {
-  return `flt_${randomBytes(32).toString('base64url')}`;
+export function newToken(secretBytes: SecretBytes = randomBytes): string {
+  return `flt_${secretBytes(32).toString('base64url')}`;
 }
 
 /**
  * A further secret for the token `id`, as long as any other: `flt_`, the id, `_` and 156 random bits. Because it names
  * its token, a node knows the owner of a lease or a retry without a lookup, even while it requires no tokens.
  */
-export function newSecretOf(id: string): string {
-  return `flt_${id}_${randomBytes(20).toString('base64url').slice(0, 26)}`;
+export function newSecretOf(id: string, secretBytes: SecretBytes = randomBytes): string {
+  return `flt_${id}_${secretBytes(20).toString('base64url').slice(0, 26)}`;
 }
 
 /**

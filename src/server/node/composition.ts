@@ -7,6 +7,7 @@
 import { assert } from '../../base/assert.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { SecretBytes } from '../../base/tokens.ts';
 import type { DialTarget } from '../../cluster/addresses/dial-list.ts';
 import { EventLog, type EventLogPorts } from '../../cluster/admin/event-log.ts';
 import type { Activity } from '../../cluster/admin/history-buffer.ts';
@@ -130,6 +131,8 @@ export interface NodeParts {
   readonly keepsBootstrapPlacement?: boolean | undefined;
   /** Returns 32 unpredictable lower-case hex digits. */
   readonly drawClusterId: () => string;
+  /** The source of token secrets. Default: the operating system's generator. */
+  readonly secretBytes?: SecretBytes;
   /** The node must stop: a record is corrupt, an invariant is broken, or the initial members disagree. */
   readonly onFailure: (error: unknown) => void;
   /** Set if the node joined with an empty directory, for example after a quarantine. */
@@ -143,7 +146,7 @@ export interface NodeParts {
   /** The serial number of the certificate that this node presents to peers now. Absent without peer TLS. */
   readonly ownSerial?: (() => string) | undefined;
   readonly quarantineStore: QuarantineStore;
-  /** Absent in the simulator. */
+  /** Without it, the node forgets its tokens when it stops. */
   readonly knownTokens?: KnownTokensStore;
   /** Called for each local replica that is quarantined from now on. */
   readonly onReplicaQuarantined?: (partition: PartitionId, reason: string) => void;

@@ -4,7 +4,7 @@ import type { Scheduler } from '../../cluster/scheduler/scheduler.ts';
 import type { Config } from '../../config/config.ts';
 import type { Admin } from './admin.ts';
 import { AccessControl, type AccessControlPorts } from './auth/access-control.ts';
-import { AuthService, type AuthBackend } from './auth/auth-service.ts';
+import { AuthService, type AuthBackend, type AuthServicePorts } from './auth/auth-service.ts';
 import { RequestRates } from './auth/request-rates.ts';
 import type { ServicePorts } from './backend.ts';
 import { BackupService, type BackupBackend } from './backup/backup-service.ts';
@@ -30,7 +30,8 @@ export interface Services {
   readonly scheduler: Pick<Scheduler, 'requests' | 'accepted'>;
 }
 
-export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'audit'> {
+export interface ServiceBackends
+  extends Pick<AccessControlPorts, 'policy' | 'audit'>, Pick<AuthServicePorts, 'secretBytes'> {
   readonly kv: ServicePorts;
   readonly admin: Admin;
   readonly auth: AuthBackend;
@@ -42,10 +43,10 @@ export interface ServiceBackends extends Pick<AccessControlPorts, 'policy' | 'au
 }
 
 export function createServices(backends: ServiceBackends): Services {
-  const { kv, admin, auth, backup, restore, policy, audit, watchBalance, scheduler } = backends;
+  const { kv, admin, auth, backup, restore, policy, audit, watchBalance, scheduler, secretBytes } = backends;
   const { clock, limits } = kv;
   const access = new AccessControl({ policy, audit, clock });
-  const authService = new AuthService({ backend: auth, access, audit, clock, limits });
+  const authService = new AuthService({ backend: auth, access, audit, clock, limits, secretBytes });
   const rates = new RequestRates(clock, kv.quotas ?? new Quotas(() => policy.required));
   access.onChange(() => rates.update(policy.current()));
   return {

@@ -135,6 +135,7 @@ export function buildServices(
     diagnosis: { peers, transport: ports.transport, random: parts.random, keyChanges: subsystems.keyChanges },
     policy,
     audit,
+    secretBytes: parts.secretBytes,
     watchBalance,
     scheduler,
   });

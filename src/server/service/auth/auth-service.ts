@@ -2,7 +2,7 @@
 import { authLimits } from '../../../api/limits.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import type { Feature, FeatureRefusal } from '../../../base/feature-levels.ts';
-import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf } from '../../../base/tokens.ts';
+import { newSecretOf, newToken, redactTokens, tokenHash, tokenIdOf, type SecretBytes } from '../../../base/tokens.ts';
 import type { MemberReports } from '../../../cluster/auth/members.ts';
 import { checkRoleChange, noSuchRole, noSuchToken, type PolicyChange } from '../../../cluster/auth/policy-changes.ts';
 import type { PolicyChangeResponse, ChangeRequest } from '../../../cluster/auth/policy-leader.ts';
@@ -44,6 +44,8 @@ export interface AuthServicePorts {
   readonly audit: AuditLog;
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'keyBytesMax'>;
+  /** Default: the operating system's generator. */
+  readonly secretBytes?: SecretBytes | undefined;
 }
 
 /** A change may overrun `deadlineAt` by the time it takes to notify the members. */
@@ -233,7 +235,7 @@ export class AuthService {
       roles.map(checkRoleName).find(isRefusal) ??
       (await this.#checkBackupRole(roles, call));
     if (refused !== undefined) return refused;
-    const secret = newToken();
+    const secret = newToken(this.#ports.secretBytes);
     const createdAt = Math.floor(this.#ports.clock.wallMs());
     const expiresAt = ttlMs === 0 ? 0 : createdAt + ttlMs;
     const record = { hash: tokenHash(secret), name, roles: [...new Set(roles)], createdAt, expiresAt };
@@ -256,7 +258,7 @@ export class AuthService {
     const current = findToken(policy, id);
     if (current === undefined) return noSuchToken;
     const target = idOf(current);
-    const secret = newSecretOf(target);
+    const secret = newSecretOf(target, this.#ports.secretBytes);
     const wallMs = Math.floor(this.#ports.clock.wallMs());
     const token = rotate(policy, current, { ...request, hash: tokenHash(secret), wallMs });
     if (isRefusal(token)) return token;

@@ -109,6 +109,8 @@ export class SimDisk {
   readonly #mark = new DiskMark();
   #identity = newIdentity;
   readonly quarantine = new SimQuarantineStore();
+  /** The content of known-tokens.json. Like the identity, it is replaced atomically. */
+  knownTokens: readonly object[] | undefined;
   #copies: Readonly<Record<DatabaseName, RecordsCopy>> | undefined;
   #handles: readonly DiskDatabase[] = [];
   #full = false;
@@ -241,6 +243,7 @@ export class SimDisk {
     for (const records of Object.values(this.#records)) records.empty();
     this.#mark.empty();
     this.#identity = newIdentity;
+    this.knownTokens = undefined;
     this.quarantine.empty();
     this.#copies = undefined;
     this.#emit({ type: 'emptied' });

@@ -18,6 +18,7 @@ import {
   composeNode,
   EmptiedDirectory,
   type ComposedNode,
+  type NodeParts,
   type NodeTransport,
   type TransportBinding,
 } from '../../../server/node/composition.ts';
@@ -58,6 +59,14 @@ export interface SimNodeOptions {
   readonly onStopped: () => void;
 }
 
+/** Lets a protocol take part in each start of a node. */
+export interface StartHooks {
+  /** Returns the ports and settings to replace. */
+  parts?(parts: NodeParts): Partial<NodeParts>;
+  /** Called before the node takes its first request. */
+  composed?(node: ComposedNode): void;
+}
+
 /** One lifetime of the node's process. */
 interface Start {
   over: boolean;
@@ -75,6 +84,7 @@ export class SimNode {
   readonly nodeId: NodeId;
   readonly clock: ClockSetting;
   readonly disk: SimDisk;
+  readonly startHooks: StartHooks[] = [];
   readonly #options: SimNodeOptions;
   #keys: ReplicaKeys;
   #state: NodeState = 'down';
@@ -345,7 +355,7 @@ export class SimNode {
     }
     // A wiped initial member hosts nothing until it is readmitted, and thereby learns that its replicas are dead.
     if (!this.#wiped || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
-    const node = await composeNode({
+    const parts: NodeParts = {
       config: { ...config, nodeId },
       logger,
       clock,
@@ -372,8 +382,10 @@ export class SimNode {
         // On a disk that was corrupted on purpose, a failed read may be the cause, and not a digest mismatch.
         if (!this.#options.corruptionExpected()) world.digests.reported(nodeId, partition, reason);
       },
-    });
+    };
+    const node = await composeNode(this.startHooks.reduce((all, hooks) => ({ ...all, ...hooks.parts?.(all) }), parts));
     if (ended()) return;
+    for (const hooks of this.startHooks) hooks.composed?.(node);
     start.node = node;
     start.storage = storage;
     start.identity = identity;
