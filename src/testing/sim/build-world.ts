@@ -100,6 +100,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     distanceMs: (from, to) => distanceMs(swarm, from, to),
     encoded: swarm.encoded,
   });
+  const protocols: ProtocolHooks[] = [];
   const world: World = {
     seed,
     config,
@@ -115,6 +116,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     ...(splits && { splits }),
     ...(swarm.transactional && { moments: [ranges.tagged, ranges.spread], rangeReadMs: slowRangeReads(seed) }),
     ...(swarm.coldReads && { prefetch: coldReads({ random: new Random(seed, 'prefetches'), scheduler, isDisturbed }) }),
+    observers: protocols,
     keyIn: probeKeys(map),
     installing: (nodeId) => injector.installing(nodeId),
     violated,
@@ -152,7 +154,6 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
 
   const hasFailed = (): boolean => violation !== undefined;
   const run = (ms: number): Promise<void> => scheduler.runUntil(scheduler.now() + ms, hasFailed);
-  const protocols: ProtocolHooks[] = [];
   const simulation: Simulation = {
     world,
     swarm,

@@ -10,7 +10,7 @@ export interface SimulationReport {
   readonly violation: Violation | undefined;
   /** Covers messages, disk writes, faults and the client history. Equal runs have equal hashes. */
   readonly traceHash: string;
-  /** Without the epilogues of a run that passed. */
+  /** Without the prologues, and the epilogues of a run that passed. */
   readonly simulatedMs: number;
   readonly events: number;
   readonly messages: number;
@@ -74,7 +74,7 @@ export function sumCounters(parts: readonly Partial<Happened>[]): Happened {
 export function buildReport(
   simulation: Simulation,
   calm: SimulationReport['calm'],
-  epilogueMs: number,
+  withoutClientsMs: number,
 ): SimulationReport {
   const { world, swarm, nodes, injector, workload, watchers } = simulation;
   const { seed, scheduler, network, trace, raftChecker, digests } = world;
@@ -85,7 +85,7 @@ export function buildReport(
     swarm,
     violation: simulation.violation(),
     traceHash: trace.hash(),
-    simulatedMs: scheduler.now() - epilogueMs,
+    simulatedMs: scheduler.now() - withoutClientsMs,
     events: scheduler.events(),
     messages: network.counts.messages,
     operations: workload.operations.length,

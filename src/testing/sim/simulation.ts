@@ -18,19 +18,20 @@ export async function simulate(options: SimulationOptions): Promise<SimulationRe
   const simulation = buildWorld(options);
   const { world, workload } = simulation;
   const calm = countCalmOperations(simulation);
-  let epilogueMs = 0;
+  let withoutClientsMs = 0;
   try {
     await bootstrap(simulation);
-    await runUnderFaults(simulation);
+    withoutClientsMs = await runPrologues(simulation);
+    if (!simulation.hasFailed()) await runUnderFaults(simulation);
     await runChecks(simulation, finalChecks);
     const checkedAt = world.scheduler.now();
     await runChecks(simulation, epilogues);
-    epilogueMs = world.scheduler.now() - checkedAt;
+    withoutClientsMs += world.scheduler.now() - checkedAt;
   } catch (error) {
     world.violated(error);
   }
   world.trace.mix(workload.operations.length, world.scheduler.events());
-  return buildReport(simulation, calm, epilogueMs);
+  return buildReport(simulation, calm, withoutClientsMs);
 }
 
 async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void> {
@@ -43,6 +44,17 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
     }
     await run(50);
   }
+}
+
+/** Resolves with the time that they took. */
+async function runPrologues({ world: { scheduler }, injector, protocols, hasFailed }: Simulation): Promise<number> {
+  const startedAt = scheduler.now();
+  for (const protocol of protocols) {
+    if (protocol.prologue === undefined || hasFailed()) continue;
+    injector.start(Infinity);
+    await protocol.prologue();
+  }
+  return scheduler.now() - startedAt;
 }
 
 async function runChecks(simulation: Simulation, checks: Checks): Promise<void> {

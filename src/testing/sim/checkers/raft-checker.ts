@@ -58,8 +58,9 @@ import {
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import { checkDestroyed, checkSentForDead } from './raft/change-rules.ts';
 import { entryName, type KnownEntry } from './raft/entries.ts';
+import type { KnownConfiguration } from './raft/known-configuration.ts';
 import { claimCommitted } from './raft/leadership.ts';
-import { toleratesLoss, checkListed, checkPresent, checkRetired } from './raft/lost-disks.ts';
+import { toleratesLoss, checkListed, checkPresent, checkRetired, possibleConfigurations } from './raft/lost-disks.ts';
 import { checkClaims, checkMessage, checkQuiesce } from './raft/messages.ts';
 import { PartitionRecord } from './raft/partition-record.ts';
 import type { ObservedWrite, ReplicaRecord } from './raft/replica-record.ts';
@@ -234,6 +235,16 @@ export class RaftChecker {
     return [...this.#partitions].every(
       ([id, partition]) => this.#abandoned.has(id) || toleratesLoss(partition, nodeId),
     );
+  }
+
+  /** The generation of the group's committed configuration. A restore raises it. */
+  generation(id: PartitionId): number {
+    return this.#partition(id).committedConfiguration.content.incarnation;
+  }
+
+  /** The group's newest committed configuration, and then the uncommitted ones that may follow it. */
+  configurations(id: PartitionId): readonly KnownConfiguration[] {
+    return possibleConfigurations(this.#partition(id));
   }
 
   /** A directory record that lists these voters was applied. The group must have committed them. */

@@ -29,6 +29,8 @@ export class FaultInjector {
   readonly #hooks: ReadonlyMap<FaultKind, FaultHooks>;
   readonly #active = new Set<ActiveFault>();
   readonly #diskChanges = new Map<NodeId, () => Partial<DiskFaults>>();
+  #started = false;
+  #resting = false;
   #healed = false;
   #endsAt = 0;
   #lastDisturbedAt = 0;
@@ -39,12 +41,25 @@ export class FaultInjector {
     this.#hooks = new Map(faultNames.map((kind) => [kind, faults[kind].create(this.#contextFor(kind))]));
   }
 
-  /** Call `heal` after `durationMs`. */
+  /** Call `heal` after `durationMs`. A second call sets a new end, and ends a rest. */
   start(durationMs: number): void {
     const { world, swarm } = this.#options;
     this.#endsAt = world.scheduler.now() + durationMs;
+    this.#resting = false;
+    if (this.#started) return;
+    this.#started = true;
     for (const hooks of this.#hooks.values()) hooks.start?.();
     this.#repeat(this.#random, swarm.faultEveryMs, () => this.#inject());
+  }
+
+  /** Schedules no further fault until the next `start`. The active ones end in their own time. */
+  rest(): void {
+    this.#resting = true;
+  }
+
+  /** Lets a protocol disturb the cluster as a fault of this kind would, so that the disturbance is counted and healed. */
+  actingAs(kind: FaultKind): Pick<FaultContext, 'hold' | 'injectAt' | 'isHealed'> {
+    return this.#contextFor(kind);
   }
 
   /** Ends all faults, repairs links and disks, and starts every node that is not quarantined. */
@@ -151,7 +166,7 @@ export class FaultInjector {
     if (everyMs === 0) return;
     this.#options.world.scheduler.after(random.exponential(everyMs), () => {
       if (this.#healed) return;
-      attempt();
+      if (!this.#resting) attempt();
       this.#repeat(random, everyMs, attempt);
     });
   }

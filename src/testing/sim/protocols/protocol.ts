@@ -7,6 +7,7 @@ import type { Random } from '../random.ts';
 import type { Happened } from '../report.ts';
 import type { SimConfig } from '../sim-config.ts';
 import type { Swarm } from '../swarm.ts';
+import type { StorageObserver } from '../world/world.ts';
 
 export interface Protocol {
   /** The share of the suitable seeds that run it. */
@@ -20,8 +21,10 @@ export interface Protocol {
 }
 
 /** A hook reports a broken guarantee by throwing a `Violation`, or by passing it to `world.violated`. */
-export interface ProtocolHooks {
-  /** Called when the cluster has formed and the faults begin. */
+export interface ProtocolHooks extends StorageObserver {
+  /** Runs in the new, empty cluster, under the seed's faults, before any client starts. It advances time as it needs. */
+  prologue?(): Promise<void>;
+  /** Called when the clients start. The faults then last for `swarm.seconds`. */
   start?(): void;
   /** Called when the faults end. The protocol's clients begin no further call. */
   stop?(): void;

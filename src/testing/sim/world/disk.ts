@@ -254,6 +254,11 @@ export class SimDisk {
     return this.#identity.formation.phase === 'unformed';
   }
 
+  /** A real build below this feature level refuses the directory. */
+  promisedLevel(): number {
+    return this.#identity.levels.promised;
+  }
+
   /** The scans that `read` starts before it returns take `delayMs`. Others take no time. */
   delayingScans<Result>(delayMs: number, read: () => Result): Result {
     this.#scanDelayMs = delayMs;

@@ -1,5 +1,6 @@
 import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
 import { defaults } from '../../../config/config.ts';
+import { revisionOf } from '../../../core/kv/revision.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import { noReplica } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
@@ -30,7 +31,8 @@ function checkEntry(world: World, partition: PartitionId, state: MachineState, w
   const entry = splits === undefined ? { writes, revisionBase: 0 } : splits.applied(partition, state, writes);
   for (const child of splits?.abandoned.keys() ?? []) world.raftChecker.abandoned(child);
   if (entry === undefined) return;
-  watches.applied(partition, state.appliedIndex, entry.writes, entry.revisionBase);
+  const revisionBase = revisionOf(world.raftChecker.generation(partition), entry.revisionBase);
+  watches.applied(partition, state.appliedIndex, entry.writes, revisionBase);
   watches.timePassed(partition, state, entry.writes);
   for (const checker of moments) checker.applied(partition, state, entry.writes);
 }
@@ -63,7 +65,7 @@ export function observedStorage(
   { nodeId, disk }: { readonly nodeId: NodeId; readonly disk: SimDisk },
   keys: ReplicaKeys,
 ): Storage {
-  const { raftChecker, digests, rangeReadMs, violated, installing, scheduler } = world;
+  const { raftChecker, digests, rangeReadMs, violated, installing, scheduler, observers = [] } = world;
   const keyOf = (partition: PartitionId): ReplicaKey => {
     const key = keys.get(partition);
     if (key !== undefined) return key;
@@ -123,6 +125,7 @@ export function observedStorage(
       if (write.compactThrough !== undefined)
         raftChecker.stateDurable(key, storage.durableAppliedIndex(write.partition));
       raftChecker.appended(key, write);
+      for (const observer of observers) observer.appended?.(nodeId, write);
       if (write.install !== undefined) installing(key.nodeId);
       storage.appendLog(write, () => {
         try {
@@ -138,6 +141,7 @@ export function observedStorage(
       raftChecker.staged(keyOf(partition), writes, machineState, configuration);
       if (partition !== metadataPartition) checkEntry(world, partition, machineState, writes);
       else for (const write of writes) checkRecord(world, write, machineState.appliedIndex);
+      for (const observer of observers) observer.applied?.(partition, machineState, writes);
       storage.stageState(partition, writes, machineState, configuration, kept);
     },
     keptChanges: (partition, index) => storage.keptChanges(partition, index),

@@ -2,7 +2,9 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
+import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { LogWrite } from '../../../core/ports/storage.ts';
 import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { MomentChecker } from '../checkers/moment-checker.ts';
@@ -13,6 +15,13 @@ import type { SimScheduler } from './scheduler.ts';
 import type { SocketNetwork } from './sockets/socket-network.ts';
 import type { SimTrace } from '../trace.ts';
 import type { WatchChecker } from '../checkers/watch-checker.ts';
+
+/** Sees what the nodes pass to their storage, and may throw a `Violation`. */
+export interface StorageObserver {
+  appended?(nodeId: NodeId, write: LogWrite): void;
+  /** Called for each replica that applies the entry, and again after a restart. The first calls are in log order. */
+  applied?(partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void;
+}
 
 export interface World {
   readonly seed: number;
@@ -35,6 +44,7 @@ export interface World {
   readonly installing: (nodeId: NodeId) => void;
   readonly digests: DigestChecker;
   readonly watches: WatchChecker;
+  readonly observers?: readonly StorageObserver[];
   readonly moments?: readonly MomentChecker[];
   /** Draws how long the database scan of a range read takes. The default is no time. */
   readonly rangeReadMs?: () => number;

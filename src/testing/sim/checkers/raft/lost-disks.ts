@@ -19,7 +19,7 @@ export function toleratesLoss(partition: PartitionRecord, nodeId: NodeId): boole
 }
 
 /** The newest committed configuration, and the uncommitted ones in any log that may follow it. */
-function possibleConfigurations(partition: PartitionRecord): readonly KnownConfiguration[] {
+export function possibleConfigurations(partition: PartitionRecord): readonly KnownConfiguration[] {
   const { committedConfiguration, roster } = partition;
   const possible = new Set([committedConfiguration]);
   for (const { gone, lastEntry } of roster.all()) {
