@@ -56,6 +56,14 @@ test('an expired session is never recreated, while newer and live older ones go 
   ]);
 });
 
+test('a session stays expired when an older one expires after it', () => {
+  const partition = new Partition();
+  send(partition, [request(session(4), 1), request(session(5), 1)]);
+  expire(partition, session(5));
+  expire(partition, session(4));
+  expect(send(partition, [request(session(5), 1)])).toEqual(['session_expired']);
+});
+
 test('a record is dated at least a minute after its last use, so a sweep proposed before that use misses it', () => {
   const partition = new Partition();
   const dates = [1000, 61_000, 61_001].map((logTime, sequence) => {

@@ -21,3 +21,16 @@ test('writes pending at a truncation count only up to it and release no messages
   const neverHandedOut = { ...replacing, sequence: 5 };
   expect(() => durability.completed(neverHandedOut, inTerm(2))).toThrow('completion 5 out of order');
 });
+
+test('after a snapshot no index is durable until its own write completes', () => {
+  const hardState = { currentTerm: inTerm(2), votedFor: replica(1) };
+  const durability = new Durability({ lastIndex: at(2), hardState });
+  const ofOldLog = durability.handOut([command({ index: 3, term: 1 })], hardState);
+  durability.installed({ index: at(3), term: inTerm(2) });
+  const installing = durability.handOut([], hardState);
+  expect(durability.durableIndex).toBe(0);
+  durability.completed(ofOldLog, inTerm(2));
+  expect(durability.durableIndex).toBe(0);
+  durability.completed(installing, inTerm(2));
+  expect(durability.durableIndex).toBe(3);
+});

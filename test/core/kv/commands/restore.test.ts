@@ -105,6 +105,12 @@ describe('a restore in one partition', () => {
     expect(partition.run(2, close)).toBe(false);
   });
 
+  test('of an empty backup stays open when its load is delivered again', () => {
+    const partition = new RestoredPartition();
+    partition.run(1, close, load, seal, commit, open);
+    expect([partition.run(1, load), partition.restoreRecord.phase]).toEqual([false, 'open']);
+  });
+
   test('gives the same result however late any of its steps is delivered again', () => {
     const all = [close, clear('a'), load, imported('a'), seal, commit, open];
     for (const [at, late] of all.entries()) {

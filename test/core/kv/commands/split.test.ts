@@ -42,6 +42,46 @@ describe('a parent', () => {
     expect(parent.rangeRecord).toMatchObject({ from: 0, to: upper.from - 1, children: [{ partition: 2, index: 4 }] });
   });
 
+  test('does not narrow if another entry has come first, whose effect the child lacks', () => {
+    const parent = new SplitPartition();
+    const overtaken = parent.narrowing(parent.begin());
+    parent.apply(put(moves, 'x'));
+    expect(parent.step(overtaken)).toBe(false);
+  });
+
+  test.each([
+    [stays, true],
+    [moves, false],
+  ])('narrows only if no transaction locks a key of the child (locked: %s)', (key, narrows) => {
+    const parent = new SplitPartition();
+    const attempt = parent.begin();
+    parent.apply({
+      type: 'two_phase',
+      step: 'prepare',
+      id: { home: 3, revision: 1 },
+      timeoutMs: 2000,
+      readBytesMax: 1024,
+      waits: true,
+      failsEarly: false,
+      request: undefined,
+      share: { type: 'transaction', compare: [], then: [put(key, 'x')], otherwise: [] },
+    });
+    expect(parent.step(parent.narrowing(attempt))).toBe(narrows);
+  });
+
+  test('lists the child in a lease that ends, unless the lease was granted after the split', () => {
+    const parent = new SplitPartition();
+    const grant = () => {
+      parent.apply({ type: 'lease', step: 'grant', home: 1, ttlMs: 5000, owner: '' });
+      return { home: 1, revision: parent.state.appliedIndex };
+    };
+    const inherited = grant();
+    parent.step(parent.narrowing(parent.begin()));
+    const later = grant();
+    const { result } = parent.apply({ type: 'lease', step: 'end', ids: [inherited, later], owner: undefined });
+    expect(result).toMatchObject({ records: [{ stubs: [2] }, { stubs: [] }] });
+  });
+
   test('deletes moved rows only after their release, never its own, and without events', () => {
     const parent = narrowed();
     const drop = { step: 'drop', keys: [Buffer.from(stays), Buffer.from(moves)] } as const;
@@ -93,6 +133,12 @@ describe('abandoning', () => {
     expect(parent.apply(put(moves, 'x')).result.type).toBe('put');
   });
 
+  test('in a forced recovery leaves the narrowing for another child', () => {
+    const parent = narrowed();
+    parent.step({ step: 'recover', range: whole, opens: true, children: [], abandoned: [{ child: 3, cause: 'disk' }] });
+    expect(parent.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
+  });
+
   test('only appends to the stored range record', () => {
     const before = narrowed().rangeRecord!;
     const after = { ...before, abandoned: { child: 3, cause: 'disk' } } as const;
@@ -117,6 +163,20 @@ describe('a child', () => {
     expect(child.records.get(moves)).toMatchObject({ revision: 7 });
     expect(child.apply(put(moves, 'x')).result).toMatchObject({ type: 'put', revision: 106 });
     expect(child.apply(put(stays, 'x')).result.type).toBe('wrong_epoch');
+  });
+
+  test('does not open while it lacks a load', () => {
+    const child = SplitPartition.child();
+    child.step({ step: 'reset', attempt: 5, range: upper });
+    child.step(load(5, 1, 'one'));
+    expect(child.step({ step: 'open', attempt: 5, loads: 2, revisionBase: 100 })).toBe(false);
+  });
+
+  test('does not take its loads again after a repeated reset', () => {
+    const child = SplitPartition.child();
+    const reset = { step: 'reset', attempt: 5, range: upper } as const;
+    for (const step of [reset, load(5, 1, 'one'), load(5, 2, 'two'), reset, load(5, 1, 'one')]) child.step(step);
+    expect(child.value(moves)).toBe('two');
   });
 
   test('takes the loads of its latest attempt once, in order, and none after it has opened', () => {

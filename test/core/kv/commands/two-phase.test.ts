@@ -88,6 +88,54 @@ test('a finish writes what the prepare reported, and watchers get it with the ve
   expect(hex(kept!.subarray(0, 13))).toBe(packed('03 00000001 0000000000000002'));
 });
 
+test('a finish in a later generation writes with the generation of the prepare', () => {
+  const partition = new Partition();
+  run(partition, prepare([put('a', 'v')]));
+  partition.apply({ type: 'two_phase', step: 'finish', id, revision: 1, branch: 'then' }, { incarnation: 2 });
+  expect(partition.records.get('a')).toMatchObject({ incarnation: 1, revision: 1 });
+});
+
+test('a prepare removes its expired keys, and the others do not expire until they are unlocked', () => {
+  const partition = new Partition();
+  partition.apply(batch(put('expired', 'v', { ttlMs: 100 }), put('seen', 'v', { ttlMs: 500 })));
+  run(partition, prepare([get('expired'), get('seen')]), 1200);
+  expect([...partition.records.keys()]).toEqual(['seen']);
+
+  const expire = [{ key: Buffer.from('seen'), version: { incarnation: 1, revision: 1 } }];
+  const sweep = () => partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 2000 });
+  sweep();
+  expect(partition.value('seen')).toBe('v');
+  run(partition, { step: 'abort', id });
+  sweep();
+  expect(partition.value('seen')).toBeUndefined();
+});
+
+test('a delayed attempt of a request that failed early fails too, although its comparison holds by then', () => {
+  const partition = new Partition();
+  const { share } = prepare([put('a', 'new')]);
+  const compare = [{ key: Buffer.from('a'), exists: true, revision: undefined, version: undefined, value: undefined }];
+  const attempt = prepare([], { share: { ...share, compare }, failsEarly: true, request: named('once') });
+  expect(run(partition, attempt).result).toMatchObject({ type: 'prepared', holds: false });
+  partition.apply(put('a', 'old'));
+  expect(run(partition, attempt).result).toMatchObject({ type: 'transaction', succeeded: false });
+  expect(partition.transactions.size).toBe(0);
+});
+
+test.each([put('a', 'v'), get('a')])('a transaction with a $type cannot commit after its abort', (operation) => {
+  const partition = new Partition();
+  run(partition, prepare([operation]));
+  run(partition, { step: 'abort', id });
+  const late = run(partition, { step: 'decide', id, decision, result: succeeded });
+  expect(late).toMatchObject({ result: { type: 'settled', state: 'absent' }, writes: [] });
+});
+
+test('a prepare that is delivered again after the finish is released without a second write', () => {
+  const partition = new Partition();
+  const finish = { step: 'finish', id, revision: 1, branch: 'then' } as const;
+  for (const step of [prepare([increment('n')]), finish, prepare([increment('n')]), finish]) run(partition, step);
+  expect([partition.value('n'), partition.transactions.size]).toEqual(['1', 0]);
+});
+
 test('a partition that holds too many intent bytes rejects further prepares', () => {
   const partition = new Partition();
   run(partition, prepare([put('a', 'x'.repeat(intentBytesMax))]));

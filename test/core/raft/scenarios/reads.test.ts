@@ -230,7 +230,7 @@ test("responses to a leader's round from an earlier term confirm nothing in a la
 
   // A heartbeat of its term 1 finds a follower that has voted for it in term 2.
   const follower = new TestMember({ id: 2, term: 2, votedFor: 1 });
-  const { messages } = follower.receive(heartbeat({ from: 1, to: 2, term: 1, readRound: 1 }));
+  const { messages } = follower.receive({ ...heartbeat({ from: 1, to: 2, term: 1, readRound: 1 }), logTime: 500 });
   expect(messages).toEqual([heartbeatResponse({ from: 2, to: 1, term: 2, readRound: 0 })]);
   expect(leader.receive(messages[0] as Message).reads).toEqual([]);
   expect(leader.receive(heartbeatResponse({ term: 2, readRound: 1 })).reads).toEqual([{ context: 1, index: 1 }]);
