@@ -2,9 +2,9 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { NodeId } from '../../src/core/ports/ids.ts';
 import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
-import { ownerOf } from '../../src/storage/directory/identity.ts';
-import { checkAccess } from '../../src/storage/directory/layout.ts';
+import { openIdentity, ownerOf } from '../../src/storage/directory/identity.ts';
 import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
 import { openQuarantineStore } from '../../src/storage/directory/quarantine-store.ts';
 import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/quarantine-directory.ts';
@@ -26,6 +26,7 @@ test.each([
   ['LEVEL_IO_ERROR', 'IO error: state/CURRENT: Too many open files', 'DataDirectoryError'],
   ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: Input/output error', 'DataDirectoryError'],
   ['LEVEL_LOCKED', 'IO error: lock state/LOCK: No locks available', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/LOCK: No such file or directory', 'DataDirectoryError'],
   [undefined, 'anything unknown', 'DataDirectoryError'],
   ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: No such file or directory', 'StorageCorruption'],
   ['LEVEL_CORRUPTION', 'Corruption: checksum mismatch', 'StorageCorruption'],
@@ -43,10 +44,12 @@ test('a file that cannot be looked up is not taken for absent', () => {
     expect(() => read(loop)).toThrow('ELOOP');
 });
 
-test('a link to a disk that is not mounted stops the start', () => {
+test('a link to a disk that is not mounted stops the start before any LevelDB opens, even that of the lock', async () => {
   skipWithout('symbolic links');
   fs.symlinkSync(path.join(directory, 'unmounted'), path.join(directory, 'state'));
-  expect(() => checkAccess(directory)).toThrow(/can't be used: ENOENT/);
+  const opening = openIdentity({ directory, nodeId: 'n1' as NodeId, clusterName: 'dev' });
+  await expect(opening).rejects.toThrow(/can't be used: ENOENT/);
+  expect(fs.readdirSync(directory)).toEqual(['state']);
 });
 
 test.each(['state', 'log'])(

@@ -1,8 +1,11 @@
 /** Batching, failures and crashes, with the test controlling when each batch becomes durable. */
 import { describe, expect, test } from 'vitest';
-import { openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
+import type { LogIndex } from '../../src/core/raft/types.ts';
+import { openNodeStorage } from '../../src/storage/node-storage.ts';
+import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import {
   bodies,
+  bytes,
   del,
   entries,
   entry,
@@ -66,6 +69,25 @@ describe('log writes', () => {
     await storage.completeBatch('log');
     expect(durable).toEqual(['first', 'second', 'third']);
     expect(underWay(storage)).toEqual([]);
+  });
+
+  test('a write is acknowledged only after the high-water mark covers it', async () => {
+    const events: string[] = [];
+    const storage = await openNodeStorage({
+      databases: { log: new MemoryDatabase(new Map(), true), state: new MemoryDatabase(new Map(), true) },
+      highWater: {
+        read: () => undefined,
+        write: ({ sequence }) => void events.push(`mark ${sequence}`),
+        close: nothing,
+      },
+      config: testConfig,
+      incarnation: 1,
+      after: manualClock().after,
+      onFailure: (error) => expect.unreachable(String(error)),
+    });
+    storage.appendLog(logWrite(p1, { hardState: hardState(1) }), () => events.push('acknowledged'));
+    await storage.close();
+    expect(events).toEqual(['mark 1', 'acknowledged']);
   });
 
   test('nothing is written before the end of the turn', async () => {
@@ -217,6 +239,28 @@ describe('staged state', () => {
     expect(value(await storage.crash(), p1, 'a')).toBe('two');
   });
 
+  test('keeps the change record of an entry whose compaction was queued later and is lost in a crash', async () => {
+    const { clock, storage } = await storageAtWork();
+    storage.appendLog(logWrite(p1, { entries: entries(2, 2, 1) }), nothing);
+    await storage.completeBatch('log');
+    await storage.completeBatch('log');
+    storage.stageState(p1, [], machineState(1), undefined, bytes('changes of entry 1'));
+    storage.flush();
+    clock.pass();
+    await storage.completeBatch('state');
+
+    storage.stageState(p1, [], machineState(2));
+    storage.appendLog(logWrite(p1, { compact: 1 }), nothing);
+    storage.flush();
+    clock.pass();
+    await storage.completeBatch('state');
+    const after = await storage.crash();
+    expect([after.log(p1).firstIndex(), after.keptChanges(p1, 1 as LogIndex)]).toEqual([
+      1,
+      bytes('changes of entry 1'),
+    ]);
+  });
+
   test('gets a new delay if the first ends while a state batch is in flight', async () => {
     const { clock, storage } = await storageAtWork();
     await storage.completeBatch('log');
@@ -299,6 +343,25 @@ describe('a failed batch', () => {
     expect(underWay(storage)).toEqual([]);
     await storage.close();
     expect((await storage.crash()).group(p1).hardState.currentTerm).toBe(0);
+  });
+
+  test('is the only one reported if the batch of the other database fails too', async () => {
+    const failures: unknown[] = [];
+    const clock = manualClock();
+    const storage = await openMemoryStorage({
+      config: testConfig,
+      automatic: false,
+      after: clock.after,
+      onFailure: (error) => failures.push(error),
+    });
+    storage.stageState(p1, [], machineState(0, 0));
+    storage.appendLog(logWrite(p1, { hardState: hardState(1) }), nothing);
+    storage.flush();
+    clock.pass();
+    const first = new Error('no space left for the log');
+    await storage.failBatch('log', first);
+    await storage.failBatch('state', new Error('no space left for the state'));
+    expect(failures).toEqual([first]);
   });
 
   test('of the state stops the log too, and closing waits for the other batch', async () => {

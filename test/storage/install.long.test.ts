@@ -5,7 +5,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { DatabaseName } from '../../src/storage/database.ts';
 import { groupKey, indexKey, nodePartition, RecordKind, valueKey, type Area } from '../../src/storage/format/keys.ts';
-import { openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
+import { MemoryDatabase, openMemoryStorage, type MemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import { testConfig } from './config.ts';
 import { importWithBug } from '../seeded/story.ts';
 import {
@@ -255,6 +255,19 @@ test('a completed snapshot is invalidated before any of its records is deleted',
   await begun;
 });
 
+test('a chunk that is still being written when a transfer starts over is cleared too', async () => {
+  const target = await targetWith(8);
+  const { chunks } = await transferOf({ b: 'stale' });
+  const transfer = await transferOf(newValues);
+  await completing(target, 'state', target.beginSnapshot(p1));
+  void target.stageSnapshotChunk(p1, present(chunks[0]));
+  const staged = stage(target, p1, transfer);
+  await rest();
+  await completing(target, 'state', staged);
+  target.appendLog(installOf(p1, transfer), () => undefined);
+  expect(valuesOf(target, p1, ['a', 'b'])).toEqual(['new', undefined]);
+});
+
 describe('a disk', () => {
   /** The disk after the log has installed the snapshot and before the state has. */
   async function betweenTheTwo(): Promise<MemoryStorage> {
@@ -382,6 +395,33 @@ describe('sweeping', () => {
     const half = await present(moments.at(-3)).disk.crash(automatic);
     while (half.records.state.has(unsweptKey)) await rest();
     expect(left(half)).toBe(0);
+  });
+
+  test('that is slow deletes no record of the next transfer', async () => {
+    const target = await fullTarget(3);
+    const transfer = await transferOf(newValues);
+    await stage(target, p1, transfer);
+    const { scan } = MemoryDatabase.prototype;
+    let startScan!: () => void;
+    const started = new Promise<void>((resolve) => (startScan = resolve));
+    const scans = vi.spyOn(MemoryDatabase.prototype, 'scan');
+    scans.mockImplementationOnce(async function* (this: MemoryDatabase, range) {
+      await started;
+      yield* scan.call(this, range);
+    });
+    await append(target, installOf(p1, transfer));
+    await rest();
+    scans.mockRestore();
+
+    const next = { ...transfer, machineState: { ...transfer.machineState, appliedIndex: 20 } };
+    const staged = stage(target, p1, next);
+    await rest();
+    startScan();
+    await staged;
+    await rest();
+    await settled(target);
+    await append(target, installOf(p1, next));
+    expect(valuesOf(target, p1, ['a', 'c', 'y'])).toEqual(['new', 'new', 'new']);
   });
 
   test('is over before the next transfer begins to stage', async () => {

@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { canSyncDirectories } from '../../../src/base/platform.ts';
 import { lockDirectory } from '../../../src/storage/directory/directory-lock.ts';
 import {
   forgetRebuild,
@@ -22,7 +23,10 @@ beforeEach(() => {
   fs.mkdirSync(data);
   fs.writeFileSync(path.join(data, 'identity.json'), 'old');
 });
-afterEach(() => fs.rmSync(root, { recursive: true }));
+afterEach(() => {
+  vi.restoreAllMocks();
+  fs.rmSync(root, { recursive: true });
+});
 
 const when: QuarantineDirectoryOptions = {
   marker: { kind: 'old copy', reason: 'n2 has seen start 6' },
@@ -30,6 +34,22 @@ const when: QuarantineDirectoryOptions = {
   setAsideMax: 2,
 };
 const damaged = { ...when, marker: { kind: 'damaged', reason: 'table file 000005.ldb is corrupt' } as const };
+
+/** Calls `observe` with the path of each file or directory that is synced. */
+function onSync(observe: (synced: string) => void): void {
+  const opens = vi.spyOn(fs, 'openSync');
+  vi.spyOn(fs, 'fsyncSync').mockImplementation((descriptor) => {
+    const at = opens.mock.results.findLastIndex(({ value }) => value === descriptor);
+    observe(String(opens.mock.calls[at]?.[0]));
+  });
+}
+
+test.runIf(canSyncDirectories)('the rename is durable before a new directory takes the name', async () => {
+  const durable: string[][] = [];
+  onSync((synced) => synced === root && durable.push(fs.readdirSync(root).toSorted()));
+  const moved = path.basename((await quarantineDirectory(data, when)).movedTo);
+  expect(durable).toEqual([[moved], ['data', moved]]);
+});
 
 test('the directory is renamed intact with a timestamp, and its replacement records the reason', async () => {
   const note = await quarantineDirectory(data, when);
@@ -114,9 +134,6 @@ describe('a directory that cannot be renamed, such as a mount point', () => {
     for (const name of ['log', 'state']) fs.mkdirSync(path.join(data, name));
     fs.writeFileSync(path.join(data, 'log', 'CURRENT'), 'what it says');
   });
-  afterEach(() => {
-    vi.restoreAllMocks();
-  });
 
   test('moves its content into a subdirectory', async () => {
     const { movedTo } = await quarantineDirectory(data, damaged);
@@ -126,6 +143,26 @@ describe('a directory that cannot be renamed, such as a mount point', () => {
     expect(fs.readdirSync(data).toSorted()).toEqual(['lock', 'rebuilding.json', path.basename(movedTo)]);
     expect(readQuarantineMarker(data)).toBeUndefined();
     expect(rebuildNote(data)?.movedTo).toBe(movedTo);
+  });
+
+  test.runIf(canSyncDirectories)('durably moves its identity, then its data, and then the marker', async () => {
+    const to = path.join(data, 'set-aside.damaged-2026-12-01T18-00-00.000Z');
+    const syncs: string[] = [];
+    onSync((synced) => {
+      if (!fs.existsSync(to) || (synced !== data && synced !== to)) return;
+      syncs.push(`${synced === to ? 'target' : 'source'} after ${fs.readdirSync(to).toSorted().join(' ')}`);
+    });
+    await quarantineDirectory(data, damaged);
+    const steps = ['identity.json', 'identity.json log state', 'identity.json in-doubt.json log state'];
+    expect(syncs.slice(1, 7)).toEqual(steps.flatMap((moved) => [`target after ${moved}`, `source after ${moved}`]));
+  });
+
+  test('resumes an interrupted move, so that its files stay together', async () => {
+    renamesLeft = 2;
+    await expect(quarantineDirectory(data, damaged)).rejects.toThrow('EIO');
+    renamesLeft = Infinity;
+    const { movedTo } = await quarantineDirectory(data, { ...damaged, wallMs: when.wallMs + 1 });
+    expect(fs.readdirSync(movedTo).toSorted()).toEqual(['identity.json', 'in-doubt.json', 'log', 'state']);
   });
 
   test('stays marked until the move is complete, wherever it is interrupted', async () => {

@@ -2,11 +2,12 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { ClassicLevel } from 'classic-level';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
-import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
+import { liveTables, type LiveTable } from '../../../src/storage/leveldb/manifest.ts';
 import { present } from '../building.ts';
 import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
@@ -24,6 +25,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
+  vi.restoreAllMocks();
   await database.close();
   fs.rmSync(directory, { recursive: true });
 });
@@ -69,6 +71,12 @@ function cutWithinLastPage(table: string): void {
   fs.truncateSync(table, size - (size % pageBytes) + 1);
 }
 
+function corruptFirstBlock(table: string): void {
+  const content = fs.readFileSync(table);
+  content.writeUInt8(content.readUInt8(100) ^ 1, 100);
+  fs.writeFileSync(table, content, { flag: 'r+' });
+}
+
 async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const taken: Item[] = [];
   for await (const item of items) taken.push(item);
@@ -84,6 +92,44 @@ test('with intact tables, stored keys are found and others are absent', async ()
   await oneTable();
   expect(get(keyOf(7))).toEqual(Buffer.alloc(50, 'v'));
   expect(get(keyOf(keys))).toBeUndefined();
+});
+
+test('a get fails if its block becomes corrupt just before LevelDB reads it', async () => {
+  const table = await oneTable();
+  const { getSync } = ClassicLevel.prototype;
+  vi.spyOn(ClassicLevel.prototype, 'getSync').mockImplementationOnce(function (this: ClassicLevel, ...lookup) {
+    corruptFirstBlock(table);
+    return getSync.apply(this, lookup);
+  });
+  expect(() => get(first)).toThrow(StorageCorruption);
+});
+
+test('a short scan of a corrupt block fails before it returns any record', async () => {
+  corruptFirstBlock(await oneTable());
+  const records = database.scan({ from: first, to: keyOf(9) })[Symbol.asyncIterator]();
+  await expect(records.next()).rejects.toThrow(StorageCorruption);
+});
+
+test('closing verifies the input of the last compaction, and keeps the link of a corrupt one', async () => {
+  const link = path.join(directory, 'input.link');
+  fs.copyFileSync(await oneTable(), link);
+  const input = present(liveTables(directory)[0]);
+  await write([1], Buffer.from('newer'));
+  await database.compactRange(first, last);
+  corruptFirstBlock(link);
+  const links = { add: ({ number }: LiveTable) => (number === input.number ? link : undefined), release: vi.fn() };
+  const tables = new LiveTables({
+    databaseDirectory: directory,
+    links,
+    recovered: [input],
+    checkMs: 1000,
+    after: () => () => undefined,
+    onFailure: (error) => found.push(error),
+    heldMax: 0,
+  });
+  tables.close();
+  expect(String(found)).toMatch(/table file \d+\.ldb is corrupt/);
+  expect(links.release).not.toHaveBeenCalledWith(input.number);
 });
 
 describe('a table truncated within its last page', () => {

@@ -1,4 +1,4 @@
-/** classic-level reads every number as 32 bits, so a larger one would wrap around. */
+/** The options that reach LevelDB. */
 import fs from 'node:fs';
 import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -8,6 +8,7 @@ import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.t
 import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
 
+// classic-level reads every number as 32 bits, so a larger one would wrap around.
 test('the highest allowed settings reach LevelDB as numbers of 32 bits', async () => {
   const highest = Object.entries(storage.properties).flatMap(([name, { check }]) =>
     check['maximum'] === undefined ? [] : [[name, check['maximum']]],
@@ -29,4 +30,26 @@ test('the highest allowed settings reach LevelDB as numbers of 32 bits', async (
   const [options] = open.mock.calls[0]!;
   expect(options).toMatchObject({ cacheSize: 2 ** 32 - 1 });
   expect(Object.entries(options).filter(([, value]) => typeof value === 'number' && value >= 2 ** 32)).toEqual([]);
+});
+
+test('a batch is written with a sync', async () => {
+  const directory = temporaryDirectory();
+  const database = await openLevelDatabase({
+    directory,
+    config: testConfig,
+    mayCreate: true,
+    after: () => () => undefined,
+    onFailure: (error) => expect.unreachable(String(error)),
+  });
+  const batches = vi.spyOn(ClassicLevel.prototype, 'batch');
+  onTestFinished(async () => {
+    batches.mockRestore();
+    await database.close();
+    fs.rmSync(directory, { recursive: true });
+  });
+  const batch = database.batch();
+  const write = vi.spyOn(batches.mock.results[0]!.value, 'write');
+  batch.put(Buffer.from('key'), Buffer.from('value'));
+  await batch.write();
+  expect(write).toHaveBeenCalledWith({ sync: true });
 });

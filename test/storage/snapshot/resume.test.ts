@@ -1,6 +1,7 @@
 /** The records of an interrupted snapshot survive a restart for a while, and can be compared with the sender's. */
 import { expect, test } from 'vitest';
 import type { Storage } from '../../../src/core/ports/storage.ts';
+import { groupKey, RecordKind } from '../../../src/storage/format/keys.ts';
 import { openMemoryStorage, type MemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import {
@@ -61,6 +62,16 @@ test('a transfer continues after the records that are durable', async () => {
   await target.completeSnapshot(p1, transfer.machineState, undefined, 600);
   await append(target, installOf(p1, transfer));
   expect([value(target, p1, 'k1000'), value(target, p1, 'k1599')]).toEqual(['one', 'one']);
+});
+
+test('a snapshot that was complete but not installed is no longer marked as complete when it is resumed', async () => {
+  const clock = new VirtualClock();
+  const first = await openMemoryStorage({ automatic: true });
+  await stage(first, p1, await transferFrom(await sourceWith('one'), p1));
+  const target = await first.crash({ incarnation: 2, snapshotResumeMs, after: clock.after.bind(clock) });
+  await clock.until(target.resumeSnapshot(p1), 1000);
+  const mark = groupKey(p1, RecordKind.stagedSnapshot).toString('latin1');
+  expect([first.records.state.has(mark), target.records.state.has(mark)]).toEqual([true, false]);
 });
 
 test('the digests differ if a chunk is missing, or the records are of another state', async () => {

@@ -200,6 +200,20 @@ test('a cache that has overflowed is filled again once the keys fit', async () =
   await storage.close();
 });
 
+test('keys that are evicted during a pass do not count as absent when a refill becomes due before its end', async () => {
+  const pauses = new PausesByHand();
+  const kept = numbered(300);
+  const storage = await (await written(new PausesByHand(), kept)).crash({ after: pauses.after });
+  // The delay of the start, and the first of two pages.
+  await pauses.end();
+  await pauses.end();
+  const passing = numbered(2000).map((name) => `passing ${name}`);
+  storage.stageState(p1, [...passing.map((name) => put(name, 'v', 2)), ...passing.map(del)], machineState(2));
+  await pauses.end();
+  expect(kept.filter((name) => storage.state(p1).header(bytes(name)) === undefined)).toEqual([]);
+  await storage.close();
+});
+
 test('the headers of a replaced state make room for those of its successor', async () => {
   const many = numbered(450);
   const source = await openMemoryStorage({ automatic: true, config });

@@ -1,6 +1,6 @@
 /** The header cache always agrees with the database, and stays within its size. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
 import { bucketBytes, HeaderCache, type CachedHeader } from '../../../src/storage/state/header-cache.ts';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
@@ -71,6 +71,27 @@ test('keys beyond the limit of distinct generations are unknown', () => {
     const known = { ...header(1), incarnation };
     cache.put(group, bytes('a'), known);
     expect(cache.get(group, bytes('a'))).toEqual(incarnation === 256 ? undefined : known);
+  }
+});
+
+test.each(['first', 'second', 'third'] as const)('keys whose hashes differ only in the %s word stay apart', (word) => {
+  const compute = vi.spyOn(KeyedHash.prototype, 'compute').mockImplementation(function (this: KeyedHash, _group, key) {
+    Object.assign(this, { first: 9, second: 9, third: 9, [word]: key.length });
+  });
+  onTestFinished(() => compute.mockRestore());
+  const cache = cacheOf(1);
+  const group = cache.newGroup(true);
+  cache.put(group, bytes('a'), header(1));
+  expect(cache.get(group, bytes('bb'))).toBe('absent');
+});
+
+test('an evicted key does not count as absent, whichever of its two buckets held it', () => {
+  const cache = cacheOf(8);
+  const group = cache.newGroup(true);
+  const keys = Array.from({ length: 150 }, (_, number) => `key ${number}`);
+  for (const [at, key] of keys.entries()) {
+    cache.put(group, bytes(key), header(1));
+    expect(keys.slice(0, at).filter((earlier) => cache.get(group, bytes(earlier)) === 'absent')).toEqual([]);
   }
 });
 

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ValuePage } from '../../../src/core/ports/storage.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
-import { p1 } from '../building.ts';
+import { p1, record } from '../building.ts';
 import { between, bytes, Group, groupWith, keysOf, numbered, prefetcher } from './listed-group.ts';
 
 test('every read equals a scan, whatever happens while it and the loads of the index are in flight', async () => {
@@ -120,6 +120,21 @@ describe('a range that has been listed twice', () => {
     await listed;
     const values = (await group.read()).values.map((one) => String(one.record.value));
     expect([values, group.opened - before]).toEqual([['old', 'new'], 1]);
+  });
+
+  test('does not cache the values of a scan for the state that has replaced its own', async () => {
+    const group = new Group({ valueBytes: 1 << 20 });
+    await group.warm();
+    group.put(['a'], { value: 'old' });
+    await group.flush();
+    const isCold = vi.spyOn(prefetcher, 'isCold').mockReturnValue(true);
+    onTestFinished(() => isCold.mockRestore());
+    const listed = group.read();
+    group.values.install(1);
+    await listed;
+    // The new state has another value under the same revision.
+    group.values.stage(2, { type: 'put', key: bytes('a'), record: record('new', 1), expiresBefore: 0 });
+    expect(group.values.get(bytes('a'))?.value).toEqual(bytes('new'));
   });
 });
 
