@@ -401,13 +401,12 @@ describe('sweeping', () => {
     const target = await fullTarget(3);
     const transfer = await transferOf(newValues);
     await stage(target, p1, transfer);
-    const { scan } = MemoryDatabase.prototype;
     let startScan!: () => void;
     const started = new Promise<void>((resolve) => (startScan = resolve));
     const scans = vi.spyOn(MemoryDatabase.prototype, 'scan');
     scans.mockImplementationOnce(async function* (this: MemoryDatabase, range) {
       await started;
-      yield* scan.call(this, range);
+      yield* this.scan(range);
     });
     await append(target, installOf(p1, transfer));
     await rest();

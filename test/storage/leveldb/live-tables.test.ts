@@ -96,10 +96,9 @@ test('with intact tables, stored keys are found and others are absent', async ()
 
 test('a get fails if its block becomes corrupt just before LevelDB reads it', async () => {
   const table = await oneTable();
-  const { getSync } = ClassicLevel.prototype;
   vi.spyOn(ClassicLevel.prototype, 'getSync').mockImplementationOnce(function (this: ClassicLevel, ...lookup) {
     corruptFirstBlock(table);
-    return getSync.apply(this, lookup);
+    return this.getSync(...lookup);
   });
   expect(() => get(first)).toThrow(StorageCorruption);
 });
