@@ -151,6 +151,16 @@ describe('a receiver', () => {
     expect(await scene.ask('chunk', { ...second, sequence: 0 })).toMatchObject(staged);
   });
 
+  it('keeps a fragment although the transport reuses its buffer after the response', async () => {
+    const scene = new Scene();
+    await scene.ask('begin', { ...begin, pipelined: true });
+    const lent = first.records.slice(0, 4);
+    await scene.ask('fragment', { ...first, offset: 0, records: lent });
+    lent.fill(0);
+    expect(await scene.ask('chunk', { ...first, offset: 4, records: first.records.subarray(4) })).toMatchObject(staged);
+    expect([...scene.node.staging.staged.get(p1)!.keys()]).toEqual(['a', 'b']);
+  });
+
   it('joins overlapping fragments of two attempts', async () => {
     const scene = new Scene();
     const pipelined = { ...begin, pipelined: true };

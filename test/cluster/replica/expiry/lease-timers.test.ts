@@ -1,6 +1,7 @@
 /** A new leader's passes over the lease tables. */
 import { expect, test, vi } from 'vitest';
 import { LeaseTimers } from '../../../../src/cluster/replica/expiry/lease-timers.ts';
+import { SplitAccess } from '../../../../src/cluster/replica/write/split-access.ts';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
 import { encodeLeaseId, type LeaseRecord } from '../../../../src/core/kv/leases.ts';
 import { TransactionTable } from '../../../../src/core/kv/transaction-table.ts';
@@ -66,4 +67,18 @@ test('pruning looks up only the attachments that seem obsolete, and detaches tho
   const detach = encodeCommand({ type: 'lease', step: 'detach', keys: [Buffer.from('overwritten')], forget: [] });
   expect(propose.mock.calls[0]?.[0]).toEqual(detach);
   expect(attachment.mock.calls.join()).not.toContain('current');
+});
+
+test('a split waits until the leases are loaded, and for the cleanup of those that have ended', async () => {
+  const [active, ended] = [recordOf(1, Infinity), { ...recordOf(2, Infinity), state: 'ended' } as const];
+  let count = 2;
+  const { timers } = lead({ records: [active, ended] }, { leaseCount: () => count });
+  const split = new SplitAccess({ leases: timers, state: { transactions: () => new TransactionTable() } } as never);
+  const unfinished = () => split.unfinished({ from: 0, to: 1 });
+  expect(unfinished()).toEqual(['the loading of its leases']);
+  await new Promise(setImmediate);
+  expect(unfinished()).toEqual([expect.stringContaining('the cleanup of lease')]);
+  count -= 1;
+  timers.applied([{ type: 'lease', id: ended.id, record: undefined }] as never);
+  expect(unfinished()).toEqual([]);
 });

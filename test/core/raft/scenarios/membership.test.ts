@@ -433,6 +433,16 @@ describe('a removed replica', () => {
     expect(member.raft.propose(EntryKind.command, bytesOf('a'))).toEqual({ type: 'not_leader', leader: 0 });
   });
 
+  test('gets no notice from a follower until the removal has committed', () => {
+    const member = new TestMember({ id: 2, configuration: withLearner, term: 1 });
+    const entries = [configurationEntry(1, 1, joint), configurationEntry(2, 1, after)];
+    const request = preVoteRequest({ from: 3, to: 2, term: 2, last: [0, 0] });
+    member.receive(appendEntries({ from: 1, to: 2, term: 1, prev: [0, 0], entries, leaderCommit: 1 }));
+    expect(member.receive(request).messages).toEqual([]);
+    member.receive(heartbeat({ from: 1, to: 2, term: 1, leaderCommit: 2 }));
+    expect(member.receive(request).messages).toEqual([removedWord({ from: 2, to: 3, term: 1 })]);
+  });
+
   test('that sees its own removal committed needs no notice', () => {
     const member = new TestMember({ id: 3, configuration: withLearner, term: 1 });
     const entries = [configurationEntry(1, 1, joint), configurationEntry(2, 1, after)];
