@@ -1,6 +1,7 @@
 /** Enabling authentication, bootstrap tokens, and nodes that restart, join or lose their disk. On virtual time. */
 import { describe, expect, test } from 'vitest';
 import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { anonymous, principalOf } from '../../../src/server/service/access.ts';
 import type { AuthCall, AuthService } from '../../../src/server/service/auth/auth-service.ts';
@@ -92,6 +93,17 @@ describe('enabling', () => {
     await world.pass(5000);
     expect(await world.must(status)).toMatchObject({ state: 'enabled' });
     expect(withoutToken(world)).toEqual(['unauthenticated']);
+  });
+
+  test('binds the controller as soon as it has applied the first step, since it may admit a node next', async () => {
+    const world = await AuthWorld.start({});
+    const { nodes, leader } = world;
+    await world.pass(2000);
+    const appliedIndex = () => nodes.node(leader).replica(metadataPartition)?.machineState().appliedIndex;
+    const before = appliedIndex();
+    void world.begin(leader, world.admin, enable);
+    expect(await nodes.untilEvent(() => appliedIndex() !== before, 3000)).toBe(true);
+    expect(nodes.node(leader).identity()?.authPromised()).toBe(true);
   });
 
   test('holds on a node that loses power and restarts in isolation', async () => {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { authLimits } from '../../../src/api/limits.ts';
 import { tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
-import { changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
+import { bootstrapPolicy, changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { decodeRecord, encodeRecord, keyOfRecord } from '../../../src/cluster/map/records.ts';
 
@@ -45,6 +45,15 @@ test('a deleted role is removed from its tokens', () => {
 test('a repeated creation adds one token', () => {
   const create = { type: 'create_token', token: token('a') } as const;
   expect(change({ tokens: [token('a')] }, create)).toMatchObject({ policy: { tokens: [token('a')] } });
+});
+
+test('the setting of a bootstrap token does not undo its revocation', () => {
+  const settings = { tokens: [{ hash: tokenHash('a'), role: 'admin' }], promised: false } as const;
+  const started = bootstrapPolicy(emptyPolicy, settings, nowMs);
+  expect(started.tokens).toHaveLength(1);
+  const revoked = change(started, { type: 'revoke_token', id: tokenIdOf(tokenHash('a')), force: true });
+  if (revoked.type === 'refused') expect.unreachable(revoked.detail);
+  expect(bootstrapPolicy(revoked.policy, settings, nowMs).tokens).toEqual([]);
 });
 
 test('a node that is still open changes nothing once enabling has begun', () => {
