@@ -98,6 +98,12 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
       ]);
     });
 
+    it('is not sent again if its outcome is unknown', async () => {
+      front.node.answerNext(() => ({ type: 'unknown', partition: onePartition, detail: 'the leader changed' }));
+      expectProblem(await ask({ ...call, path: `${call.path}?route=redirect` }), 'outcome_unknown');
+      expect(front.node.seen).toHaveLength(1);
+    });
+
     it('fails if the release of the leader is unknown and it cannot be forwarded', async () => {
       for (const _attempt of ['redirect', 'forward']) front.node.answerNext(() => notLeader('unconnected'));
       const answer = await ask(call);

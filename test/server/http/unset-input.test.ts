@@ -2,6 +2,7 @@
 import { Ajv } from 'ajv';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { omittedIfEmpty } from '../../../src/api/empty-parameters.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';
 import { requestSchemas, type RequestBodies } from '../../../src/api/schemas.ts';
 import { parseJson } from '../../../src/server/http/parse/json-body.ts';
@@ -95,6 +96,10 @@ it.each(['ifMatch', 'ifNoneMatch', 'etag', 'exists', 'revision', 'if_match', 'If
 it('OpenAPI says which parameters may be empty', () => {
   expect(components.parameters['cursor']).toHaveProperty('allowEmptyValue', true);
   expect(components.parameters['dryRun']).not.toHaveProperty('allowEmptyValue');
+});
+
+it('an empty key, prefix or value is not taken for an omitted one', () => {
+  expect(['key', 'prefix', 'confirm', 'value'].filter((name) => omittedIfEmpty.has(name))).toEqual([]);
 });
 
 describe.each([true, false])('fast path: %s', (fastPath) => {

@@ -48,13 +48,14 @@ it('a page has the cursor of its last entry, and precedes every later line', asy
   sink.event(put('a'), onePartition, 'g');
   list('h');
   sink.synced('i');
+  list('j');
   sink.end({ type: 'shutting_down' });
   const lines = (await response.text())
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as { event: string; cursor?: string });
   expect(lines.map(({ event, cursor = '' }) => `${event} ${cursor}`).join(', ')).toBe(
-    'page b, put large, page c, bookmark d, page e, page f31, page f40, put g, page h, synced i, end ',
+    'page b, put large, page c, bookmark d, page e, page f31, page f40, put g, page h, synced i, page j, end ',
   );
 });
 

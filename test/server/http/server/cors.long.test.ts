@@ -134,6 +134,8 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     '/V1/TXN',
     '//v1/kv/k',
     '/v1/txn/../cluster/rebalance',
+    '/v1/auth/roles/../../kv/k',
+    '/v1/%6Bv/k',
     '/v1/cluster/rebalance?/v1/kv/k',
     '/v1/auth/roles/v1/kv/k',
     'http://db.test/v1/cluster/rebalance',

@@ -238,6 +238,18 @@ describe('pipelined requests', () => {
     await connection.closed();
   });
 
+  it('are cut off without an error if the body of a later one is malformed', async () => {
+    await start({ fastPath: false });
+    const gate = holdNext(1);
+    const connection = await RawConnection.open(front.baseUrl);
+    connection.write(`${putHead}Content-Length: 1\r\n\r\nx`);
+    await gate.arrived(1);
+    connection.write(`${putHead}Transfer-Encoding: chunked\r\n\r\nno chunk\r\n`);
+    // The client would take an error for the response to the write that is running.
+    expect(await connection.answer()).toBeUndefined();
+    gate.open();
+  });
+
   it('are not started once their client has disconnected', async () => {
     await start();
     const gate = holdNext(1);
