@@ -81,6 +81,17 @@ it('tells a removed node that dials no member of its removal, and does not becom
   expect([a.statistics(), bed.witnessA.peerEvents, verifyHello.mock.calls]).toEqual([[], [], []]);
 });
 
+it('closes the connection after the hellos if it has no notice for the node that it dismisses', async () => {
+  const a = await bed.start(nodeA, { config });
+  const listener = await bed.listen();
+  a.dismiss(addressOf(nodeB, listener));
+  await until('a has sent its hello', () => listener.peers[0]?.frames.length === 1);
+  const removed = listener.peers[0]!;
+  removed.sendHello(helloFrom(nodeB, nodeA));
+  await until('it is closed', () => removed.closed);
+  expect(removed.frames.map(({ type }) => type)).toEqual(['hello']);
+});
+
 it('takes no removal notice from a node that names no cluster', async () => {
   const b = await bed.start(nodeB, { config });
   const joining = await RawPeer.shakeHands(b.port, helloFrom(nodeA, nodeB, { clusterId: undefined }));

@@ -40,6 +40,7 @@ const wrongCertificates = [
   ["another CA's certificate", await issue(otherCa, nodeB), /UNABLE_TO_VERIFY_LEAF_SIGNATURE/],
   ["another node's certificate", await issue(ca, 'c'), /not for node b: it names .*c/],
   ['its id in another case', await issue(ca, 'B'), /not for node b/],
+  ['a wildcard', await issue(ca, '*'), /not for node b/],
   ['an expired certificate', await issue(ca, nodeB, { notAfter: new Date(Date.now() - 60_000) }), /CERT_HAS_EXPIRED/],
 ] as const;
 
