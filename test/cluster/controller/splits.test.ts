@@ -54,6 +54,7 @@ test('a cancel that loses against the hand-over changes nothing, and an unconfir
   expect(lost.state.partitioning?.record).toEqual({ count: 4, auto: false });
   expect(await unconfirmed.ask({ type: 'cancel_splits' })).toMatchObject({ type: 'unknown' });
   expect(unconfirmed.state.partitioning?.record).toMatchObject({ count: 1 });
+  expect([lost.map.abandoned, unconfirmed.map.abandoned]).toEqual([[], []]);
 });
 
 test('a split that is decided while a cancel commits is not recorded', async () => {

@@ -88,6 +88,18 @@ describe('a cancel', () => {
     await untilCount(world, 3);
   });
 
+  test('deletes no replica of the child if its entry does not reach the log of the parent', async () => {
+    const world = await slowWorld();
+    await world.begin();
+    await world.nodes.run(500);
+    const parent = world.nodes.replica(world.nodes.leaders()[0]!);
+    vi.spyOn(parent, 'propose').mockImplementationOnce((_body, _options, answer) =>
+      answer({ type: 'unknown', detail: 'the entry is lost' }),
+    );
+    expect(await cancel(world, 2)).toMatchObject({ type: 'unknown' });
+    expect(world.nodes.node('n1').replica(2 as PartitionId)).toBeDefined();
+  });
+
   test('leaves no split running, whenever it meets the start of one', async () => {
     const world = await slowWorld({ partitions: 2 });
     for (let delayMs = 0; delayMs < 12; delayMs += 1) {

@@ -3,6 +3,7 @@
  */
 import { expect, test } from 'vitest';
 import { decisionLines } from '../../../src/cli/recover/lines.ts';
+import type { SplitRecord } from '../../../src/cluster/map/split-records.ts';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
 import { EntryKind, type Entry } from '../../../src/core/raft/types.ts';
 import { splitOutcomesIn } from '../../../src/server/recovery/split-survey.ts';
@@ -41,6 +42,18 @@ test.each<[string, SplitState, string[]]>([
   expect(actionsFor(state)).toEqual(actions);
   const survey = splitSurvey('n1', state);
   expect(decodeSurvey(encodeSurvey(survey))).toEqual(survey);
+});
+
+test.each([
+  ['the child', { parent: 2, from: 0xc000_0000, to: 0xffff_ffff }],
+  ['the parent', { parent: 1, from: 0x4000_0000, to: 0x7fff_ffff }],
+])('a split that only a later split of %s shows narrows the parent', (_, later) => {
+  const survey = splitSurvey('n1', { phase: 'copy' });
+  const first = survey.map.splits![0]!;
+  const second = { record: { ...first.record, ...later, child: 3 } as SplitRecord, revision: 6 };
+  const { entries } = decided([{ ...survey, map: { ...survey.map, splits: [first, second] } }]);
+  const body = entries.get(first.record.parent)?.body;
+  expect(body && decodeCommand(Buffer.from(body)).command).toMatchObject({ children: [{ partition: 2 }] });
 });
 
 test("a child that is opened continues on its parent's clock", () => {

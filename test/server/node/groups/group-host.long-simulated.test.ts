@@ -1,8 +1,9 @@
 /** Replicas are added to and removed from a node: which may be created, and that removed ones never return. */
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { defaults, type Config } from '../../../../src/config/config.ts';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../../src/cluster/map/partition-map.ts';
+import type { SplitPhase } from '../../../../src/cluster/map/split-records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import { Quotas } from '../../../../src/base/quotas.ts';
 import { GroupHost } from '../../../../src/server/node/groups/group-host.ts';
@@ -16,6 +17,7 @@ import { openMemoryStorage, type MemoryStorage } from '../../../../src/testing/s
 import { SimQuarantineStore } from '../../../../src/testing/sim/world/disk-quarantine.ts';
 import { partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
+import { upper } from '../../../core/kv/split-partition.ts';
 import { appendEntries, heartbeat, noop } from '../../../core/raft/member.ts';
 import { append, entries, hardState, logWrite } from '../../../storage/building.ts';
 
@@ -54,14 +56,20 @@ class World {
   connected = true;
   readonly sent: { readonly to: NodeId; readonly message: Message }[] = [];
   storage!: MemoryStorage;
+  quarantineStore!: SimQuarantineStore;
   host!: GroupHost;
 
   constructor(founding: typeof bootstrap) {
     this.map = new LiveMap(buildPartitionMap(founding));
   }
 
-  static async start(storage?: MemoryStorage, founding = bootstrap): Promise<World> {
+  static async start(
+    storage?: MemoryStorage,
+    founding = bootstrap,
+    quarantineStore = new SimQuarantineStore(),
+  ): Promise<World> {
     const world = new World(founding);
+    world.quarantineStore = quarantineStore;
     world.storage = storage ?? (await openMemoryStorage({ automatic: true }));
     const config = { ...defaults, dataDir: '/none', nodeId: n1, bootstrap: founding } as unknown as Config;
     world.host = new GroupHost({
@@ -95,7 +103,7 @@ class World {
       disks: { low: new Map(), refusal: () => undefined, freeBytes: undefined },
       threads: 8,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
-      quarantineStore: new SimQuarantineStore(),
+      quarantineStore,
       metadata: { applied: () => undefined, replaced: () => undefined, dropped: () => undefined },
     });
     world.host.start();
@@ -132,7 +140,7 @@ class World {
   /** The process ends and another one begins, on the same disk. */
   async restart(): Promise<World> {
     await this.host.stop();
-    return World.start(await this.storage.crash());
+    return World.start(await this.storage.crash(), bootstrap, this.quarantineStore);
   }
 
   living(): ReplicaId | undefined {
@@ -256,6 +264,51 @@ test('a successor is created only with an id above all removed ones, and survive
   expect(restarted.living()).toBeUndefined();
   restarted.receive('Heartbeat', 8);
   expect(restarted.living()).toBe(8);
+});
+
+test('a quarantined successor is started neither at a restart nor by its leader', async () => {
+  let world = await removedWorld();
+  world.receive('Heartbeat', 7);
+  await rest();
+  expect(world.living()).toBe(7);
+  world.quarantineStore.put({ partition: p, replicaId: 7 as ReplicaId, reason: 'corrupt', isGone: false });
+  world = await world.restart();
+  expect(world.storage.group(p).replicaId).toBe(7);
+  world.receive('Heartbeat', 7);
+  expect(world.living()).toBeUndefined();
+});
+
+describe("the initial replica of a split's child", () => {
+  const child = 2 as PartitionId;
+
+  function learnSplit(world: World, phase: SplitPhase = 'copy', revision = 5): void {
+    const { replicas, preferredLeader } = partition;
+    const record = { child, parent: p, ...upper, incarnation: 1, replicas, preferredLeader, phase, sinceMs: 0 };
+    world.map.merge({ nodes: [], partitions: [], splits: [{ record, revision }] });
+  }
+
+  test('runs until the split is abandoned', async () => {
+    const world = await World.start();
+    learnSplit(world);
+    await rest();
+    expect(world.host.replicas.hosts(child)).toBe(true);
+    learnSplit(world, 'abandoned', 6);
+    expect(world.host.replicas.hosts(child)).toBe(false);
+  });
+
+  test('is not started if it was quarantined', async () => {
+    const world = await World.start();
+    world.quarantineStore.put({ partition: child, replicaId: founder, reason: 'corrupt', isGone: false });
+    learnSplit(world);
+    expect(world.host.replicas.hosts(child)).toBe(false);
+  });
+
+  test('is not started if it was removed, although the map still places it here', async () => {
+    const world = await World.start();
+    await world.storage.destroyGroup(child, { replicaId: founder, configuration: encodeConfiguration(without) });
+    learnSplit(world);
+    expect(world.host.replicas.hosts(child)).toBe(false);
+  });
 });
 
 test('a new replica waits while its predecessor is being deleted, also across a restart', async () => {

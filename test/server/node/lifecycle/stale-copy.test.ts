@@ -6,7 +6,11 @@ import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { TransportBinding } from '../../../../src/server/node/composition.ts';
-import { findStaleCopy, otherMembers } from '../../../../src/server/node/lifecycle/stale-copy.ts';
+import {
+  findStaleCopy,
+  otherMembers,
+  type StaleCopyOptions,
+} from '../../../../src/server/node/lifecycle/stale-copy.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
@@ -40,7 +44,7 @@ class World {
   /** `waiting` as long as nothing is known. */
   found: string | undefined = 'waiting';
 
-  async start(answers: readonly (readonly [NodeId, Answer])[]): Promise<this> {
+  async start(answers: readonly (readonly [NodeId, Answer])[], liveCopy?: StaleCopyOptions['liveCopy']): Promise<this> {
     for (const [peer, answer] of answers) this.answers.set(peer, answer);
     void findStaleCopy({
       identity: this.identity,
@@ -63,6 +67,7 @@ class World {
       clock: this.clock,
       limits: { oldCopyWaitMs },
       logger: silentLogger,
+      liveCopy,
     }).then((found) => {
       this.found = found;
     });
@@ -142,6 +147,35 @@ describe('a stale copy', () => {
     world.binding.handlers.onPeerUp(n3);
     await world.clock.advance(1);
     expect(world.found).toContain('n3 has seen start 6');
+  });
+});
+
+describe('a live copy', () => {
+  const liveCopy = { canRebuild: true, onWaiting: () => undefined };
+  const bothRespond = [
+    [n2, thisStart],
+    [n3, thisStart],
+  ] as const;
+
+  test('waits for every member without a time limit, and is then quarantined', async () => {
+    const world = await new World().start([[n2, thisStart]], liveCopy);
+    await world.clock.advance(100 * oldCopyWaitMs);
+    expect(world.found).toBe('waiting');
+    world.answers.set(n3, thisStart);
+    world.binding.handlers.onPeerUp(n3);
+    await world.clock.advance(1);
+    expect(world.found).toContain('copied from a node that had not stopped cleanly');
+  });
+
+  test('is kept if the members cannot rebuild the node', async () => {
+    const world = await new World().start(bothRespond, { ...liveCopy, canRebuild: false });
+    expect(world.found).toBeUndefined();
+  });
+
+  test("is accepted after the usual wait if a peer's directory was copied too", async () => {
+    const world = await new World().start([[n2, () => ({ seen: own, copied: true })]], liveCopy);
+    await world.clock.advance(oldCopyWaitMs);
+    expect(world.found).toBeUndefined();
   });
 });
 

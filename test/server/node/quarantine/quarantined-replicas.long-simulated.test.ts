@@ -89,6 +89,20 @@ test('the replica stays stopped across restarts, and is replaced once a majority
   expect(idOn(nodes, 'n3')).toBeGreaterThan(before);
 });
 
+test('a quarantine that cannot be made durable ends the whole node instead', async () => {
+  const nodes = await startDamageable();
+  nodes.node('n2').kill();
+  await nodes.run(50);
+  nodes.node('n3').disk.quarantine.put = () => {
+    throw new Error('the disk failed');
+  };
+  turnBit(nodes, 'n3', 'key-9');
+  nodes.asked.length = 0;
+  await expect(staleRead(nodes, 'n3', 'key-9')).rejects.toThrow('value of key "key-9" is corrupt');
+  expect(quarantined(nodes)).toEqual([]);
+  expect(nodes.asked.filter((call) => call.endsWith('replica.leave'))).toEqual([]);
+});
+
 test('a scan that meets a corrupt record ends only that replica while another node is down', async () => {
   const nodes = await startDamageable();
   nodes.node('n2').kill();
