@@ -8,7 +8,7 @@
  *     embedded/run/wanted               asks a command or stand-in that is the host to make way for an application
  *     embedded/run/ID.{leases,sock}     see `lease-journal.ts`
  *
- * Safety: nothing here lets a store write. Only the lock does, so a stale or missing file costs a retry at most.
+ * Nothing here lets a store write. Only the lock does, so a stale or missing file costs a retry at most.
  */
 import fs from 'node:fs';
 import type { Server, Socket } from 'node:net';

@@ -2,7 +2,7 @@
  * Lets one store at a time start a thread to replace a host. The turn is a socket that is named after that host, and
  * only one store can create that name. If its holder has died, the next number counts.
  *
- * Safety: a turn only saves work. A store may contend without one, because the lock decides.
+ * A turn only saves work. A store may contend without one, because the lock decides.
  */
 import { randomUUID } from 'node:crypto';
 import fs from 'node:fs';

@@ -99,8 +99,10 @@ function hasRest({ path }: Route): boolean {
 }
 
 /**
- * Safety: `/v1/kv/` is the path of an empty key and must not scan or delete a prefix. `GET /set/` must not write,
- * because the cross-site check treats only `GET /set` as a write.
+ * Safety: `GET /set/` must not write, because the cross-site check treats only `GET /set` as a write.
+ *
+ * `/v1/kv/` is the path of an empty key and must not scan or delete a prefix. The key routes ensure that too, because
+ * they are registered first.
  */
 function allowsTrailingSlash({ path }: Route): boolean {
   return !path.endsWith('/') && !path.includes('{') && path !== '/v1/kv' && path !== '/set';

@@ -360,7 +360,7 @@ export class GroupHost {
       return this.#termStamps.receive(sender, message);
     }
     // A leader that gets its acknowledgements seconds late commits nothing in time, yet its heartbeats would keep it in
-    // office. Ignored, it is replaced if a majority is in that position. Safety: Raft tolerates the loss of any message.
+    // office. Ignored, it is replaced if a majority is in that position. Raft tolerates the loss of any message.
     const isFromLeader = message.type === 'AppendEntriesRequest' || message.type === 'Heartbeat';
     if (isFromLeader && this.#options.transport.isBackedUp?.(sender) === true) return;
     const replica = this.replicas.replica(partition);
