@@ -67,6 +67,10 @@ export class SnapshotHost {
       request: (...request) => transport.request(...request),
       roundTripMs: (to) => transport.roundTripMs(to),
       openSnapshot: (partition) => storage.openSnapshot(partition),
+      lacks: ({ partition, to }, index) => {
+        const followers = options.replica(partition)?.status().progress ?? [];
+        return followers.some(({ replicaId, matchIndex }) => replicaId === to.replicaId && matchIndex < index);
+      },
       bootstrapConfiguration: (partition) =>
         encodeConfiguration(bootstrapConfiguration(map.partition(partition)?.replicas ?? [])),
     });

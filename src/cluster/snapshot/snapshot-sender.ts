@@ -17,6 +17,8 @@ import { crawlMs, hasFreeSlot, type SlotHolder } from './transfer-slots.ts';
 export interface SnapshotSenderOptions extends Omit<TransferPorts, 'rate' | 'onStaged'> {
   /** Opens a consistent view of the durable state. The sender closes it. */
   readonly openSnapshot: (partition: PartitionId) => StateSnapshot;
+  /** Whether the receiver is still a follower, and the leader does not know it to have the entry at `index`. */
+  readonly lacks: (target: SnapshotTarget, index: LogIndex) => boolean;
 }
 
 /** For metrics and status reports. */
@@ -143,12 +145,14 @@ export class SnapshotSender {
     for (const { target } of [...this.#sendings.values(), ...this.#kept.all()]) {
       this.cancel(target.partition, target.to.replicaId);
     }
+    this.#cancelReview?.();
     await Promise.all([...this.#open].map((held) => held.closed));
   }
 
   /** A resumable transfer has kept its slot. In the queue, it could outlast `resumeMs` and lose its progress. */
   #startNext(): void {
     const { clock, limits } = this.#options;
+    this.#dropNeedless();
     let holders = this.#slotHolders();
     let isAnyQueued = false;
     for (const sending of this.#sendings.values()) {
@@ -159,9 +163,20 @@ export class SnapshotSender {
         holders = this.#slotHolders();
       } else isAnyQueued = true;
     }
-    // No event says that a transfer has begun to crawl, or can no longer be resumed.
+    // No event says that a transfer has begun to crawl, can no longer be resumed, or is no longer needed.
     this.#cancelReview?.();
-    this.#cancelReview = isAnyQueued ? clock.after(crawlMs / 4, () => this.#startNext()) : undefined;
+    const needsReview = isAnyQueued || this.#kept.all().length > 0;
+    this.#cancelReview = needsReview ? clock.after(crawlMs / 4, () => this.#startNext()) : undefined;
+  }
+
+  /**
+   * A receiver may have installed a snapshot although its response was lost. The leader then never asks to resume the
+   * transfer, which would keep its slot and pin the log for `resumeMs`, while another group waits for a quorum.
+   */
+  #dropNeedless(): void {
+    for (const { target, held } of this.#kept.all()) {
+      if (!this.#sendings.has(keyOf(target)) && !this.#options.lacks(target, held.index)) this.#kept.drop(target);
+    }
   }
 
   #slotHolders(): readonly SlotHolder[] {

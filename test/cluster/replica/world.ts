@@ -270,6 +270,7 @@ export class World {
         request: (to, kind, payload) => this.#request({ from: nodeId, to }, kind, payload),
         roundTripMs: () => undefined,
         openSnapshot: (id) => storage.openSnapshot(id),
+        lacks: () => true,
         bootstrapConfiguration: () => encodeConfiguration(bootstrapConfiguration(this.members)),
       }),
       receiver: new SnapshotReceiver({

@@ -18,6 +18,8 @@ export class Link {
   bytesPerSecond = 100 * MiB;
   /** Requests go unanswered. */
   isFrozen = false;
+  /** Requests with this name take effect, and their responses are lost. */
+  losesResponseTo: string | undefined;
   /** Neither end announces or reads what earlier versions do not know. */
   isToEarlierVersion = false;
   bytesSent = 0;
@@ -137,6 +139,7 @@ export class LinkWorld {
       link.freeAt = Math.max(link.freeAt, clock.monotonicMs()) + (1000 * bytes) / link.bytesPerSecond;
       const deliver = async (): Promise<void> => {
         const response = await serve(this.host(call.to), call.kind, fields, call.from);
+        if (call.kind === link.losesResponseTo) return;
         clock.after(link.roundTripMs / 2, () => {
           link.bytesInFlight -= bytes;
           cancelTimeout();

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { LinkWorld, MiB } from './link-world.ts';
+import { p1 } from './snapshot-world.ts';
 
 const rate = defaults.placement.moveBytesPerSecondMax;
 
@@ -138,4 +139,30 @@ it('an interrupted transfer does not lose its progress in the queue', async () =
   world.link().isFrozen = false;
   await world.clock.advance(200_000);
   expect([world.installedAt.size, world.snapshotsOpened]).toEqual([4, 4]);
+});
+
+describe('transfers that were installed although their last response was lost', () => {
+  async function loseLastResponses(matchIndex: number): Promise<LinkWorld> {
+    const world = new LinkWorld();
+    world.follower.matchIndex = matchIndex;
+    world.link().losesResponseTo = 'snapshot.end';
+    for (const partition of [1, 2]) world.send({ partition, bytes: MiB });
+    await world.clock.advance(defaults.snapshots.chunkTimeoutMs + 3000);
+    world.link().losesResponseTo = undefined;
+    expect(world.host().readings().ended).toMatchObject({ installed: 0, failed: 2 });
+    return world;
+  }
+
+  it('give up their slots and the log once the leader sees that the follower has the data', async () => {
+    const world = await loseLastResponses(500);
+    expect(world.host().pinnedIndex(p1)).toBeUndefined();
+    world.send({ partition: 3, bytes: MiB });
+    await world.clock.advance(1000);
+    expect(world.installedAt.has(3)).toBe(true);
+  });
+
+  it('stay resumable until then', async () => {
+    const world = await loseLastResponses(100);
+    expect(world.host().pinnedIndex(p1)).toBe(101);
+  });
 });

@@ -126,6 +126,7 @@ export class World {
         this.#request(node, { to, kind, payload: payload as Sent['payload'] }, timeoutMs),
       roundTripMs: () => this.roundTripMs,
       openSnapshot: (partition) => this.source(partition).open(),
+      lacks: () => true,
       bootstrapConfiguration: () => founding,
     });
   }
