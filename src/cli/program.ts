@@ -156,11 +156,6 @@ function addDev(program: Command): void {
     });
 }
 
-const faultRunFlags = [
-  ...['--trace', '--minimize', '--seconds', '--clients', '--nodes', '--faults', '--transactions', '--increments'],
-  ...['--cold-reads', '--zoned', '--splits', '--no-splits', '--liveness', '--workers', '--coverage'],
-];
-
 function addSim(program: Command): void {
   program
     .command('sim')
@@ -173,7 +168,11 @@ function addSim(program: Command): void {
     .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
     .option('--coverage', 'list the code that the runs never executed (in a git checkout, without --bug)')
     .option('--bug <name>', 'inject a known bug that the simulator should detect (see flotilla mutants)')
-    .option('--seconds <seconds>', 'simulated seconds of fault injection per run (default: 60)', countNumber)
+    .option(
+      '--seconds <seconds>',
+      'simulated seconds of fault injection per run (default: 60, or 15 in the short ones)',
+      countNumber,
+    )
     .option('--clients <count>', 'number of clients (default: 10)', countNumber)
     .option(
       '--nodes <count>',
@@ -188,13 +187,15 @@ function addSim(program: Command): void {
     .option('--zoned', 'put nodes in distant zones, and lose zones, in every seed (default: in a quarter of them)')
     .option('--splits', 'split partitions in every seed (default: in a quarter of them)')
     .option('--no-splits', 'split no partition')
-    .option('--liveness [fault]', 'require progress while one fault stays and the clients keep writing')
-    .option('--neighbours [load]', 'give work a cost, and require that a heavy load does not hurt a light client')
+    .option('--liveness [fault]', 'in every seed, require progress while one fault stays and the clients keep writing')
+    .option(
+      '--neighbours [load]',
+      'in every seed, give work a cost, and require that a heavy load does not hurt a light client',
+    )
     .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
     .action(async (options: SimOptions, command: Command) => {
       if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
       else warnOfNoEffect(command, ['--seeds', '--from', '--minutes'], 'with --seed');
-      if (options.neighbours !== undefined) warnOfNoEffect(command, faultRunFlags, 'with --neighbours');
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');
       const flags = parseSimFlags(options);
       if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);

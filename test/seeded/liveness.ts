@@ -1,4 +1,4 @@
-/** Stories for the bugs that keep a cluster from healing. Most are small runs of the simulator's liveness mode. */
+/** Stories for the bugs that keep a cluster from healing. Most are small simulations with a lasting fault. */
 import { expect } from 'vitest';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import { Random } from '../../src/testing/sim/random.ts';

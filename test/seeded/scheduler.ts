@@ -1,8 +1,10 @@
-/** Stories for the seeded bugs in the scheduler. Two drive its queue of requests, and two run neighbours mode. */
+/** Stories for the seeded bugs in the scheduler. Two drive its queue of requests, and two run a load beside a neighbour. */
 import { Pace } from '../../src/cluster/scheduler/pace.ts';
 import { RequestQueue } from '../../src/cluster/scheduler/request-queue.ts';
 import { defaults } from '../../src/config/config.ts';
-import { simulateNeighbours, type Scenario } from '../../src/testing/sim/neighbours/neighbours.ts';
+import type { LoadName } from '../../src/testing/sim/neighbours/loads.ts';
+import { simulate } from '../../src/testing/sim/simulation.ts';
+import { besideNeighbour } from '../testing/sim/kept-seeds.ts';
 import type { Story } from './story.ts';
 
 /** A queue in which time stands still, and a function that sends it a request. */
@@ -26,8 +28,9 @@ function requestQueue() {
   return { queue, send };
 }
 
-async function brokenRule(scenario: Omit<Scenario, 'roundTripMs' | 'callers'>): Promise<string> {
-  const { violation } = await simulateNeighbours(1, { roundTripMs: 0.3, callers: 'owners', ...scenario });
+async function brokenRule(name: LoadName, partitions: number): Promise<string> {
+  const load = { name, callers: 'owners', burstScale: 1 } as const;
+  const { violation } = await simulate({ seed: 1, swarm: { ...besideNeighbour, neighbours: name, load, partitions } });
   return violation?.rule ?? 'none';
 }
 
@@ -66,14 +69,14 @@ export const stories: readonly Story[] = [
   {
     bug: 'slot-held-across-network',
     title: 'every node scans the partitions of the others',
-    run: () => brokenRule({ load: 'scan', partitions: 3 }),
+    run: () => brokenRule('scan', 3),
     without: 'none',
     planted: 'starvation',
   },
   {
     bug: 'work-unscheduled',
     title: '1,000 leases are revoked at once',
-    run: () => brokenRule({ load: 'revoke', partitions: 12 }),
+    run: () => brokenRule('revoke', 12),
     without: 'none',
     planted: 'election',
   },

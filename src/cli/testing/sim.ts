@@ -13,14 +13,16 @@ import { addSample, CoverageUnavailableError } from '../../testing/sim/coverage/
 import { loadMeasuredSimulator } from '../../testing/sim/coverage/measured-simulator.ts';
 import type { ModuleCoverage } from '../../testing/sim/coverage/module-coverage.ts';
 import { readMeasuredModules } from '../../testing/sim/coverage/sources.ts';
+import { describeChoices } from '../../testing/sim/choices.ts';
 import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
 import { lastingKinds, type LastingKind } from '../../testing/sim/liveness/lasting-faults.ts';
 import { minimize } from '../../testing/sim/minimize.ts';
-import { loadSimulate, loadSimulateNeighbours } from '../../testing/sim/mutants/load.ts';
+import { loadSimulate } from '../../testing/sim/mutants/load.ts';
 import { seededBugs, simulatedBugs, type SeededBug } from '../../testing/sim/mutants/mutants.ts';
 import { BrokenMutantError, isCrash } from '../../testing/sim/mutants/patch.ts';
 import { suitsBug } from '../../testing/sim/mutants/seed-filters.ts';
 import { loadNames, type LoadName } from '../../testing/sim/neighbours/loads.ts';
+import { roundTripMs } from '../../testing/sim/neighbours/neighbours.ts';
 import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
 import type { Swarm } from '../../testing/sim/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
@@ -100,18 +102,18 @@ export function parseSimFlags({
 
 const seedsByDefault = 200;
 const neighbourSeedsByDefault = 20;
+const noViolations = 'no violations found';
 const progressEveryMs = 5000;
 const seedsPerCommit = 100_000;
 /** There is no time limit, so that the result does not depend on the machine. */
-const mutantSeedsMax = 200;
+const mutantSeedsMax = 400;
 /** Differs from 1, which a script that passes `--bug` takes for a caught bug. */
 const brokenMutantExitCode = 70;
 
 /** Exits with code 1 on a violation. */
 export async function runSim(flags: SimFlags): Promise<void> {
   try {
-    if (flags.neighbours !== undefined) await runNeighbours(flags.neighbours, flags);
-    else await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
+    await (flags.seed === undefined ? runSeeds(flags) : runSeed(flags.seed, flags));
   } catch (error) {
     if (error instanceof CoverageUnavailableError) {
       process.stderr.write(`flotilla: cannot measure coverage: ${error.message}\n`);
@@ -131,71 +133,56 @@ async function runSeed(seed: number, flags: SimFlags): Promise<void> {
   const swarm = swarmOf(flags);
   const startedAt = performance.now();
   const report = await simulate({ seed, swarm, ...(flags.trace === true ? { print: say } : {}) });
-  printReport(report, performance.now() - startedAt);
+  if (flags.neighbours === undefined) printReport(report, performance.now() - startedAt);
+  else say(neighboursLine(report));
   if (modules !== undefined && measured !== undefined) {
     addSample(modules, await measured.takeSample());
     printCoverage(modules);
   }
-  if (report.violation === undefined) return;
+  if (report.violation === undefined) return flags.neighbours === undefined ? undefined : say(noViolations);
   if (flags.bug !== undefined) rejectCrash({ seed, violation: report.violation });
   process.exitCode = 1;
   printViolation(report.violation, commandFor(seed, flags));
   if (flags.minimize !== true) return;
   say('searching for a shorter run with the same failure...');
   const shorter = await minimize(simulate, { seed, swarm }, report, (description) => say(`  ${description}`));
-  say(`replay: ${commandFor(seed, { ...flags, ...shorter, minimize: false })}`);
+  say(`replay: ${commandFor(seed, { ...flags, ...shorter })}`);
 }
 
 async function runSeeds(flags: SimFlags): Promise<void> {
   const modules = await modulesToMeasure(flags);
   const firstSeed = flags.from ?? defaultFirstSeed();
-  say(`starting at seed ${firstSeed}, ${buildName()}`);
+  // With a neighbour, each seed has a line, so by default one worker runs them in order.
+  const listsSeeds = flags.neighbours !== undefined;
+  const { workers = listsSeeds ? 1 : undefined } = flags;
+  const seedsMax = listsSeeds ? neighbourSeedsByDefault : seedsByDefault;
+  if (!listsSeeds) say(`starting at seed ${firstSeed}, ${buildName()}`);
   let printedAt = performance.now();
   const campaign = await runCampaign({
     firstSeed,
-    seedsMax: flags.seeds ?? (flags.minutes === undefined ? seedsByDefault : Infinity),
+    seedsMax: flags.seeds ?? (flags.minutes === undefined ? seedsMax : Infinity),
     realMsMax: flags.minutes === undefined ? Infinity : flags.minutes * 60_000,
     swarm: swarmOf(flags),
     ...(flags.bug === undefined ? {} : { bug: flags.bug }),
-    ...(flags.workers === undefined ? {} : { workers: flags.workers }),
+    ...(workers === undefined ? {} : { workers }),
     measuresCoverage: modules !== undefined,
-    onFinished: (soFar, { coverage }) => {
+    onFinished: (soFar, finished) => {
+      const { coverage } = finished;
       if (modules !== undefined && coverage !== undefined) addSample(modules, coverage);
+      if (listsSeeds) return say(neighboursLine(finished));
       if (performance.now() - printedAt < progressEveryMs) return;
       printedAt = performance.now();
       say(progress(soFar));
     },
   });
-  printSummary(campaign);
+  if (!listsSeeds) printSummary(campaign);
+  if (campaign.failure === undefined) say(noViolations);
   if (modules !== undefined) printCoverage(modules);
   const { failure } = campaign;
   if (failure === undefined) return;
   if (flags.bug !== undefined) rejectCrash(failure);
   process.exitCode = 1;
   printViolation(failure.violation, commandFor(failure.seed, flags));
-}
-
-/** Runs the seeds one after the other, and prints a line for each. */
-async function runNeighbours(load: LoadName | 'any', flags: SimFlags): Promise<void> {
-  const simulate = await loadSimulateNeighbours(flags.bug);
-  const { partitions, minutes = Infinity } = flags;
-  const fixed = { ...(load === 'any' ? {} : { load }), ...(partitions === undefined ? {} : { partitions }) };
-  const firstSeed = flags.seed ?? flags.from ?? defaultFirstSeed();
-  const seedsMax = flags.seeds ?? (minutes === Infinity ? neighbourSeedsByDefault : Infinity);
-  const endSeed = firstSeed + (flags.seed === undefined ? seedsMax : 1);
-  const endsAt = performance.now() + minutes * 60_000;
-  for (let seed = firstSeed; seed < endSeed && performance.now() < endsAt; seed += 1) {
-    const { scenario, heavy, slowestMs, violation } = await simulate(seed, fixed);
-    say(
-      `seed ${seed}: ${scenario.load} by ${scenario.callers}, ${scenario.partitions} partitions, ${scenario.roundTripMs} ms apart; ` +
-        `${heavy.succeeded} calls and ${heavy.failed} retries in ${heavy.ms} ms; the neighbour waited up to ${slowestMs} ms`,
-    );
-    if (violation === undefined) continue;
-    if (flags.bug !== undefined) rejectCrash({ seed, violation });
-    process.exitCode = 1;
-    return printViolation(violation, commandFor(seed, flags));
-  }
-  say('no violations found');
 }
 
 /** Runs each seeded bug on this commit's seeds until it is caught. Exits with code 1 if one is missed. */
@@ -271,10 +258,11 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
     ...(flags.zoned === true ? { zoned: true } : {}),
     ...(flags.splits === undefined ? {} : { splits: flags.splits }),
     ...(flags.liveness === undefined ? {} : { liveness: flags.liveness }),
+    ...(flags.neighbours === undefined ? {} : { neighbours: flags.neighbours }),
   };
 }
 
-function commandFor(seed: number, flags: SimFlags): string {
+function commandFor(seed: number, flags: { readonly [Name in keyof SimFlags]?: SimFlags[Name] | undefined }): string {
   const options = Object.entries({
     bug: flags.bug,
     seconds: flags.seconds,
@@ -311,8 +299,17 @@ function printReport(report: SimulationReport, realMs: number): void {
   );
   say(happenedList(report.happened));
   say(`faults: ${faultList(report.faults)}`);
+  say(`world: ${describeChoices(swarm)}`);
   if (swarm.plan !== undefined) say(`lasting fault: ${swarm.plan.lasting}`);
   say(`trace ${report.traceHash}`);
+}
+
+function neighboursLine({ seed, swarm, neighbours }: Pick<SimulationReport, 'seed' | 'swarm' | 'neighbours'>): string {
+  const { loadMs, succeeded, failed, slowestMs } = neighbours;
+  return (
+    `seed ${seed}: ${swarm.load?.name} by ${swarm.load?.callers}, ${swarm.partitions} partitions, ${roundTripMs(swarm)} ms apart; ` +
+    `${succeeded} calls and ${failed} retries in ${loadMs} ms; the neighbour waited up to ${slowestMs} ms`
+  );
 }
 
 function progress(campaign: Campaign): string {
@@ -332,7 +329,6 @@ function printSummary(campaign: Campaign): void {
   say(happenedList(campaign.happened));
   say(`faults: ${faultList(campaign.faults)}`);
   say(`fault pairs covered: ${campaign.pairs.size} of ${pairsInAll}`);
-  if (campaign.failure === undefined) say('no violations found');
 }
 
 function printCoverage(modules: readonly ModuleCoverage[]): void {

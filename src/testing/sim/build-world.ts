@@ -13,6 +13,7 @@ import { TransactionChecker } from './checkers/transaction-checker.ts';
 import { WatchChecker } from './checkers/watch-checker.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { FaultInjector } from './faults/fault-injector.ts';
+import type { NeighbourFigures } from './neighbours/neighbours.ts';
 import type { ProtocolHooks } from './protocols/protocol.ts';
 import { selectedProtocols } from './protocols/protocols.ts';
 import { Random } from './random.ts';
@@ -34,10 +35,12 @@ import { Watchers } from './workload/watchers.ts';
 import { Workload } from './workload/workload.ts';
 import { coldReads } from './world/cold-reads.ts';
 import { SimDisk } from './world/disk.ts';
+import { Holds } from './world/holds.ts';
 import { Network } from './world/network.ts';
 import { SimScheduler } from './world/scheduler.ts';
 import { SimNode } from './world/sim-node.ts';
 import { SocketNetwork } from './world/sockets/socket-network.ts';
+import type { StepFaults } from './world/steps.ts';
 import type { World } from './world/world.ts';
 import { distanceMs, longestRoundTripMs } from './zones.ts';
 
@@ -69,6 +72,7 @@ export interface Simulation {
   readonly metadata: MetadataClients;
   readonly sessions: SessionClient;
   readonly protocols: readonly ProtocolHooks[];
+  readonly neighbours: NeighbourFigures;
   /** The first violation, which ends the run. */
   readonly violation: () => Violation | undefined;
   readonly hasFailed: () => boolean;
@@ -91,16 +95,21 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
   const splits = swarm.splits ? new SplitChecker(initial, [watches, ranges.tagged, ranges.spread]) : undefined;
   const map = splits?.map ?? initial;
   const isDisturbed = (): boolean => injector.disturbedWithin(0);
-  const network = new Network({
+  const network: Network = new Network({
     scheduler,
     trace,
     random: (stream) => new Random(seed, stream),
     config: config.transport,
     quality: swarm.quality,
     distanceMs: (from, to) => distanceMs(swarm, from, to),
+    busyMs: (from) => (swarm.timed ? (nodes.find(({ nodeId }) => nodeId === from)?.busyMs() ?? 0) : 0),
     encoded: swarm.encoded,
   });
   const protocols: ProtocolHooks[] = [];
+  const stepFaults: StepFaults = {
+    onStep: (step) => injector.onStep(step),
+    losesResponse: () => injector.losesResponse(),
+  };
   const world: World = {
     seed,
     config,
@@ -109,7 +118,9 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     scheduler,
     trace,
     network,
-    ...(swarm.plan && { sockets: new SocketNetwork(network), announces: true }),
+    ...(swarm.sockets && { sockets: new SocketNetwork(network), announces: true }),
+    isTimed: swarm.timed,
+    ...(swarm.aim && { holds: new Holds(scheduler), stepFaults }),
     raftChecker: buildRaftChecker(map, swarm),
     digests: new DigestChecker(violated, () => scheduler.now()),
     watches,
@@ -173,6 +184,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     metadata: new MetadataClients({ ...clientOptions, random: new Random(seed, 'metadata') }, ranges),
     sessions,
     protocols,
+    neighbours: { loadMs: 0, succeeded: 0, failed: 0, slowestMs: 0 },
     violation: () => violation,
     hasFailed,
     run,
@@ -198,6 +210,7 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
           run();
         }),
       faults: () => injector().diskFaults(nodeId),
+      heldMs: (place) => world.holds?.leftMs(nodeId, place) ?? 0,
       onEvent: (event) => {
         trace.mix(index);
         if (event.type === 'write') trace.mix(event.checksum);

@@ -4,6 +4,7 @@ import type { Simulation } from './build-world.ts';
 import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
+import { loadBytes } from './neighbours/plan.ts';
 import { longestRoundTripMs } from './zones.ts';
 
 /** Without transfers: a move takes about ten steps, and each may meet stragglers or an election. */
@@ -39,7 +40,7 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
 
 /** A snapshot holds keys and idempotency records. It is limited by the transfer rate and by one fsync per chunk. */
 export function slowestTransferMs({ swarm, workload }: Simulation): number {
-  const records = swarm.hotKeys + swarm.coldKeys + workload.operations.length;
+  const records = swarm.hotKeys + swarm.coldKeys + workload.operations.length + loadBytes(swarm) / recordBytes;
   const chunks = records / Math.max(1, swarm.snapshotChunkBytes / recordBytes);
   return (
     (1000 * recordBytes * records) / swarm.snapshotBytesPerSecondMax +

@@ -1,6 +1,7 @@
 import type { Operation } from '../history/types.ts';
 import type { Simulation } from './build-world.ts';
 import type { FaultKind } from './faults/faults.ts';
+import type { NeighbourFigures } from './neighbours/neighbours.ts';
 import type { Swarm } from './swarm.ts';
 import type { Violation } from './violation.ts';
 
@@ -27,6 +28,8 @@ export interface SimulationReport {
   readonly quarantined: number;
   readonly faults: ReadonlyMap<FaultKind, number>;
   readonly pairs: ReadonlySet<string>;
+  /** All 0 unless the seed runs a load beside a neighbour. */
+  readonly neighbours: NeighbourFigures;
   readonly history: readonly Operation[];
 }
 
@@ -59,6 +62,9 @@ export const counterLabels = {
   snapshotPages: 'snapshot pages',
   metadataReads: 'reads of changing metadata',
   expiredSessions: 'requests of expired sessions',
+  heldSteps: 'steps held',
+  lostResponses: 'responses lost',
+  heavyCalls: 'calls of heavy loads',
 } as const;
 
 export type Counter = keyof typeof counterLabels;
@@ -118,6 +124,7 @@ export function buildReport(
     quarantined: nodes.filter((node) => node.state() === 'quarantined').length,
     faults: injector.counts,
     pairs: injector.pairs,
+    neighbours: simulation.neighbours,
     history: workload.operations,
   };
 }

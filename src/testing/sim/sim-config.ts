@@ -1,6 +1,8 @@
 import { defaults, type Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
+import { smallCacheConfig } from './memory-storage.ts';
 import { selectedProtocols } from './protocols/protocols.ts';
+import { withLimits } from './shrunken-limits.ts';
 import type { Swarm } from './swarm.ts';
 import { heavyFrameBytes } from './workload/heavy-writers.ts';
 import type { World } from './world/world.ts';
@@ -9,9 +11,18 @@ import { labelsOf } from './zones.ts';
 export type SimConfig = World['config'] & { readonly bootstrap: NonNullable<Config['bootstrap']> };
 
 export function simConfig(swarm: Swarm): SimConfig {
-  let config = baseConfig(swarm);
+  const small = withLimits(baseConfig(swarm), swarm.limits);
+  let config = swarm.neighbours === undefined ? small : withDefaultLimits(small);
   for (const [, protocol] of selectedProtocols(swarm)) config = protocol.configure?.(config) ?? config;
   return config;
+}
+
+/** The bound on a neighbour's latency is that of the default settings. */
+function withDefaultLimits(config: SimConfig): SimConfig {
+  const { raft, snapshots, watch } = defaults;
+  // The load's data exceeds the value cache, so that listings reach the database.
+  const storage = { ...smallCacheConfig, valueCacheBytes: 256 * 1024, diskCheckMs: config.storage.diskCheckMs };
+  return { ...config, raft, watch, storage, snapshots: { ...snapshots, pauseFactor: config.snapshots.pauseFactor } };
 }
 
 function baseConfig(swarm: Swarm): SimConfig {

@@ -3,6 +3,7 @@ import { buildWorld, type Simulation, type SimulationOptions } from './build-wor
 import { epilogues, finalChecks, recoveryChecks, type Checks } from './final-checks.ts';
 import { runUnderLastingFault } from './liveness/liveness.ts';
 import { SteadyWriters } from './liveness/steady-writers.ts';
+import { runBesideNeighbour } from './neighbours/neighbours.ts';
 import { buildReport, type SimulationReport } from './report.ts';
 import { Violation } from './violation.ts';
 import type { SimNode } from './world/sim-node.ts';
@@ -69,6 +70,7 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   const { transactionClients, rangeClients, groups, baton, metadata, sessions, increments } = simulation;
   const durationMs = swarm.seconds * 1000;
   workload.start();
+  if (swarm.neighbours !== undefined) await runBesideNeighbour(simulation);
   injector.start(durationMs);
   if (swarm.watched) watchers.start();
   if (swarm.leased) leases.start();

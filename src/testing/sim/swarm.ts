@@ -5,16 +5,15 @@
  */
 import type { PlacementConfig } from '../../config/config.ts';
 import { bucketBytes } from '../../storage/state/header-cache.ts';
+import { drawChoices, type Choices } from './choices.ts';
 import { faultKinds, type FaultKind } from './faults/faults.ts';
-import type { LastingKind } from './liveness/lasting-faults.ts';
-import { drawLiveness, type LivenessPlan } from './liveness/plan.ts';
 import { drawProtocols } from './protocols/protocols.ts';
 import type { DiskFaults } from './world/disk.ts';
-import type { LinkQuality } from './world/network.ts';
+import { reliableLink, type LinkQuality } from './world/network.ts';
 import { Random } from './random.ts';
 import { drawZones, longestRoundTripMs, noZones, type ZoneLayout } from './zones.ts';
 
-export interface Swarm extends ZoneLayout {
+export interface Swarm extends Choices, ZoneLayout {
   readonly nodes: number;
   readonly replicationFactor: number;
   readonly partitions: number;
@@ -104,11 +103,6 @@ export interface Swarm extends ZoneLayout {
   /** The names of the protocols that run beside the clients above. See `protocols/`. */
   readonly protocols: readonly string[];
   readonly data: DataShares;
-  readonly seconds: number;
-  /** Selects liveness mode, with this lasting fault or the one that the seed draws. */
-  readonly liveness?: LastingKind | 'any';
-  /** Only in liveness mode. */
-  readonly plan?: LivenessPlan;
 }
 
 /** The mix of operations. Shares are between 0 and 1. */
@@ -130,7 +124,7 @@ export interface DataShares {
 const tripsPerRequestMax = 20;
 
 export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
-  const overrides = given.liveness === undefined ? given : { ...drawLiveness(seed, given.liveness), ...given };
+  const overrides = drawChoices(seed, given);
   const random = new Random(seed, 'swarm');
   const nodes = random.pick([3, 3, 3, 5, 5, 5, 7]);
   const lossy = random.chance(0.6);
@@ -169,7 +163,8 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
     hotShare: random.between(0.7, 1),
     spellMs: random.chance(0.7) ? random.magnitude(300, 5000) : 0,
     operations: { put: random.between(1, 4), get: random.between(1, 4), delete: random.between(0, 1) },
-    requestTimeoutMs: random.magnitude(500, 5000),
+    // A step that is held for several election timeouts must still be within its deadline.
+    requestTimeoutMs: random.magnitude(overrides.aim === undefined ? 500 : 2500, 5000),
     quality,
     encoded: random.chance(0.25),
     disk,
@@ -189,7 +184,6 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
     clusterChangeEveryMs: 0,
     emptyEveryMs: 0,
     data: drawData(random),
-    seconds: 60,
     ...noScrub,
     ...(elastic ? drawElastic(random) : {}),
     ...drawScrub(random, elastic),
@@ -222,6 +216,8 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
   };
   const consistent: Swarm = {
     ...swarm,
+    // TCP neither loses nor reorders bytes.
+    ...(swarm.sockets && { quality: { ...swarm.quality, ...reliableLink } }),
     requestTimeoutMs:
       overrides.requestTimeoutMs ?? swarm.requestTimeoutMs + tripsPerRequestMax * longestRoundTripMs(swarm),
     // Always with one partition: only a node that leads all partitions could finish a backup cut while isolated.

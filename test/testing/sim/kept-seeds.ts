@@ -8,7 +8,7 @@ interface KeptSeed {
 }
 
 /** Switches off the choices that are newer than every kept seed. */
-export const basic = { protocols: [] } as const;
+export const basic = { isBasic: true } as const;
 
 export const plain = {
   ...basic,
@@ -21,6 +21,15 @@ export const plain = {
   outlivesSession: false,
   coldReads: false,
   splits: false,
+} as const;
+
+/** A run that consists of little but the load beside a neighbour. */
+export const besideNeighbour = {
+  ...plain,
+  seconds: 0,
+  leased: false,
+  clusterChangeEveryMs: 0,
+  scrubEveryMs: 0,
 } as const;
 
 export const plainSplits = {

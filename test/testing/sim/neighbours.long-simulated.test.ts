@@ -1,7 +1,8 @@
 /** Every heavy load beside a neighbour. `test/seeded/scheduler.ts` adds two runs, and shows that the checks can fail. */
 import { expect, test } from 'vitest';
 import type { LoadName } from '../../../src/testing/sim/neighbours/loads.ts';
-import { simulateNeighbours } from '../../../src/testing/sim/neighbours/neighbours.ts';
+import { simulate } from '../../../src/testing/sim/simulation.ts';
+import { besideNeighbour } from './kept-seeds.ts';
 
 const seeds: Record<LoadName, readonly number[]> = {
   revoke: [4],
@@ -19,13 +20,13 @@ const seeds: Record<LoadName, readonly number[]> = {
 
 for (const [load, ofLoad] of Object.entries(seeds) as [LoadName, readonly number[]][]) {
   test.each(ofLoad)(`sim --neighbours ${load} --seed %i`, async (seed) => {
-    const { violation, heavy } = await simulateNeighbours(seed, { load });
+    const { violation, neighbours } = await simulate({ seed, swarm: { ...besideNeighbour, neighbours: load } });
     expect(violation).toBeUndefined();
-    if (load === 'flood') expect(heavy.failed).toBeGreaterThan(0);
+    if (load === 'flood') expect(neighbours.failed).toBeGreaterThan(0);
   });
 }
 
 test('a seed produces the same run twice', async () => {
-  const run = () => simulateNeighbours(2, { load: 'delete', partitions: 1 });
-  expect(await run()).toEqual(await run());
+  const run = () => simulate({ seed: 2, swarm: { ...besideNeighbour, neighbours: 'delete', partitions: 1 } });
+  expect((await run()).traceHash).toBe((await run()).traceHash);
 });

@@ -1,13 +1,17 @@
-/** The model of neighbours mode, and one short run. `neighbours.long-simulated.test.ts` runs every load. */
+/** The model of costs, and one short run beside a neighbour. `neighbours.long-simulated.test.ts` runs every load. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import { workOf } from '../../../src/server/http/server/request-work.ts';
 import { calls, type Call } from '../../../src/testing/sim/neighbours/calls.ts';
 import { keysOf } from '../../../src/testing/sim/neighbours/loads.ts';
-import { poolThreads, Processor } from '../../../src/testing/sim/neighbours/processor.ts';
+import { poolThreads, Processor } from '../../../src/testing/sim/world/machine/processor.ts';
 import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
 import { run } from '../../cli/program.ts';
+
+function processorOn(scheduler: SimScheduler): Processor {
+  return new Processor({ scheduler, setting: { rate: 1, wallOffsetMs: 0 }, deliver: (event) => event() });
+}
 
 test('a prefix delete does not hurt the neighbour', async () => {
   const { code, stdout, stderr } = await run(['sim', '--seed', '2', '--neighbours', 'delete', '--partitions', '1']);
@@ -17,7 +21,7 @@ test('a prefix delete does not hurt the neighbour', async () => {
 
 test('timers, input and immediates wait for a busy processor, and immediates run after pending input', async () => {
   const scheduler = new SimScheduler();
-  const processor = new Processor(scheduler);
+  const processor = processorOn(scheduler);
   const ran: string[] = [];
   const work = (name: string) => () => {
     ran.push(`${name} at ${Math.round(scheduler.now())}`);
@@ -33,7 +37,7 @@ test('timers, input and immediates wait for a busy processor, and immediates run
 
 test('work waits for a free pool thread', async () => {
   const scheduler = new SimScheduler();
-  const processor = new Processor(scheduler);
+  const processor = processorOn(scheduler);
   for (let thread = 0; thread < poolThreads; thread += 1) void processor.onThread(10);
   const endedAt = processor.onThread(1).then(() => Math.round(scheduler.now()));
   await scheduler.runUntil(100);

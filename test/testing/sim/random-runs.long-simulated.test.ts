@@ -15,7 +15,7 @@ test('the cluster heals while a fault lasts', async () => {
   expect(violation, `replay: npx flotilla sim --seed ${seed} --liveness`).toBeUndefined();
 });
 
-test('a run in liveness mode replays exactly', async () => {
+test('a run with a lasting fault replays exactly', async () => {
   const swarm = {
     liveness: 'freezing',
     nodes: 3,

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { isBusy, type Activity } from '../../../src/testing/sim/busy.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
 import { expectNoLostFields } from '../../network/rpc/lost-fields.ts';
-import { keptSeeds } from './kept-seeds.ts';
+import { basic, keptSeeds } from './kept-seeds.ts';
 
 const program = fileURLToPath(new URL('../../../dist/main.js', import.meta.url));
 
@@ -25,14 +25,14 @@ describe('no invariant is violated', () => {
     expectNoLostFields();
 
     test('by a seed that selects splits', async () => {
-      const { violation, happened } = await simulate({ seed: 25, swarm: { seconds: 15 } });
+      const { violation, happened } = await simulate({ seed: 25, swarm: { ...basic, seconds: 15 } });
       expect(violation).toBeUndefined();
       expect(happened.splits).toBeGreaterThan(0);
     });
   });
 
   test('by a cluster with 64 partitions', async () => {
-    const { violation } = await simulate({ seed: 2, swarm: { partitions: 64, seconds: 15 } });
+    const { violation } = await simulate({ seed: 2, swarm: { ...basic, partitions: 64, seconds: 15 } });
     expect(violation).toBeUndefined();
   });
 });
@@ -96,13 +96,17 @@ describe('a run counts', () => {
       ['pause', 1],
       ['split', 1],
     ]),
-    swarm: { clients: 10, hotKeys: 20 },
+    swarm: { clients: 10, hotKeys: 20, seconds: 60 },
     calm: { operations: 100, unknown: 5 },
   };
+
+  const short = { swarm: { ...busy.swarm, seconds: 15 } };
 
   test.each<readonly [string, Partial<Activity>, boolean]>([
     ['when it is busy', {}, true],
     ['not when it is short', { simulatedMs: 59_000 }, false],
+    ['when a short one is as busy', { ...short, simulatedMs: 20_000, operations: 300 }, true],
+    ['not when a short one has few operations a second', { ...short, simulatedMs: 20_000, operations: 199 }, false],
     ['not with few operations', { operations: 499 }, false],
     ['not with few operations a second', { simulatedMs: 200_000 }, false],
     ['not without an election', { elections: 0 }, false],
@@ -116,7 +120,7 @@ describe('a run counts', () => {
 test('faults happen, and are counted', async () => {
   const { faults, starts, unknown, violation } = await simulate({
     seed: 6,
-    swarm: { seconds: 40, faults: ['kill', 'split'], nodes: 3, partitions: 2, transactional: false },
+    swarm: { ...basic, seconds: 40, faults: ['kill', 'split'], nodes: 3, partitions: 2, transactional: false },
   });
   expect(violation).toBeUndefined();
   expect([...faults.keys()].toSorted()).toEqual(['kill', 'split']);
@@ -129,7 +133,7 @@ test.each([
   [0, false],
 ])('with quiesceTicks %i leaders of quiesced groups are cut off: %s', async (quiesceTicks, happens) => {
   const swarm = { seconds: 6, faults: ['isolate silent leader' as const], faultEveryMs: 500, nodes: 3, quiesceTicks };
-  const { faults, violation } = await simulate({ seed: 6, swarm });
+  const { faults, violation } = await simulate({ seed: 6, swarm: { ...basic, ...swarm } });
   expect([violation, (faults.get('isolate silent leader') ?? 0) > 0]).toEqual([undefined, happens]);
 });
 

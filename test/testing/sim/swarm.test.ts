@@ -20,3 +20,21 @@ test.each(keptSeeds)('seed $seed still selects the run that found a bug', ({ see
   const rounded = (_name: string, value: unknown) => (typeof value === 'number' ? Number(value.toFixed(4)) : value);
   expect(JSON.parse(JSON.stringify(drawSwarm(seed, swarm), rounded))).toMatchSnapshot();
 });
+
+test('any two parts of the world are chosen both together and apart', () => {
+  const swarms = Array.from({ length: 2000 }, (_, seed) => drawSwarm(seed));
+  const parts = ['sockets', 'timed', 'aim', 'load', 'liveness', 'splits', 'zoned'] as const;
+  const missing = parts.flatMap((one) =>
+    parts.flatMap((other) => {
+      const seen = new Set(swarms.filter((swarm) => swarm[one]).map((swarm) => Boolean(swarm[other])));
+      return one === other || seen.size === 2 ? [] : [`${one} and ${other}`];
+    }),
+  );
+  expect(missing).toEqual(['liveness and sockets']);
+});
+
+test.each(['liveness', 'neighbours'] as const)('a seed that chooses %s runs as it does with that flag', (part) => {
+  const choosing = seeds.filter((seed) => drawSwarm(seed)[part] !== undefined);
+  expect(choosing).not.toEqual([]);
+  for (const seed of choosing) expect(drawSwarm(seed, { [part]: 'any' })).toEqual(drawSwarm(seed));
+});

@@ -6,6 +6,7 @@ import { Random } from '../random.ts';
 import { sumCounters, type Happened } from '../report.ts';
 import type { DiskFaults } from '../world/disk.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import type { Interference, Step } from '../world/steps.ts';
 import type { FaultContext, FaultHooks } from './fault.ts';
 import { faultNames, faults, type FaultKind } from './faults.ts';
 
@@ -120,6 +121,14 @@ export class FaultInjector {
     if (node !== undefined) for (const hooks of this.#hooks.values()) hooks.onInstalling?.(node);
   }
 
+  onStep(step: Step): Interference | undefined {
+    return this.#healed ? undefined : this.#hooks.get('held steps')?.onStep?.(step);
+  }
+
+  losesResponse(): boolean {
+    return !this.#healed && this.#hooks.get('held steps')?.losesResponse?.() === true;
+  }
+
   isCorrupted(nodeId: NodeId): boolean {
     return [...this.#hooks.values()].some((hooks) => hooks.hasCorrupted?.(nodeId));
   }
@@ -148,8 +157,9 @@ export class FaultInjector {
         this.#hold(kind, durationMs, () => this.#diskChanges.delete(nodeId));
       },
       injectAt: (node) => this.#inject(node),
+      aimAt: (waiting) => void random.shuffle([...this.#hooks.values()]).some((hooks) => hooks.onWaiting?.(waiting)),
       repeat: (everyMs, attempt) => this.#repeat(random, everyMs, attempt),
-      drawDurationMs: (msMin) => this.#drawDurationMs(random, msMin),
+      drawDurationMs: (msMin, msMax) => this.#drawDurationMs(random, msMin, msMax),
       isHealed: () => this.#healed,
       disturbedWithin: (graceMs) => this.disturbedWithin(graceMs),
     };
@@ -171,8 +181,8 @@ export class FaultInjector {
     });
   }
 
-  #drawDurationMs(random: Random, msMin: number): number {
-    return Math.min(random.magnitude(msMin, durationMsMax), this.#endsAt - this.#options.world.scheduler.now());
+  #drawDurationMs(random: Random, msMin: number, msMax = durationMsMax): number {
+    return Math.min(random.magnitude(msMin, msMax), this.#endsAt - this.#options.world.scheduler.now());
   }
 
   #record(kind: FaultKind): void {

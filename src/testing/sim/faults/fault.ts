@@ -13,6 +13,7 @@ import type { Happened } from '../report.ts';
 import type { Swarm } from '../swarm.ts';
 import type { DiskFaults } from '../world/disk.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import type { Interference, Step } from '../world/steps.ts';
 import type { World } from '../world/world.ts';
 
 export interface Fault {
@@ -40,12 +41,25 @@ export interface FaultHooks {
   onSplit?(split: SplitRecord, moment: SplitMoment): void;
   /** The node has begun to install a snapshot or to destroy a replica. */
   onInstalling?(node: SimNode): void;
+  /** Decides what happens to a step that is about to start. */
+  onStep?(step: Step): Interference | undefined;
+  /** Whether the response that a node is about to send to a client is lost. */
+  losesResponse?(): boolean;
+  /** Splits the partition or moves its replica off the node, because a step waits there. Returns whether it tried. */
+  onWaiting?(waiting: Waiting): boolean;
   /** Whether the fault corrupted this node's disk, so that the node is right to report corruption. */
   hasCorrupted?(nodeId: NodeId): boolean;
   /** Wipes this node's disk, also after the faults have ended. It rejoins by itself. */
   wipe?(node: SimNode): void;
   /** Nodes that the fault took out of the cluster and that have not rejoined yet. */
   absentNodes?(): readonly NodeId[];
+}
+
+/** A step waits on this node for `durationMs`. */
+export interface Waiting {
+  readonly node: SimNode;
+  readonly partition: PartitionId;
+  readonly durationMs: number;
 }
 
 /** A random node and a random duration, for a fault to use if it needs them. */
@@ -67,10 +81,12 @@ export interface FaultContext {
   readonly holdDisk: (target: Target, change: () => Partial<DiskFaults>) => void;
   /** Injects one of the faults that the seed selected, with this node as its target. */
   readonly injectAt: (node: SimNode) => void;
+  /** Lets one of the seed's faults act on a waiting step. See `onWaiting`. */
+  readonly aimAt: (waiting: Waiting) => void;
   /** Runs `attempt` at random intervals of this mean until the faults end. A mean of 0 never runs it. */
   readonly repeat: (everyMs: number, attempt: () => void) => void;
   /** A random duration of at least `msMin`, unless the faults end sooner. */
-  readonly drawDurationMs: (msMin: number) => number;
+  readonly drawDurationMs: (msMin: number, msMax?: number) => number;
   readonly isHealed: () => boolean;
   /** Whether a recorded fault is active or ended less than `graceMs` ago. */
   readonly disturbedWithin: (graceMs: number) => boolean;

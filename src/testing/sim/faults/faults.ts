@@ -1,3 +1,4 @@
+import { heldSteps } from './aimed/held-steps.ts';
 import { clusterChanges } from './cluster/cluster-changes.ts';
 import { factorChanges } from './cluster/factor-changes.ts';
 import { memberChanges } from './cluster/member-changes.ts';
@@ -16,6 +17,7 @@ import { slowDisk } from './disk/slow-disk.ts';
 import { splitDisks } from './disk/split-disks.ts';
 import { wipedNodes } from './disk/wiped-nodes.ts';
 import type { Fault } from './fault.ts';
+import { loadBursts } from './load/load-bursts.ts';
 import { bridge } from './network/bridge.ts';
 import { clog } from './network/clog.ts';
 import { isolateLeader } from './network/isolate-leader.ts';
@@ -68,6 +70,8 @@ export const faults = {
   'split cancels': splitCancels,
   'split disks': splitDisks,
   'zone losses': zoneLosses,
+  'held steps': heldSteps,
+  'load bursts': loadBursts,
 } satisfies Record<string, Fault>;
 
 export type FaultKind = keyof typeof faults;

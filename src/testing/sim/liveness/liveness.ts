@@ -1,5 +1,5 @@
 /**
- * Liveness mode, after TigerBeetle's simulator. Once the random faults are over, one node gets a fault that stays. The
+ * A lasting fault, as in TigerBeetle's simulator. Once the random faults are over, one node gets a fault that stays. The
  * other nodes are a healthy core with a quorum of every group, and the clients keep writing. The cluster must serve and
  * heal all the same, and tell the truth about the failures that it would survive.
  */
@@ -30,7 +30,7 @@ const operatorWaitsMsMax = 10_000;
 export async function runUnderLastingFault(simulation: Simulation, plan: LivenessPlan): Promise<void> {
   const { world, injector, workload, hasFailed, run } = simulation;
   const { sockets, scheduler, trace } = world;
-  assert(sockets !== undefined, 'liveness mode runs on sockets');
+  assert(sockets !== undefined, 'a lasting fault needs sockets');
   if (hasFailed()) return;
   injector.heal();
   // No later operation counts as calm.

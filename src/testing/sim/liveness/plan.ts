@@ -1,7 +1,8 @@
-/** The parameters that a seed selects in liveness mode. They replace some of those in `../swarm.ts`. */
+/** The parameters that a seed selects for a lasting fault. They replace some of those in `../swarm.ts`. */
 import { faultKinds } from '../faults/faults.ts';
 import { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
+import { reliableLink } from '../world/network.ts';
 import { lastingKinds, type LastingKind } from './lasting-faults.ts';
 
 export interface LivenessPlan {
@@ -41,15 +42,8 @@ export function drawLiveness(seed: number, lasting: LastingKind | 'any'): Partia
     emptyEveryMs: random.chance(0.3) ? random.magnitude(10_000, 30_000) : 0,
     memberChangeEveryMs: 0,
     factorChangeEveryMs: 0,
-    // TCP neither loses nor reorders bytes.
-    quality: {
-      delayMsMin: 0.1,
-      delayMsMax: random.magnitude(0.5, 10),
-      stragglerChance: 0,
-      stragglerMs: 0,
-      lossChance: 0,
-      duplicateChance: 0,
-    },
+    sockets: true,
+    quality: { delayMsMin: 0.1, delayMsMax: random.magnitude(0.5, 10), ...reliableLink },
     snapshotChunkBytes: 4096,
     snapshotBytesPerSecondMax: Math.floor(random.magnitude(32 * 1024, 512 * 1024)),
     // A smaller append holds less than one of the steady writes.

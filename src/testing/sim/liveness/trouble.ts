@@ -1,4 +1,4 @@
-/** What the checks of liveness mode share, and the time that they allow. */
+/** What the checks under a lasting fault share, and the time that they allow. */
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Simulation } from '../build-world.ts';
 import type { Random } from '../random.ts';

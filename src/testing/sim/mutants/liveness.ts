@@ -1,4 +1,4 @@
-/** Bugs that keep a cluster from healing while a fault lasts. Only liveness mode finds them. */
+/** Bugs that keep a cluster from healing while a fault lasts. Only a seed with such a fault finds them. */
 import type { Mutant } from './patch.ts';
 
 export const livenessMutants = {

@@ -1,6 +1,5 @@
 /** Loads the simulator with a seeded bug applied. No file is changed. */
 import nodeModule from 'node:module';
-import type { simulateNeighbours } from '../neighbours/neighbours.ts';
 import type { simulate } from '../simulation.ts';
 import { initialize, load, resolve, type HookData } from './hooks.ts';
 import { mutants, type SeededBug } from './mutants.ts';
@@ -9,12 +8,6 @@ import { BrokenMutantError, moduleUrl, patchModules } from './patch.ts';
 export async function loadSimulate(bug: SeededBug | undefined): Promise<typeof simulate> {
   if (bug === undefined) return (await import('../simulation.ts')).simulate;
   return ((await importPatched('testing/sim/simulation', bug)) as { simulate: typeof simulate }).simulate;
-}
-
-export async function loadSimulateNeighbours(bug: SeededBug | undefined): Promise<typeof simulateNeighbours> {
-  if (bug === undefined) return (await import('../neighbours/neighbours.ts')).simulateNeighbours;
-  const patched = await importPatched('testing/sim/neighbours/neighbours', bug);
-  return (patched as { simulateNeighbours: typeof simulateNeighbours }).simulateNeighbours;
 }
 
 /**

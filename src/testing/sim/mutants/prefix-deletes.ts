@@ -23,7 +23,6 @@ export const prefixDeleteMutants = {
   'page-outlives-term': {
     description: "A page that waited in a deposed leader's queue deletes later writes once that node leads again.",
     edits: [{ file: 'cluster/replica/write/conditions', find: 'term !== state.term', replace: 'false' }, anyVersion],
-    storyOnly: true,
   },
   'page-deletes-any-version': {
     description: 'The delayed delete of a page removes keys that were written after a retry had succeeded.',

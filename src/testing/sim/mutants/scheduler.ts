@@ -1,4 +1,4 @@
-/** Bugs that let one caller hurt the others. Only neighbours mode finds them, because only there does work take time. */
+/** Bugs that let one caller hurt the others. Only a load beside a neighbour shows them. */
 import type { Mutant } from './patch.ts';
 
 export const schedulerMutants = {

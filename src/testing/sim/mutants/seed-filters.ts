@@ -13,7 +13,7 @@ const has =
   (...kinds: readonly FaultKind[]): Filter =>
   ({ faults }) =>
     kinds.every((kind) => faults.includes(kind));
-/** Each of these faults occurs about five times or more. */
+/** Each of these faults occurs about five times a minute or more. */
 const often =
   (...kinds: readonly FaultKind[]): Filter =>
   (swarm) =>
@@ -123,6 +123,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'expiry-unchecked': [leased, exactClocks, fewFaults, ({ disk }) => disk.fsyncMsMax > 4],
   'revoke-by-key': [leased, fewFaults],
   'empty-listing-unconfirmed': [often('isolate leader'), ({ data }) => data.scanEveryMs > 0],
+  'page-outlives-term': [fewFaults],
   'revoke-trusts-guess': [leased, fewFaults],
   'free-lock-unchecked': [leased, fewFaults],
   'joined-contenders': [leased, fewFaults],
@@ -159,12 +160,18 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'split-never-slows': [({ heavyWriters, imports }) => heavyWriters > 48 && !imports],
 };
 
+/** Only faults that aim find these. The filters of the other bugs were tuned without them. */
+const needAim: readonly SeededBug[] = ['page-outlives-term'];
+
 /** Runs with many partitions take longer and find no bug sooner. */
 const partitionsMax = 4;
 
 export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
   // Many bugs need partitions with different leaders.
   if (swarm.leaders === 'together') return false;
+  // These make a run slower, and no bug here needs them.
+  if (swarm.load !== undefined || swarm.liveness !== undefined) return false;
+  if ((swarm.aim !== undefined) !== needAim.includes(bug)) return false;
   // The filters of bugs outside splits rely on a fixed number of partitions.
   if (swarm.splits !== Object.hasOwn(splitMutants, bug)) return false;
   return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));

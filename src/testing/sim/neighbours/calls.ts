@@ -90,8 +90,8 @@ export const calls = {
     success: 'revoked',
     run: (kv, context) => kv.leases.revoke(lease, context),
   }),
-  /** Succeeds once the initial listing is complete. The watch stays open. */
-  mirror: (prefix: string): Call => ({
+  /** Succeeds once the initial listing is complete. The watch stays open, and `onWatch` learns how to close it. */
+  mirror: (prefix: string, onWatch?: (close: () => void) => void): Call => ({
     work: wholeRange,
     success: 'synced',
     run: (kv, context) =>
@@ -106,7 +106,7 @@ export const calls = {
         };
         const target = { type: 'prefix', bytes: Buffer.from(prefix) } as const;
         const started = kv.watch({ target, from: undefined, initial: true, begin: () => sink }, context);
-        started.then((outcome) => outcome.type === 'watching' || resolve(outcome), reject);
+        started.then((outcome) => (outcome.type === 'watching' ? onWatch?.(outcome.close) : resolve(outcome)), reject);
       }),
   }),
 };

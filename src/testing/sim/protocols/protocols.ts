@@ -6,6 +6,7 @@ import type { Protocol } from './protocol.ts';
 export const protocols: Readonly<Record<string, Protocol>> = {};
 
 export function drawProtocols(seed: number, swarm: Swarm): readonly string[] {
+  if (swarm.isBasic === true) return [];
   return Object.entries(protocols)
     .filter(([name, { share }]) => new Random(seed, `selects ${name}`).chance(share))
     .filter(([, protocol]) => protocol.suits?.(swarm) ?? true)

@@ -15,19 +15,13 @@ import { defaults, type BootstrapConfig } from '../../../config/config.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import { silentLogger } from '../../../base/logger.ts';
-import {
-  composeNode,
-  type ComposedNode,
-  type NodeParts,
-  type NodeTransport,
-  type TransportBinding,
-} from '../../../server/node/composition.ts';
+import { composeNode, type ComposedNode } from '../../../server/node/composition.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { openMemoryStorage } from '../memory-storage.ts';
 import { SimQuarantineStore } from '../world/disk-quarantine.ts';
 import { newIdentity, SimIdentity } from '../world/disk-identity.ts';
 import { raftPrefix, TrafficMeter, type LoadByKind } from './meter.ts';
-import { Network, type Endpoint } from '../world/network.ts';
+import { Network } from '../world/network.ts';
 import { Random } from '../random.ts';
 import { SimScheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
@@ -43,6 +37,7 @@ const goodQuality = {
   lossChance: 0,
   duplicateChance: 0,
 };
+const seed = 1;
 const turnMs = 0.05;
 const clusterId = '1'.repeat(32);
 /** The cluster is quiesced after this long without a Raft message, many times the interval of an active group. */
@@ -57,27 +52,12 @@ export interface TrafficWorldOptions {
   readonly partitions: number;
   /** The exact round trip between any two nodes. By default, it varies below a millisecond. */
   readonly roundTripMs?: number;
-  readonly seed?: number;
-  /** Builds each node's machine in turn. The default one does its work in no time, and counts its traffic. */
-  readonly machine?: (scheduler: SimScheduler, onFailure: (error: unknown) => void) => Promise<Machine>;
-}
-
-/** What a node runs on. */
-export interface Machine {
-  readonly parts: Pick<NodeParts, 'clock' | 'schedule' | 'storage' | 'threads' | 'admission'>;
-  /** See `NetworkOptions`. */
-  readonly busyMs: () => number;
-  readonly attach: (
-    binding: TransportBinding,
-    attach: (binding: TransportBinding, deliver: Endpoint['deliver']) => NodeTransport,
-  ) => NodeTransport;
 }
 
 /** Its methods throw if the cluster does not settle, or if a node or a client fails. */
 export class TrafficWorld {
   /** The events that watches have received since the last measurement began. */
   watchEvents = 0;
-  readonly #options: TrafficWorldOptions;
   readonly #phases: Random;
   readonly #scheduler = new SimScheduler();
   readonly #meter = new TrafficMeter();
@@ -85,12 +65,9 @@ export class TrafficWorld {
   readonly #bootstrap: BootstrapConfig;
   readonly #map: PartitionMap;
   readonly #nodes = new Map<NodeId, ComposedNode>();
-  readonly #machines = new Map<NodeId, Machine>();
   #failure: unknown;
 
-  constructor(options: TrafficWorldOptions) {
-    const { nodes, partitions, roundTripMs, seed = 1 } = options;
-    this.#options = options;
+  constructor({ nodes, partitions, roundTripMs }: TrafficWorldOptions) {
     this.#phases = new Random(seed, 'phases');
     this.#bootstrap = {
       partitions,
@@ -110,7 +87,6 @@ export class TrafficWorld {
         roundTripMs === undefined
           ? goodQuality
           : { ...goodQuality, delayMsMin: roundTripMs / 2, delayMsMax: roundTripMs / 2 },
-      busyMs: (nodeId) => this.#machines.get(nodeId)?.busyMs() ?? 0,
       encoded: false,
     });
   }
@@ -242,7 +218,7 @@ export class TrafficWorld {
   }
 
   async #compose(nodeId: NodeId, number: number): Promise<ComposedNode> {
-    const random = new Random(this.#options.seed ?? 1, `node ${nodeId}`);
+    const random = new Random(seed, `node ${nodeId}`);
     const onFailure = (error: unknown): void => this.fail(error);
     const founding = encodeBootstrapList(this.#bootstrap);
     const identity = new SimIdentity({
@@ -251,46 +227,34 @@ export class TrafficWorld {
       stored: { ...newIdentity, formation: { phase: 'formed', clusterId, founding } },
       save: () => undefined,
     });
-    const opening = this.#options.machine?.(this.#scheduler, onFailure);
-    const machine = await (opening === undefined ? this.#meteredMachine(nodeId) : this.complete(opening));
-    this.#machines.set(nodeId, machine);
-    const { clock } = machine.parts;
+    const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
+    const storage = await openMemoryStorage({ automatic: true, after: clock.after.bind(clock), onFailure });
+    const deliver = (event: () => void): void => {
+      this.#scheduler.maySettlePromises();
+      event();
+    };
     const listener = { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' };
     return composeNode({
       supportedLevel,
       config: { ...defaults, nodeId, dataDir: '/none', http: listener, peer: listener, bootstrap: this.#bootstrap },
       logger: silentLogger,
-      ...machine.parts,
+      clock,
+      schedule: (turn) => this.#soon(turnMs, turn),
+      storage,
+      threads: 8,
+      admission: new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() }),
       random: random.next,
       identity,
       disk: { measure: (then) => then(undefined) },
       quarantineStore: new SimQuarantineStore(),
-      startTransport: (given) =>
-        Promise.resolve(
-          machine.attach(given, (binding, deliver) =>
-            this.#network.attach({ nodeId, number, binding, clock, deliver }),
-          ),
-        ),
+      startTransport: (given) => {
+        const binding = this.#meter.countResponses(nodeId, given);
+        const transport = this.#network.attach({ nodeId, number, binding, clock, deliver });
+        return Promise.resolve(this.#meter.countSent(nodeId, transport));
+      },
       drawClusterId: () => clusterId,
       onFailure,
     });
-  }
-
-  async #meteredMachine(nodeId: NodeId): Promise<Machine> {
-    const clock = new SimClock(this.#scheduler, { rate: 1, wallOffsetMs: 0 }, (event) => event());
-    const after = clock.after.bind(clock);
-    const storage = await openMemoryStorage({ automatic: true, after, onFailure: (error) => this.fail(error) });
-    const admission = new WriteAdmission({ limits: defaults.limits, now: () => clock.monotonicMs() });
-    const deliver = (event: () => void): void => {
-      this.#scheduler.maySettlePromises();
-      event();
-    };
-    return {
-      parts: { clock, schedule: (turn) => this.#soon(turnMs, turn), storage, threads: 8, admission },
-      busyMs: () => 0,
-      attach: (binding, attach) =>
-        this.#meter.countSent(nodeId, attach(this.#meter.countResponses(nodeId, binding), deliver)),
-    };
   }
 
   /** Storage creates promises in every turn. */

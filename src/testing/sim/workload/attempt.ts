@@ -4,7 +4,7 @@ import type { RequestContext } from '../../../server/service/context.ts';
 import type { KvService } from '../../../server/service/kv-service.ts';
 import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { TransactionOutcome } from '../../../server/service/transactions/transactions.ts';
-import { clientContext } from './context.ts';
+import { clientContext, smallRequest } from './context.ts';
 import type { ClientResponse } from './responses.ts';
 import type { Random } from '../random.ts';
 import type { ClientRequest } from './requests.ts';
@@ -79,17 +79,23 @@ export class RetriedRequest {
         forget();
         lost();
       });
-      node.run(() => {
-        const route = random.chance(0.5) ? 'forward' : 'redirect';
-        const context = { ...clientContext(leftMs, this.#sent.idempotencyKey), route } as const;
-        void node.counted(send(kv, this.#sent, context)).then((outcome) => {
-          scheduler.after(random.between(latencyMsMin, latencyMsMax), () => {
-            forget();
-            giveUp();
-            if (!this.#settled && this.#attempts === attempt) this.#onResponse(outcome, redirects);
-          });
+      const respond = (onResponse: () => void): void => {
+        const isLost = node.stepFaults()?.losesResponse() === true;
+        scheduler.after(node.busyMs() + random.between(latencyMsMin, latencyMsMax), () => {
+          forget();
+          giveUp();
+          if (this.#settled || this.#attempts !== attempt) return;
+          if (isLost) this.#lost();
+          else onResponse();
         });
-      });
+      };
+      const start = (timeoutMs: number): Promise<void> => {
+        const route = random.chance(0.5) ? 'forward' : 'redirect';
+        const context = { ...clientContext(timeoutMs, this.#sent.idempotencyKey), route } as const;
+        const running = node.counted(send(kv, this.#sent, context));
+        return running.then((outcome) => respond(() => this.#onResponse(outcome, redirects)));
+      };
+      node.receive({ ...smallRequest, timeoutMs: leftMs, start, refuse: () => respond(() => this.#retry()) });
     });
   }
 

@@ -2,9 +2,12 @@
  * A client that writes a few keys under a new prefix and deletes the prefix.
  *
  * A prefix delete reports only a count, so it can enter the history only if the state of its keys is known. These keys
- * are written once, by this client, and the delete starts after every put was acknowledged. A completed prefix delete
+ * are written only by this client, and the delete starts after every put was acknowledged. A completed prefix delete
  * is then one successful delete of each key, and any other is one delete of unknown outcome. Later reads show whether
  * the keys are gone and whether their neighbours on both sides have survived.
+ *
+ * In some seeds the client then writes the keys again. Every request has had its response by then, so no step of the
+ * delete may remove them, however long it has waited.
  */
 import type { Operation } from '../../history/types.ts';
 import type { SimTrace } from '../trace.ts';
@@ -20,6 +23,8 @@ export interface PrefixDeletesOptions extends ServiceCallOptions {
   /** The mean time between two rounds, in ms. 0 turns the client off. */
   readonly everyMs: number;
   readonly timeoutMs: number;
+  /** Whether the keys are written again after their delete. */
+  readonly rewrites: boolean;
   /** The clock of the history. */
   readonly now: () => number;
   /** Runs and records a single-key operation. */
@@ -46,6 +51,8 @@ interface Round {
   /** The sum of the counts reported so far. */
   deleted: number;
   requests: number;
+  /** The client has left a request without its response, so the node may still be deleting. */
+  isAbandoned: boolean;
 }
 
 const keysMax = 5;
@@ -54,6 +61,8 @@ const pageKeysMax = 2;
 /** Steps that are refused at random, so that deletes fail halfway. */
 const refusedShare = 0.03;
 const cursorShare = 0.5;
+/** With a hash tag, all keys are in one partition. Otherwise most pages of a large cluster are empty. */
+const taggedShare = 0.7;
 
 export class PrefixDeletes {
   readonly #options: PrefixDeletesOptions;
@@ -86,15 +95,16 @@ export class PrefixDeletes {
   }
 
   #write(isolated: IsolatedLeader | undefined): void {
-    const { random, once, nodes } = this.#options;
+    const { random, once, nodes, rewrites } = this.#options;
     this.#rounds += 1;
-    const stem = `prefix-${this.#rounds}:${isolated === undefined ? '' : `{${isolated.key}}`}`;
+    const tag = isolated?.key ?? (rewrites && random.chance(taggedShare) ? this.#rounds : undefined);
+    const stem = `prefix-${this.#rounds}:${tag === undefined ? '' : `{${tag}}`}`;
     const prefix = `${stem}/`;
     const keys = Array.from({ length: random.whole(1, keysMax) }, (_, index) => prefix + 'k'.repeat(index));
     // "0" follows "/", so the second neighbour is the exclusive end of the range.
     const written = [...keys, stem, `${stem}0`];
     const outcomes: Operation['outcome'][] = [];
-    const round = { isolated, prefix, keys, deleted: 0, requests: 0 };
+    const round = { isolated, prefix, keys, deleted: 0, requests: 0, isAbandoned: false };
     const onPut = ({ outcome }: Operation): void => {
       if (outcomes.push(outcome) < written.length || this.#stopped) return;
       if (outcomes.every((one) => one === 'ok')) this.#delete(round);
@@ -109,7 +119,7 @@ export class PrefixDeletes {
   }
 
   #delete(round: Round): void {
-    const { random, now, begin, once } = this.#options;
+    const { random, now, begin, once, rewrites } = this.#options;
     const record = begin();
     const call = now();
     this.#send(round, random.chance(cursorShare) ? '0' : undefined, (complete) => {
@@ -118,7 +128,11 @@ export class PrefixDeletes {
         ? ({ outcome: 'ok', output: { deleted: true } } as const)
         : ({ outcome: 'unknown', output: null } as const);
       record(round.keys.map((key) => ({ ...common, ...result, key })));
-      if (!this.#stopped) once({ op: 'get', key: random.pick(round.keys) }, () => this.#end(round));
+      if (this.#stopped) return;
+      const key = random.pick(round.keys);
+      once({ op: 'get', key }, () => this.#end(round));
+      if (!rewrites || !complete || round.isAbandoned) return;
+      for (const other of round.keys) once({ op: 'put', key: other }, () => undefined);
     });
   }
 
@@ -139,6 +153,7 @@ export class PrefixDeletes {
       (reply) => {
         const outcome = reply.type === 'response' ? reply.result : undefined;
         if (outcome?.type === 'refused') return violated(new Error(`a prefix delete was refused: ${outcome.detail}`));
+        round.isAbandoned ||= reply.type === 'lost';
         round.deleted += outcome?.deleted ?? 0;
         trace.text(`prefix ${round.deleted}`);
         const complete = outcome?.type === 'deleted' && outcome.cursor === undefined;

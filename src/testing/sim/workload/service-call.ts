@@ -10,7 +10,9 @@ import { RequestMemory } from '../../../server/service/memory-budget.ts';
 import type { Random } from '../random.ts';
 import type { SimScheduler } from '../world/scheduler.ts';
 import type { SimNode } from '../world/sim-node.ts';
+import { disturbedStep } from '../world/steps.ts';
 import { latencyMsMax, latencyMsMin } from './attempt.ts';
+import { smallRequest } from './context.ts';
 import { allowAll } from '../../../server/service/access.ts';
 
 export interface ServiceCallOptions {
@@ -33,7 +35,7 @@ export interface ServiceCall<Result> {
 
 export type Reply<Result> =
   | { readonly type: 'response'; readonly result: Result }
-  /** The node was down, so nothing was applied. */
+  /** The node was down or refused the request as overloaded, so nothing was applied. */
   | { readonly type: 'unreachable' }
   /** Any step may have been applied, or may still be. */
   | { readonly type: 'lost' };
@@ -57,18 +59,28 @@ export function callService<Result>(
     };
     const forget = node.onEnd(() => end({ type: 'lost' }));
     const cancel = scheduler.after(call.waitMs, () => end({ type: 'lost' }));
-    node.run(() => {
+    const respond = (reply: Reply<Result>): void => {
+      const isLost = node.stepFaults()?.losesResponse() === true;
+      const delayMs = node.busyMs() + random.between(latencyMsMin, latencyMsMax);
+      scheduler.after(delayMs, () => end(isLost ? { type: 'lost' } : reply));
+    };
+    const start = (): Promise<void> => {
       const limits = { ...ports.limits, ...call.limits };
-      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call, scheduler) }, allowAll);
+      const kv = new KvService({ ...ports, limits, backend: intercepted(ports, call) }, allowAll);
       scheduler.maySettlePromises();
-      node.counted(call.run(kv, new RequestMemory(kv.memory))).then((result) => {
-        scheduler.after(random.between(latencyMsMin, latencyMsMax), () => end({ type: 'response', result }));
-      }, violated);
+      const running = node.counted(call.run(kv, new RequestMemory(kv.memory)));
+      return running.then((result) => respond({ type: 'response', result }), violated);
+    };
+    node.receive({
+      ...smallRequest,
+      timeoutMs: call.waitMs / 2,
+      start,
+      refuse: () => respond({ type: 'unreachable' }),
     });
   });
 }
 
-function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler: SimScheduler): KvBackend {
+function intercepted(ports: ServicePorts, call: ServiceCall<unknown>): KvBackend {
   const { node, intercept = (request) => request } = call;
   const { backend } = ports;
   const send = (request: KvRequest, options: RequestOptions): Promise<KvOutcome> => {
@@ -77,17 +89,10 @@ function intercepted(ports: ServicePorts, call: ServiceCall<unknown>, scheduler:
     return step === undefined ? Promise.resolve({ type: 'shutting_down' }) : backend.execute(step, options);
   };
   const execute: typeof send = (request, options) => {
+    if (node.servicePorts() !== ports) return send(request, options);
     const delayMs = call.delayMs?.(request) ?? 0;
-    if (delayMs === 0) return send(request, options);
-    return new Promise((resolve) => {
-      scheduler.after(delayMs, () => {
-        if (node.servicePorts() !== ports) return;
-        node.run(() => {
-          scheduler.maySettlePromises();
-          resolve(node.counted(send(request, options)));
-        });
-      });
-    });
+    if (delayMs === 0) return disturbedStep(node, request, options, () => send(request, options));
+    return new Promise((resolve) => node.runLater(delayMs, () => resolve(node.counted(send(request, options)))));
   };
   return {
     execute,

@@ -45,6 +45,7 @@ const renewShare = 0.5;
 const renewBeforeMs = 10;
 const renewAfterMs = 60;
 const scansPerPrefixDelete = 4;
+const aimedPrefixDeleteEveryMs = 500;
 /** Often enough to fall into the short time in which clients read from an isolated leader. */
 const sharedGetEveryMs = 300;
 
@@ -89,7 +90,9 @@ export class Workload {
     this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs });
     this.#prefixDeletes = new PrefixDeletes({
       ...options,
-      everyMs: scansPerPrefixDelete * swarm.data.scanEveryMs,
+      // Faults that aim need steps to aim at, and leave some waiting after their request has ended.
+      everyMs: swarm.aim === undefined ? scansPerPrefixDelete * swarm.data.scanEveryMs : aimedPrefixDeleteEveryMs,
+      rewrites: swarm.aim !== undefined,
       timeoutMs: swarm.requestTimeoutMs,
       now: () => this.#now(),
       once: (request, done, nodes) => this.once('prefix', request, done, nodes),

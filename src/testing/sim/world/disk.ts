@@ -88,6 +88,8 @@ export interface SimDiskOptions {
   readonly after: Clock['after'];
   /** Called for each batch and each power cut. */
   readonly faults: () => DiskFaults;
+  /** How long a fault still holds the batches of a database, or all scans. */
+  readonly heldMs?: (place: DatabaseName | 'reads') => number;
   readonly onEvent?: (event: DiskEvent) => void;
 }
 
@@ -270,7 +272,7 @@ export class SimDisk {
   }
 
   #open(records: DiskRecords, deliver: (event: () => void) => void): DiskDatabase {
-    const { after, random, onEvent } = this.#options;
+    const { after, random, heldMs, onEvent } = this.#options;
     return new DiskDatabase({
       records,
       after,
@@ -280,15 +282,15 @@ export class SimDisk {
       drawBatchesUntilFlush: () =>
         Math.round(batchesUntilFlushMin * (batchesUntilFlushMax / batchesUntilFlushMin) ** random()),
       checksums: onEvent !== undefined,
-      scanDelayMs: () => this.#scanDelayMs,
+      scanDelayMs: () => this.#scanDelayMs + (heldMs?.('reads') ?? 0),
     });
   }
 
   #outcomeOf(database: DatabaseName, { keys, values, bytes, checksum }: Changes): BatchOutcome {
-    const { random, faults } = this.#options;
+    const { random, faults, heldMs } = this.#options;
     const { fsyncMsMin, fsyncMsMax, slowChance, slowMs, stallChance, stallMs, failChance } = faults();
     this.#emit({ type: 'write', database, keys: keys.length, bytes, checksum });
-    let delayMs = fsyncMsMin + random() * (fsyncMsMax - fsyncMsMin);
+    let delayMs = fsyncMsMin + random() * (fsyncMsMax - fsyncMsMin) + (heldMs?.(database) ?? 0);
     if (this.#chance(slowChance)) {
       delayMs += slowMs;
       this.#emit({ type: 'slow', database, ms: slowMs });

@@ -25,6 +25,8 @@ export interface LinkQuality {
   readonly duplicateChance: number;
 }
 
+export const reliableLink = { stragglerChance: 0, stragglerMs: 0, lossChance: 0, duplicateChance: 0 } as const;
+
 export interface NetworkOptions {
   readonly scheduler: SimScheduler;
   /** Returns a named random stream. Dialing and each lane have their own. */
@@ -188,9 +190,9 @@ export class Network {
     return oneWay(`${from}>${to}`) + oneWay(`${to}>${from}`) + 2 * this.#distanceMs(from, to);
   }
 
-  /** The delay in one direction, beyond that of `quality`. */
+  /** The delay of what is sent now, beyond that of `quality`. */
   addedDelayMs(from: NodeId, to: NodeId): number {
-    return this.#distanceMs(from, to) + (this.#clogs.get(`${from}>${to}`) ?? 0);
+    return this.#distanceMs(from, to) + (this.options.busyMs?.(from) ?? 0) + (this.#clogs.get(`${from}>${to}`) ?? 0);
   }
 
   /** What the real transport would measure with its pings. */

@@ -29,20 +29,21 @@ import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
-import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 import { StorageCorruption } from '../../../storage/corruption.ts';
 import { openNodeStorage } from '../../../storage/node-storage.ts';
 import type { SimDisk } from './disk.ts';
+import { HeldAdmission, type Place } from './holds.ts';
+import { instantMachine, turnMs, type IncomingRequest, type Machine } from './machine/machine.ts';
+import { poolThreads } from './machine/processor.ts';
+import { timedMachine } from './machine/timed-machine.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
 import type { Random } from '../random.ts';
-import { SimClock, type ClockSetting } from './sim-clock.ts';
+import type { ClockSetting } from './sim-clock.ts';
+import { disturbedHandlers, type StepFaults } from './steps.ts';
 import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
-
-/** The duration of an event loop turn. Input that arrives meanwhile is handled in the next one. */
-const turnMs = 0.05;
 
 export interface SimNodeOptions {
   readonly world: World;
@@ -74,6 +75,7 @@ interface Start {
   closing: boolean;
   storage: Storage | undefined;
   identity?: IdentityStore;
+  machine?: Machine;
   /** Whether startup has finished, after which only requests create promises. */
   settled: boolean;
   /** Client and peer requests in flight. */
@@ -168,6 +170,34 @@ export class SimNode {
   /** Runs `event` on this node: now, when its pause ends, or never if its process dies first. */
   run(event: () => void): void {
     this.#guarded(this.#start, event);
+  }
+
+  /** Like `run`, after `delayMs`. */
+  runLater(delayMs: number, event: () => void): void {
+    const start = this.#start;
+    const { scheduler } = this.#options.world;
+    scheduler.after(delayMs, () =>
+      this.#guarded(start, () => {
+        scheduler.maySettlePromises();
+        event();
+      }),
+    );
+  }
+
+  /** Takes a client's request, as the HTTP server does. The node must be up. */
+  receive(request: IncomingRequest): void {
+    const { node, machine } = this.#start;
+    assert(node !== undefined && machine !== undefined, 'requests go only to a node that is up');
+    machine.receive(request, node.services.scheduler.requests);
+  }
+
+  /** See `Machine`. */
+  busyMs(): number {
+    return this.#start.machine?.busyMs() ?? 0;
+  }
+
+  stepFaults(): StepFaults | undefined {
+    return this.#options.world.stepFaults;
   }
 
   /** Calls `ended` when the current process ends. Returns a function that unsubscribes. */
@@ -305,25 +335,31 @@ export class SimNode {
   async #open(start: Start, joins: boolean): Promise<void> {
     const { world, nodeId, number, random } = this.#options;
     const { scheduler, network, config } = world;
-    const guarded = (event: () => void): void => this.#guarded(start, event);
+    const deliver = (event: () => void): void => this.#guarded(start, event);
+    const machine = (world.isTimed === true ? timedMachine : instantMachine)({
+      scheduler,
+      setting: this.clock,
+      deliver,
+    });
+    const { clock, schedule, input } = machine;
+    start.machine = machine;
     const ended = (): boolean => start.over;
-    const schedule = (turn: () => void): void => void scheduler.after(turnMs, () => guarded(turn));
-    const clock = new SimClock(scheduler, this.clock, guarded);
     const onFailure = (error: unknown): void => {
       if (!start.over) this.#failed(start, error);
     };
-    const { databases, highWater, identity } = this.disk.open(guarded);
+    const { databases, highWater, identity } = this.disk.open(input);
     const level = this.supportedLevel;
-    const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
+    const heldMs = (place: Place): number => world.holds?.leftMs(nodeId, place) ?? 0;
+    const admission = new HeldAdmission({ limits: config.limits, now: () => clock.monotonicMs() }, heldMs);
     const storage = await openNodeStorage({
-      databases,
+      databases: { log: machine.database(databases.log), state: machine.database(databases.state) },
       highWater,
       config: config.storage,
       incarnation: identity.identity().incarnation,
       after: (delayMs, callback) => clock.after(delayMs, callback),
       afterTurn: schedule,
       snapshotResumeMs: config.snapshots.resumeMs,
-      prefetch: world.prefetch?.(clock),
+      prefetch: world.prefetch?.(clock, () => heldMs('reads')),
       onFailure,
       meter: {
         batchBegun: (database) => (database === 'log' ? admission.flushBegun() : (): void => undefined),
@@ -334,10 +370,11 @@ export class SimNode {
     this.#keys = new Map();
     const logger = world.trace.logger(nodeId);
     const startTransport = (given: TransportBinding): Promise<NodeTransport> => {
-      const binding = { ...given, handlers: this.#countedHandlers(start, given.handlers) };
-      const endpoint = { nodeId, number, clock, deliver: guarded, binding };
-      if (world.sockets === undefined) return Promise.resolve(this.#observed(network.attach(endpoint)));
-      return world.sockets.attach(endpoint, logger).then((transport) => this.#observed(transport));
+      const handlers = disturbedHandlers(this, this.#countedHandlers(start, machine.handlers(given.handlers)));
+      const endpoint = { nodeId, number, clock, deliver: input, binding: { ...given, handlers } };
+      const wrap = (transport: NodeTransport): NodeTransport => this.#observed(machine.transport(transport));
+      if (world.sockets === undefined) return Promise.resolve(wrap(network.attach(endpoint)));
+      return world.sockets.attach(endpoint, logger).then(wrap);
     };
     if (joins && isUnformed) {
       const onListening = (): Promise<void> => Promise.resolve(this.#note('waits to be let in'));
@@ -363,10 +400,10 @@ export class SimNode {
       schedule,
       supportedLevel: level,
       identity,
-      storage: observedStorage(storage, world, { nodeId, disk: this.disk }, this.#keys),
+      storage: machine.storage(observedStorage(storage, world, { nodeId, disk: this.disk }, this.#keys)),
       disk: this.disk.space,
       admission,
-      threads: 8,
+      threads: poolThreads,
       startTransport,
       ...(world.announces === true && { advertised: { http: `http://${nodeId}:1`, peer: `${nodeId}:1` } }),
       keepsBootstrapPlacement: world.keepsBootstrapPlacement,

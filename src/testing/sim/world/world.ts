@@ -9,10 +9,12 @@ import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { MomentChecker } from '../checkers/moment-checker.ts';
 import type { SplitChecker } from '../checkers/split-checker.ts';
+import type { Holds } from './holds.ts';
 import type { Network } from './network.ts';
 import type { RaftChecker } from '../checkers/raft-checker.ts';
 import type { SimScheduler } from './scheduler.ts';
 import type { SocketNetwork } from './sockets/socket-network.ts';
+import type { StepFaults } from './steps.ts';
 import type { SimTrace } from '../trace.ts';
 import type { WatchChecker } from '../checkers/watch-checker.ts';
 
@@ -48,8 +50,12 @@ export interface World {
   readonly moments?: readonly MomentChecker[];
   /** Draws how long the database scan of a range read takes. The default is no time. */
   readonly rangeReadMs?: () => number;
-  /** Without it, nodes never prefetch. */
-  readonly prefetch?: (clock: Clock) => PrefetchOptions;
+  /** Without it, nodes never prefetch. `heldMs` is how long a fault still holds the node's reads. */
+  readonly prefetch?: (clock: Clock, heldMs: () => number) => PrefetchOptions;
+  /** Whether work takes time, and requests pass the node's queue. See `machine/`. */
+  readonly isTimed?: boolean;
+  readonly holds?: Holds;
+  readonly stepFaults?: StepFaults;
   /** Reports a violation. The first one ends the run. */
   readonly violated: (violation: unknown) => void;
   /** Nodes announce their addresses, as `ID:1`, on each connection. */

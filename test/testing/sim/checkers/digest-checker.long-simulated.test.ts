@@ -4,6 +4,7 @@ import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../../src/core/ports/storage.ts';
 import { DigestChecker } from '../../../../src/testing/sim/checkers/digest-checker.ts';
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
+import { basic } from '../kept-seeds.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const p1 = 1 as PartitionId;
@@ -69,7 +70,7 @@ test('a replica that is removed for another reason no longer has undetected corr
 test.each([16, 45])(
   'in a simulation, each corrupt value is found and no healthy replica is reported: seed %i',
   async (seed) => {
-    const { violation, happened, swarm } = await simulate({ seed, swarm: { seconds: 30 } });
+    const { violation, happened, swarm } = await simulate({ seed, swarm: { ...basic, seconds: 30 } });
     expect([violation, swarm.rot]).toEqual([undefined, true]);
     expect(happened.rotten).toBeGreaterThan(0);
     expect(happened.digests).toBeGreaterThan(20);

@@ -4,6 +4,7 @@ import type { NodeId, ReplicaDescriptor } from '../../../../src/core/ports/ids.t
 import { simulate } from '../../../../src/testing/sim/simulation.ts';
 import { RaftScript, keyOf, partition, type Told } from './raft-script.ts';
 import { expectViolation } from './expect-violation.ts';
+import { basic } from '../kept-seeds.ts';
 
 const first: readonly Told[] = [
   [1, 1],
@@ -129,7 +130,7 @@ test('in a simulation, wiped nodes end up with their share of replicas again', a
     faults: ['kill' as const],
     seconds: 20,
   };
-  const { violation, happened } = await simulate({ seed: 3, swarm: { ...swarm, splits: false } });
+  const { violation, happened } = await simulate({ seed: 3, swarm: { ...basic, ...swarm, splits: false } });
   expect(violation).toBeUndefined();
   expect(happened.emptied).toBeGreaterThan(1);
 });

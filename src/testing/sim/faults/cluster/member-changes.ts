@@ -5,8 +5,14 @@
  * partition map lists no others, and a node without a replica sends its requests there.
  */
 import type { PartitionDescriptor } from '../../../../cluster/map/descriptors.ts';
+import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { ConfigurationChange, RaftStatus } from '../../../../core/raft/types.ts';
 import type { Fault, FaultContext } from '../fault.ts';
+
+type DrawChange = (status: RaftStatus) => ConfigurationChange | undefined;
+
+/** A move takes two changes, and either may be refused while an earlier one is in flight. */
+const stepsPerMove = 4;
 
 export const memberChanges: Fault = {
   background: true,
@@ -14,7 +20,10 @@ export const memberChanges: Fault = {
     const { world, random, isHealed } = context;
     const everyMs = context.swarm.memberChangeEveryMs;
     let appended = 0;
-    const attempt = (partition: PartitionDescriptor): void => attemptChange(context, partition, () => (appended += 1));
+    const change = (partition: PartitionDescriptor, draw: DrawChange): void =>
+      attemptChange(context, partition, draw, () => (appended += 1));
+    const attempt = (partition: PartitionDescriptor): void =>
+      change(partition, (status) => drawChange(context, partition, status));
     return {
       start: () => context.repeat(everyMs, () => attempt(random.pick(world.map.partitions))),
       // Tests that a new leader refuses changes until it has committed an entry.
@@ -25,19 +34,36 @@ export const memberChanges: Fault = {
           if (!isHealed()) attempt(partition);
         });
       },
+      // The replica leaves in the first half of the wait, and a new one arrives in the second.
+      onWaiting({ node, partition: id, durationMs }) {
+        const partition = world.map.partitions.find((candidate) => candidate.id === id);
+        if (everyMs === 0 || partition === undefined) return false;
+        for (let step = 0; step < 2 * stepsPerMove; step += 1) {
+          const towards = step < stepsPerMove ? stepAway : stepBack;
+          world.scheduler.after((durationMs * step) / (2 * stepsPerMove), () => {
+            if (!isHealed()) change(partition, (status) => towards(context, node.nodeId, status));
+          });
+        }
+        return true;
+      },
       counters: () => ({ memberChanges: appended }),
     };
   },
 };
 
-function attemptChange(context: FaultContext, partition: PartitionDescriptor, onAppended: () => void): void {
+function attemptChange(
+  context: FaultContext,
+  partition: PartitionDescriptor,
+  draw: DrawChange,
+  onAppended: () => void,
+): void {
   const { world, nodes } = context;
   const leader = nodes.find((node) => node.replica(partition.id)?.status().role === 'leader');
   leader?.run(() => {
     const replica = leader.replica(partition.id);
     if (replica === undefined) return;
     const status = replica.status();
-    const change = drawChange(context, partition, status);
+    const change = draw(status);
     if (change === undefined || !keepsInitialNodes(partition, status, change)) return;
     const result = replica.changeConfiguration(change);
     world.trace.text(`${change.type} ${result.type}`);
@@ -74,4 +100,31 @@ function drawChange(
   const taken = new Set(configuration.hosts.values());
   const free = nodes.filter(({ nodeId }) => !taken.has(nodeId));
   return free.length === 0 ? undefined : { type: 'addLearner', host: random.pick(free).nodeId };
+}
+
+/** The next change that replaces the node's voter by one on another node. */
+function stepAway(
+  { random, nodes }: FaultContext,
+  nodeId: NodeId,
+  { configuration }: RaftStatus,
+): ConfigurationChange | undefined {
+  const { voters, learners, hosts } = configuration;
+  const staying = voters.filter((voter) => hosts.get(voter) !== nodeId);
+  if (staying.length === voters.length) return undefined;
+  if (learners[0] !== undefined) return { type: 'changeVoters', voters: [...staying, learners[0]] };
+  const taken = new Set(hosts.values());
+  const [free] = random.shuffle(nodes.filter((node) => !taken.has(node.nodeId)));
+  return free && { type: 'addLearner', host: free.nodeId };
+}
+
+/** The next change that gives the node a voter again. */
+function stepBack(
+  _context: FaultContext,
+  nodeId: NodeId,
+  { configuration }: RaftStatus,
+): ConfigurationChange | undefined {
+  const { voters, learners, hosts } = configuration;
+  if (![...hosts.values()].includes(nodeId)) return { type: 'addLearner', host: nodeId };
+  const learner = learners.find((replicaId) => hosts.get(replicaId) === nodeId);
+  return learner === undefined ? undefined : { type: 'changeVoters', voters: [...voters, learner] };
 }

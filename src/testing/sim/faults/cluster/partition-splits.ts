@@ -16,15 +16,23 @@ const countShare = 0.2;
 export const partitionSplits: Fault = {
   background: true,
   create: (context) => ({
-    start: () => context.repeat(context.swarm.splitEveryMs, () => attempt(context)),
+    start: () => context.repeat(context.swarm.splitEveryMs, () => attempt(context, context.world.map.partitions)),
+    onWaiting({ partition }) {
+      if (!context.swarm.splits) return false;
+      attempt(
+        context,
+        context.world.map.partitions.filter(({ id }) => id === partition),
+      );
+      return true;
+    },
     counters: () => ({ splits: context.world.splits?.count ?? 0 }),
   }),
 };
 
-function attempt(context: FaultContext): void {
+function attempt(context: FaultContext, candidates: readonly PartitionDescriptor[]): void {
   const { world, nodes, random } = context;
   const [contact] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
-  const [partition] = random.shuffle(world.map.partitions.filter((one) => isWideEnough(world.map, one)));
+  const [partition] = random.shuffle(candidates.filter((one) => isWideEnough(world.map, one)));
   const admin = contact?.admin();
   if (contact === undefined || admin === undefined || partition === undefined) return;
   const splits = (world.splits?.count ?? 0) + (world.splits?.copying.length ?? 0);

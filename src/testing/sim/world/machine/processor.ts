@@ -1,7 +1,8 @@
 /** One processor with an event loop and a thread pool, as in Node. Work takes virtual time, and all else waits for it. */
-import type { Clock } from '../../../base/clock.ts';
-import type { SimScheduler } from '../world/scheduler.ts';
-import { SimClock } from '../world/sim-clock.ts';
+import type { Clock } from '../../../../base/clock.ts';
+import type { SimScheduler } from '../scheduler.ts';
+import { SimClock } from '../sim-clock.ts';
+import type { MachineOptions } from './machine.ts';
 
 type Callback = () => void;
 
@@ -12,6 +13,7 @@ export class Processor {
   /** It includes the work that the current callback has done so far. */
   readonly clock: Clock;
   readonly #scheduler: SimScheduler;
+  readonly #deliver: MachineOptions['deliver'];
   /** Timers, input and immediates. A phase runs the callbacks that were pending when it began. */
   readonly #phases: readonly [Callback[], Callback[], Callback[]] = [[], [], []];
   #phase = 0;
@@ -22,24 +24,25 @@ export class Processor {
   #freeThreads = poolThreads;
   readonly #waitingForThreads: Callback[] = [];
 
-  constructor(scheduler: SimScheduler) {
-    const timers = new SimClock(scheduler, { rate: 1, wallOffsetMs: 0 }, (timer) => this.#add(0, timer));
+  constructor({ scheduler, setting, deliver }: MachineOptions) {
+    const timers = new SimClock(scheduler, setting, (timer) => this.#add(0, timer));
     this.#scheduler = scheduler;
+    this.#deliver = deliver;
     this.clock = {
-      monotonicMs: () => Math.max(scheduler.now(), this.#busyUntil),
-      wallMs: () => timers.wallMs() + this.busyMs(),
-      after: (delayMs, callback) => timers.after(this.busyMs() + Math.max(1, delayMs), callback),
+      monotonicMs: () => Math.max(scheduler.now(), this.#busyUntil) * setting.rate,
+      wallMs: () => timers.wallMs() + this.busyMs() * setting.rate,
+      after: (delayMs, callback) => timers.after(this.busyMs() * setting.rate + Math.max(1, delayMs), callback),
     };
   }
 
   /** A callback runs at once in the simulator, and the processor then stays busy for what it has spent. */
   spend(ms: number): void {
-    this.#busyUntil = this.clock.monotonicMs() + ms;
+    this.#busyUntil = Math.max(this.#scheduler.now(), this.#busyUntil) + ms;
   }
 
   /** How long the work so far still takes. Its output leaves only then. */
   busyMs(): number {
-    return this.clock.monotonicMs() - this.#scheduler.now();
+    return Math.max(0, this.#busyUntil - this.#scheduler.now());
   }
 
   readonly input = (callback: Callback): void => this.#add(1, callback);
@@ -81,7 +84,7 @@ export class Processor {
     this.#isIdle = callback === undefined;
     if (callback === undefined) return;
     this.spend(callbackMs);
-    callback();
+    this.#deliver(callback);
     // The promise callbacks that it causes spend time too, so the end is known only after them.
     this.#scheduler.maySettlePromises();
     this.#scheduler.after(0, () => this.#scheduler.after(this.busyMs(), this.#runNext));

@@ -15,6 +15,6 @@ export const costs = {
   /** A key of a listing costs both, unless it comes from a cache. */
   storedRecord: 0.015,
   listedKey: 0.01,
-  /** These take a pool thread, and not the event loop. */
-  thread: { flush: 0.5, flushedByte: 3e-6, iteratorStep: 0.3 },
+  /** These take a pool thread, and not the event loop. The disk adds the time of the fsync. */
+  thread: { flushedByte: 3e-6, iteratorStep: 0.3 },
 } as const;

@@ -1,0 +1,109 @@
+/**
+ * The parts of the world that a seed switches on, each independently of the others. A flag forces one. `swarm.ts` draws
+ * the cluster, its clients and its random faults.
+ */
+import type { LastingKind } from './liveness/lasting-faults.ts';
+import { drawLiveness, type LivenessPlan } from './liveness/plan.ts';
+import type { LoadName } from './neighbours/loads.ts';
+import { drawLoad, drawNeighbours, type LoadPlan } from './neighbours/plan.ts';
+import { Random } from './random.ts';
+import { drawShrunkenLimits, type ShrunkenLimits } from './shrunken-limits.ts';
+import type { Swarm } from './swarm.ts';
+
+export interface Choices {
+  /** The seed makes none of these choices by itself, and selects no protocol. Tests that pin a run set it. */
+  readonly isBasic?: true;
+  /** How long the random faults last. */
+  readonly seconds: number;
+  /** Whether nodes run the production transport, on simulated TCP connections. */
+  readonly sockets: boolean;
+  /** Whether work takes time, and requests pass the node's queue. */
+  readonly timed: boolean;
+  readonly limits: ShrunkenLimits;
+  /** Faults that wait for a step. See `faults/aimed/`. */
+  readonly aim: Aim | undefined;
+  readonly load: LoadPlan | undefined;
+  /** Before the faults, this load or the one that the seed draws runs beside a neighbour. It needs `timed`. */
+  readonly neighbours: LoadName | 'any' | undefined;
+  /** After the random faults, this one or the one that the seed draws lasts. It needs `sockets`. */
+  readonly liveness: LastingKind | 'any' | undefined;
+  /** Set with `liveness`. */
+  readonly plan?: LivenessPlan;
+}
+
+export interface Aim {
+  /** The share of the kinds of step that are disturbed, and the mean time between two disturbances of one kind. */
+  readonly kindsShare: number;
+  readonly everyMs: number;
+  /** The share of the responses to clients that are lost. */
+  readonly lostShare: number;
+}
+
+export const shortSeconds = 15;
+export const longSeconds = 60;
+
+/** The share of the seeds that make each choice. The rare ones cost the most CPU time. */
+const shares = {
+  short: 0.6,
+  sockets: 0.15,
+  timed: 0.15,
+  limits: 0.3,
+  aim: 0.4,
+  load: 0.08,
+  neighbours: 0.01,
+  liveness: 0.04,
+};
+
+/** Returns the choices, the parameters that they need, and `given`. Each of these overrides the one before. */
+export function drawChoices(seed: number, given: Partial<Swarm>): Choices & Partial<Swarm> {
+  const chooses = (name: keyof typeof shares): boolean =>
+    given.isBasic !== true && new Random(seed, `chooses ${name}`).chance(shares[name]);
+  // A lasting fault needs a node to spare, a neighbour's bound holds only beside few clients, and increments of the
+  // data of either would take minutes.
+  const hasRoom = (given.nodes ?? 3) >= 3 && (given.clients ?? 0) <= 10 && given.archived !== true;
+  const drawn: Choices = {
+    seconds: chooses('short') ? shortSeconds : longSeconds,
+    sockets: chooses('sockets'),
+    timed: chooses('timed'),
+    limits: chooses('limits') ? drawShrunkenLimits(new Random(seed)) : {},
+    aim: chooses('aim') ? drawAim(new Random(seed, 'aim')) : undefined,
+    load: undefined,
+    neighbours: hasRoom && chooses('neighbours') ? 'any' : undefined,
+    liveness: hasRoom && chooses('liveness') ? 'any' : undefined,
+  };
+  const { neighbours, liveness } = { ...drawn, ...given };
+  return {
+    ...drawn,
+    ...(liveness !== undefined && drawLiveness(seed, liveness)),
+    ...(hasRoom && chooses('load') && drawLoad(seed)),
+    ...(neighbours !== undefined && drawNeighbours(seed, neighbours)),
+    ...given,
+  };
+}
+
+export function describeChoices(swarm: Swarm): string {
+  const limits = Object.entries(swarm.limits).flatMap(([section, values]) =>
+    Object.entries(values).map(([name, value]) => `${section}.${name}=${String(value)}`),
+  );
+  const chosen = [
+    `${swarm.seconds} s of faults`,
+    swarm.sockets && 'real transport',
+    swarm.timed && 'costs and queues',
+    swarm.aim && 'held steps',
+    swarm.load && `load ${swarm.load.name}`,
+    swarm.neighbours && 'a neighbour',
+    swarm.splits && 'splits',
+    swarm.zoned && 'zones',
+    ...swarm.protocols,
+    ...limits,
+  ];
+  return chosen.filter((words) => typeof words === 'string').join(', ');
+}
+
+function drawAim(random: Random): Aim {
+  return {
+    kindsShare: random.between(0.2, 0.8),
+    everyMs: random.magnitude(2000, 8000),
+    lostShare: random.chance(0.5) ? random.magnitude(0.005, 0.05) : 0,
+  };
+}
