@@ -1,7 +1,7 @@
 /** A forwarded request and its outcome arrive with every field, so that all nodes give the same response. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import type { PartitionMap } from '../../../src/cluster/map/partition-map.ts';
+import { describe, expect, test } from 'vitest';
+import { buildPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
@@ -11,7 +11,9 @@ import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import { decodePayload, encodePayload } from '../../../src/network/transport/payloads.ts';
 import { WireReader } from '../../../src/network/transport/wire.ts';
-import { put } from '../../core/kv/partition.ts';
+import { put, transaction } from '../../core/kv/partition.ts';
+import { keyThat } from '../../core/kv/split-partition.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
 
 /** Requires a generator for every field, so a new field does not compile until it is covered here. */
 function fields<T>(model: { [Name in keyof Required<T>]: fc.Arbitrary<T[Name] | undefined> }): fc.Arbitrary<T> {
@@ -166,6 +168,43 @@ test('requests', () => {
     }),
     { numRuns: 300 },
   );
+});
+
+test('a write with ranges has a type that older nodes reject, so that none appends it unchecked', () => {
+  const ranges = [{ from: Buffer.from('a'), to: Buffer.from('b'), incarnation: 1, index: 9, expiresAt: 0 }];
+  const write = { type: 'write', partition: 3 as PartitionId, body: encodeCommand(put('k', 'v')) } as const;
+  const sent = { request: { ...write, ifUnchanged: { ranges, splits: 0 } }, hops: 1, remainingMs: 100 };
+  expect(encodeForward(sent)['type']).toBe('write_if');
+  expect(rpc.decodeRequest(overTheWire(encodeForward(sent)))).toEqual(sent);
+  expect(rpc.decodeResponse({ type: 'malformed' }, sent)).toMatchObject({ type: 'conflict', ranges: 'uncertain' });
+});
+
+describe.each([
+  ['a key', { key: Buffer.from(keyThat('stays')) }],
+  ['a partition', { partition: 1 }],
+])('a write that is addressed to %s', (_, address) => {
+  const twoPartitions = forwardRpc(buildPartitionMap({ ...bootstrap(3), partitions: 2 }));
+  const own = put(keyThat('stays'), 'v');
+
+  test.each([
+    ['accepted with its own keys', encodeCommand(transaction(own)), true],
+    ['refused with a key of another partition', encodeCommand(transaction(own, put(keyThat('moves'), 'v'))), false],
+    ['refused with a truncated command', encodeCommand(transaction(own)).subarray(0, -1), false],
+    [
+      'refused with a command that only a leader proposes',
+      encodeCommand({ type: 'sweep', expire: [], forget: [] }),
+      false,
+    ],
+  ])('is %s', (_name, command, isAccepted) => {
+    const decoded = twoPartitions.decodeRequest({
+      type: 'write',
+      ...address,
+      body: command,
+      hops: 1,
+      remainingMs: 100,
+    });
+    expect(decoded !== undefined).toBe(isAccepted);
+  });
 });
 
 test.each(outcomes)('outcomes of a %s', (asked, outcome) => {

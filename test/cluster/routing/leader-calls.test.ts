@@ -1,5 +1,5 @@
 /** Calls to a partition's leader from any node, retried until a leader responds. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { QuestionsWorld, serveQuestion } from './leader-calls-world.ts';
 import { failure, hint, limits, partition } from './router-world.ts';
 
@@ -261,3 +261,41 @@ test.each(['n2', 'n3'])(
     expect(outcome).toEqual({ type: 'unanswered', asked: true });
   },
 );
+
+describe('a call whose response was lost may have taken effect', () => {
+  /** n2 leads and serves the first call that reaches it, but its response is lost. */
+  function losing(onLost: (world: QuestionsWorld) => void = () => undefined): QuestionsWorld {
+    const world = new QuestionsWorld();
+    world.elect('n2', 3);
+    world.fault = async (deliver, to) => {
+      const answer = await deliver();
+      if (to !== 'n2') return answer;
+      world.down.add('n2');
+      onLost(world);
+      throw failure(true);
+    };
+    return world;
+  }
+
+  test('also if a third node passed it on, and that node reaches no leader afterwards', async () => {
+    const world = losing();
+    world.cut = { from: 'n1', to: 'n2', via: 'n3' };
+    expect((await world.ask('n1', { timeoutMs: 120 })).outcome).toEqual(unanswered(true));
+    expect(world.asked.slice(0, 3)).toEqual(['n1>n3', 'n3>n2', 'n1>n3']);
+  });
+
+  test('also if the local replica declines a later attempt', async () => {
+    const world = losing((lost) => lost.elect('n1', 4));
+    world.node('n1').double.handle = () => Promise.resolve(undefined);
+    expect((await world.ask('n1', { timeoutMs: 120 })).outcome).toEqual(unanswered(true));
+  });
+
+  test('and its caller is told so, although the next leader responds', async () => {
+    const world = losing((lost) => lost.elect('n3', 4));
+    const { questions, double } = world.node('n1');
+    const onResponseLost = vi.fn();
+    const asked = questions.ask(double, { partition, payload: { of: 21 }, deadlineAt: 5000, onResponseLost });
+    expect((await world.clock.until(asked, 5000)).outcome).toEqual(by('n3'));
+    expect(onResponseLost).toHaveBeenCalledOnce();
+  });
+});

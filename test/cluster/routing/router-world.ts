@@ -121,6 +121,12 @@ export class World {
   readonly down = new Set<string>();
   readonly asked: string[] = [];
   roundTripsMs: Record<string, number> = {};
+  /** The node `from` has no link to `to`, and reaches it through `via`. */
+  cut: { readonly from: string; readonly to: string; readonly via: string } | undefined;
+  /** Why large writes get no turn to be forwarded. */
+  forwardRefusal: string | undefined;
+  /** The term stamp of every node. */
+  termStamp = 1;
   fault: Fault = (deliver) => deliver();
   readonly #nodes = new Map<string, WorldNode>();
 
@@ -128,13 +134,21 @@ export class World {
     for (const { nodeId } of this.map.nodes) {
       const hints = new LeaderHints();
       const replica = new FakeReplica(nodeId);
+      const detourTo = (to: NodeId) =>
+        this.cut?.from === nodeId && this.cut.to === to ? (this.cut.via as NodeId) : undefined;
       const transport = {
-        connected: (to: NodeId) => !this.down.has(to),
+        connected: (to: NodeId) => !this.down.has(to) && detourTo(to) === undefined,
         roundTripMs: (to: NodeId) => this.roundTripsMs[to],
         request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
       };
       const ports = { nodeId, map: this.map, hints, replicas: replica, transport, clock: this.clock };
-      const router = new Router({ ...ports, termStamp: () => 1, limits: { ...limits, ...changes } });
+      const router = new Router({
+        ...ports,
+        detourTo,
+        forwards: { take: () => Promise.resolve(this.forwardRefusal ?? (() => undefined)) },
+        termStamp: () => this.termStamp,
+        limits: { ...limits, ...changes },
+      });
       this.#nodes.set(nodeId, { router, hints, replica });
     }
   }

@@ -1,8 +1,11 @@
 /** Routing requests to a leader that may be remote, unknown, deposed, slow or dead. */
 import { describe, expect, test } from 'vitest';
+import { fieldsOf } from '../../../src/base/shapes.ts';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
-import { decodeCommand, stampCommand, stampedTime } from '../../../src/core/kv/command.ts';
+import { queuedForwardBytesMin } from '../../../src/cluster/scheduler/forward-queue.ts';
+import { decodeCommand, encodeCommand, stampCommand, stampedTime } from '../../../src/core/kv/command.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import { put } from '../../core/kv/partition.ts';
 import { failure, hint, limits, partition, read, success, World, write } from './router-world.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
@@ -396,6 +399,83 @@ test('a read with an unknown outcome at the replica is retried, and never report
     return { type: 'unknown', partition, detail: 'stepped down meanwhile' };
   };
   expect((await world.run('n1', read)).outcome).toEqual(success('n1', 3, read));
+});
+
+describe('a write whose outcome is unknown is not attempted again', () => {
+  const unknown = { type: 'unknown', partition, detail: 'no majority' } as const;
+
+  test.each([
+    ['locally', 'n2'],
+    ['at a peer', 'n1'],
+  ])('if the leader reports that %s', async (_, at) => {
+    const world = new World();
+    world.elect('n2', 3);
+    world.node('n2').replica.answer = () => unknown;
+    expect(await world.run(at, write())).toEqual({ outcome: unknown, tookMs: 0 });
+    expect(world.node('n2').replica.executed).toHaveLength(1);
+  });
+
+  test.each([
+    ['the leader', 'n2'],
+    ['the node that passed it on', 'n3'],
+  ])('if it went around a cut, and the response of %s is lost', async (_, lost) => {
+    const world = new World();
+    world.elect('n2', 3);
+    world.cut = { from: 'n1', to: 'n2', via: 'n3' };
+    world.fault = (deliver, to) => deliver().then((answer) => (to === lost ? Promise.reject(failure(true)) : answer));
+    expect((await world.run('n1', write())).outcome.type).toBe('unknown');
+    expect(world.asked).toEqual(['n1>n3', 'n3>n2']);
+  });
+});
+
+test('the refusal of an earlier attempt is not reported while a later one may be applied', async () => {
+  const world = new World();
+  world.elect('n2', 3);
+  world.node('n2').replica.answer = () => ({ type: 'shutting_down' });
+  world.node('n3').replica.answer = () => never;
+  world.fault = (deliver, to) => (to === 'n3' ? deliver().then(() => never) : deliver());
+  world.clock.after(10, () => world.elect('n3', 4));
+  expect((await world.run('n1', write(), { timeoutMs: 100 })).outcome.type).toBe('unknown');
+  expect(world.asked).toEqual(['n1>n2', 'n1>n3']);
+});
+
+test.each([
+  ['another node', 'n2'],
+  ['the same node', 'n1'],
+])('a write that names its term is given up once %s leads a later one', async (_, successor) => {
+  const world = new World();
+  const { replica } = world.node('n1');
+  world.elect('n1', 3);
+  replica.answer = () => {
+    world.elect(successor, 5);
+    return { type: 'not_leader', partition, hint: hint(successor, 5) };
+  };
+  noLeader((await world.run('n1', { ...write(), term: 3 } as KvRequest)).outcome);
+  expect([replica.executed.length, world.asked]).toEqual([1, []]);
+});
+
+test('a large write that gets no turn to be forwarded is refused, and is never sent', async () => {
+  const world = new World();
+  world.elect('n2', 3);
+  world.forwardRefusal = 'too many large writes wait';
+  const body = encodeCommand(put('large', 'x'.repeat(queuedForwardBytesMin)));
+  const { outcome } = await world.run('n1', { type: 'write', key: Buffer.from('large'), body });
+  expect(outcome).toMatchObject({ type: 'overloaded', detail: 'too many large writes wait' });
+  expect(world.asked).toEqual([]);
+});
+
+test('a forwarded read carries the term stamp that its node has at that time', async () => {
+  const world = new World();
+  const stamps: unknown[] = [];
+  world.elect('n2', 3);
+  world.fault = (deliver, _to, payload) => {
+    stamps.push(fieldsOf(payload)['termStamp']);
+    return deliver();
+  };
+  await world.run('n1', read);
+  world.termStamp = 2;
+  await world.run('n1', read);
+  expect(stamps).toEqual([1, 2]);
 });
 
 describe('a range of one partition', () => {
