@@ -2,7 +2,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../src/core/raft/types.ts';
-import { compactionPoint, isCompactionDue, type CompactionView } from '../../../src/cluster/replica/compaction.ts';
+import {
+  compactionPoint,
+  discardPoint,
+  isCompactionDue,
+  type CompactionView,
+} from '../../../src/cluster/replica/compaction.ts';
 import { entryOverheadBytes, LogSizes } from '../../../src/cluster/replica/log-sizes.ts';
 
 const at = (index: number) => index as LogIndex;
@@ -275,4 +280,9 @@ it('hasBytesThrough agrees with a search, also for a recovered log', () => {
       }
     }),
   );
+});
+
+it('entries that no watch reads are discarded only up to the durable applied index', () => {
+  const view = { log: logOf(100), durableAppliedIndex: at(40), followers: [], pinnedIndex: undefined };
+  expect([discardPoint(view, 30), discardPoint(view, 50)]).toEqual([30, 40]);
 });

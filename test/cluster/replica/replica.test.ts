@@ -116,6 +116,36 @@ describe('a write', () => {
     expect(lost.outcomes).toEqual([{ type: 'not_leader' }]);
   });
 
+  test("does not get the result of another leader's write at its index", async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    world.cut.add(n1);
+    world.put('n1', 'a', 'at the index of the next no-op', 60_000);
+    const lost = world.put('n1', 'a', 'lost', 60_000);
+    await world.elect('n2');
+    world.put('n2', 'a', 'won');
+    world.cut.clear();
+    await world.ticks(6);
+    expect(lost.outcomes).toEqual([{ type: 'not_leader' }]);
+  });
+
+  test('is unknown if its leader truncates it and later uses its index again, before that is committed', async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    world.cut.add(n1);
+    const writes = ['a', 'b', 'c'].map((key) => world.put('n1', key, 'truncated', 60_000));
+    await world.elect('n2');
+    world.cut.clear();
+    await world.ticks(6);
+    world.node('n2').leadership.transfer(n1);
+    await world.ticks(6);
+    // The no-ops of two terms have taken the first two indexes.
+    expect(writes[2]?.outcomes).toEqual([]);
+    world.put('n1', 'c', 'new');
+    world.node('n1').drive();
+    expect(writes[2]?.outcomes).toMatchObject([{ type: 'unknown' }]);
+  });
+
   test('that was committed after its leader was deposed is reported as done', async () => {
     const world = await World.start();
     await world.elect('n1');

@@ -1,5 +1,7 @@
 /** Scenarios that several tests share. */
+import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { upper, whole } from '../../core/kv/split-partition.ts';
 import type { World } from './world.ts';
 
 /**
@@ -26,4 +28,28 @@ export async function staleUnderUnknowingLeader(
   if (found === undefined) throw new Error('n3 has nothing');
   const { record, stalenessMs } = found;
   return { value: record && Buffer.from(record.value).toString(), stalenessMs };
+}
+
+/** n1 prepares these writes for a transaction of another partition. The returned function commits them. */
+export async function prepared(world: World, ...then: readonly Operation[]): Promise<() => Promise<void>> {
+  const id = { home: 2, revision: 7 };
+  const share = { type: 'transaction', compare: [], then, otherwise: [] } as const;
+  const options = { timeoutMs: 60_000, readBytesMax: 1000, waits: true, failsEarly: false, request: undefined };
+  world.propose('n1', { type: 'two_phase', step: 'prepare', id, share, ...options });
+  await world.settle();
+  const revision = world.node('n1').machineState().appliedIndex;
+  return () => {
+    world.propose('n1', { type: 'two_phase', step: 'finish', id, revision, branch: 'then' });
+    return world.settle();
+  };
+}
+
+/** n1 gives the upper half of its hashes to partition 2, which needs no load to open. */
+export async function narrow(world: World): Promise<void> {
+  world.propose('n1', { type: 'split', step: 'begin', range: whole });
+  await world.settle();
+  const attempt = world.node('n1').machineState().appliedIndex;
+  const child = { partition: 2, ...upper, index: attempt + 1, revision: 0, start: { incarnation: 1, index: 0 } };
+  world.propose('n1', { type: 'split', step: 'narrow', attempt, loads: 0, child, keys: 0, bytes: 0 });
+  await world.settle();
 }

@@ -9,6 +9,7 @@ import type { Message, ReplicaId } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../../src/core/ports/ids.ts';
 import type { ReplicaOutcome, SnapshotDue } from '../../../src/cluster/replica/options.ts';
+import type { ReadQuery } from '../../../src/cluster/replica/pending.ts';
 import type { TermStampService } from '../../../src/cluster/stamps/term-stamps.ts';
 import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
@@ -61,6 +62,8 @@ export class World {
   readonly snapshots = new Map<NodeId, Snapshots>();
   /** How often a leader has asked for leases to be expired or cleaned up. */
   leasesDue = 0;
+  /** The replicas that are hosted from now on belong to the child of a split. */
+  isChild = false;
   takeTurn: TakeTurn = () => undefined;
   readonly #limits: Partial<Limits>;
   readonly #snapshotLimits: SnapshotLimits;
@@ -130,6 +133,7 @@ export class World {
       takeTurn: (cost, request) => this.takeTurn(cost, request),
       partition,
       epoch: 1,
+      isChild: this.isChild,
       self,
       members: this.members,
       storage: this.storages.get(nodeId) as MemoryStorage,
@@ -255,6 +259,10 @@ export class World {
   range(name: string, range: Partial<KeyRange> = {}, timeoutMs = 1000): Asked {
     const whole = { from: Buffer.alloc(0), to: undefined, reverse: false, limit: 1000, bytesMax: 1e6, keysOnly: false };
     const query = { type: 'range', range: { ...whole, ...range } } as const;
+    return this.#ask((answer) => this.node(name).read(query, this.now + timeoutMs, answer));
+  }
+
+  read(name: string, query: ReadQuery, timeoutMs = 1000): Asked {
     return this.#ask((answer) => this.node(name).read(query, this.now + timeoutMs, answer));
   }
 

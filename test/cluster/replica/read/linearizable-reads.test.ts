@@ -1,5 +1,7 @@
 /** A read skips its group's ReadIndex round only if every condition of the shared confirmation holds. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import type { ReplicaOutcome } from '../../../../src/cluster/replica/options.ts';
+import type { WaitingRead } from '../../../../src/cluster/replica/pending.ts';
 import { LinearizableReads } from '../../../../src/cluster/replica/read/linearizable-reads.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { at, replica } from '../../../core/raft/member.ts';
@@ -8,14 +10,19 @@ import { at, replica } from '../../../core/raft/member.ts';
 class Leader {
   leads = true;
   appliedIndex = 5;
+  term = 2;
+  /** Covers all that this leader and its predecessors have committed. */
+  committedBound = 5;
   /** Replicas that form a quorum with the leader. */
   sufficient = [2, 3];
   reachable = ['n2', 'n3'];
   readonly events: string[] = [];
+  readonly served: WaitingRead<ReplicaOutcome>[] = [];
   respond: (isSame: boolean) => void = () => undefined;
   readonly reads = new LinearizableReads({
     self: 'n1' as NodeId,
     raft: {
+      committedBound: () => at(this.committedBound),
       readIndexWith: (id) => (this.sufficient.includes(id) ? at(5) : undefined),
       readIndex: () => {
         this.events.push('group round');
@@ -35,9 +42,13 @@ class Leader {
     },
     roundTripMs: () => 0,
     leads: () => this.leads,
+    term: () => this.term,
     appliedIndex: () => this.appliedIndex,
     wake: () => this.reads.seal(),
-    onDue: () => void this.events.push('served'),
+    onDue: (read) => {
+      this.events.push('served');
+      this.served.push(read);
+    },
   });
 
   constructor() {
@@ -102,13 +113,47 @@ test('a read counts against the limit until it is confirmed', () => {
   expect(leader.events).toEqual(['n2@20', 'overloaded', 'served', 'n2@20']);
 });
 
-test.each([
-  [5, ['served']],
-  [4, ['n2@20']],
-])("a read that brings a follower's stamp, with index %i of 5 applied: %j", (appliedIndex, expected) => {
+test.each<Case>([
+  ['nothing changed', ['served'], () => undefined],
+  ['the read index is not applied', ['n2@20'], (leader) => (leader.appliedIndex = 4)],
+  ['n2 had another stamp in this term', ['group round'], (leader) => leader.hear(2, 19)],
+  ['n2 forms no quorum', ['n3@30'], (leader) => (leader.sufficient = [3])],
+  ['leadership changed', ['group round'], ({ reads }) => reads.leadershipChanged()],
+])('when a read brings stamp 20 of n2 and %s: %j', (_name, expected, change) => {
   const leader = new Leader();
-  leader.appliedIndex = appliedIndex;
+  change(leader);
   const read = { query: { type: 'point' }, deadlineAt: Infinity, answer: () => undefined } as const;
   leader.reads.add(read, { nodeId: 'n2' as NodeId, termStamp: 20 });
   expect(leader.events).toEqual(expected);
+});
+
+describe('a tentative read', () => {
+  function readTentatively(leader: Leader): void {
+    const query = { type: 'leases', query: { type: 'list', after: 0, limit: 1 }, isTentative: true } as const;
+    leader.reads.add({ query, deadlineAt: Infinity, answer: ({ type }) => void leader.events.push(type) });
+  }
+
+  test('is confirmed like any other until the leader has applied all that was committed', () => {
+    const leader = new Leader();
+    leader.committedBound = 6;
+    readTentatively(leader);
+    expect(leader.events).toEqual(['n2@20']);
+  });
+
+  test.each([
+    [2, 'result'],
+    [4, 'not_leader'],
+  ])('that begins in term 2 and ends in term %i has the outcome %s', (term, expected) => {
+    const leader = new Leader();
+    readTentatively(leader);
+    leader.term = term;
+    leader.served[0]?.answer({
+      type: 'result',
+      term,
+      result: { type: 'leases', records: [] },
+      replayed: false,
+      logTime: 0,
+    });
+    expect(leader.events).toEqual(['served', expected]);
+  });
 });

@@ -2,6 +2,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import { del, get, put } from '../../../core/kv/partition.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
+import { keyThat, upper } from '../../../core/kv/split-partition.ts';
+import { narrow, prepared } from '../stories.ts';
 import { World, type Asked } from '../world.ts';
 
 async function ledByN1(limits: Parameters<typeof World.start>[1] = {}): Promise<World> {
@@ -29,6 +31,14 @@ async function settled(world: World, asked: Asked): Promise<Asked> {
 
 async function rangeOf(world: World, name = 'n1', range?: Parameters<World['range']>[1]): Promise<string> {
   return shown(await settled(world, world.range(name, range)));
+}
+
+/** Makes a storage method wait until the returned function is called. */
+function hold(world: World, method: 'values' | 'leaseIndex', result: unknown): () => void {
+  let release = (): void => undefined;
+  const held = new Promise((resolve) => (release = () => resolve(result)));
+  vi.spyOn(world.storage('n1'), method).mockReturnValueOnce(held as never);
+  return release;
 }
 
 describe('a range read', () => {
@@ -180,15 +190,65 @@ describe('a range read', () => {
   });
 });
 
-describe('a replica whose state may have been replaced', () => {
-  /** Makes a storage method wait until the returned function is called. */
-  function hold(world: World, method: 'values' | 'leaseIndex', result: unknown): () => void {
-    let release = (): void => undefined;
-    const held = new Promise((resolve) => (release = () => resolve(result)));
-    vi.spyOn(world.storage('n1'), method).mockReturnValueOnce(held as never);
-    return release;
+describe('a page', () => {
+  const empty = { values: [], expired: [], moreAfter: undefined };
+
+  /** A read of the whole range waits for the only slot, until `release` is called. */
+  async function waitingForSlot() {
+    const world = await ledByN1({ rangeReadsMax: 1 });
+    world.put('n1', keyThat('moves'), 'old');
+    await world.settle();
+    const release = hold(world, 'values', empty);
+    world.range('n1');
+    return { world, release, waiting: await settled(world, world.range('n1')) };
   }
 
+  test('waits for a lock that was taken while the read waited for a slot', async () => {
+    const { world, release, waiting } = await waitingForSlot();
+    const finish = await prepared(world, put(keyThat('moves'), 'new'));
+    release();
+    expect(shown(await settled(world, waiting))).toBe('nothing yet');
+    await finish();
+    expect(shown(await settled(world, waiting))).toBe(`${keyThat('moves')}=new`);
+  });
+
+  test('is refused if the partition was split while the read waited for a slot', async () => {
+    const { world, release, waiting } = await waitingForSlot();
+    await narrow(world);
+    release();
+    expect(shown(await settled(world, waiting))).toBe('moved');
+  });
+
+  test('is refused by a child that is still being filled', async () => {
+    const world = await ledByN1();
+    world.propose('n1', { type: 'split', step: 'reset', attempt: 1, range: upper });
+    await world.settle();
+    expect(await rangeOf(world)).toBe('moved');
+  });
+
+  test('is requested from storage in the turn that checks the locks', async () => {
+    const world = await World.start(['n1']);
+    const leader = await world.elect('n1');
+    const values = vi.spyOn(world.storage('n1'), 'values');
+    const asked = world.range('n1');
+    leader.drive();
+    expect(values).toHaveBeenCalledOnce();
+    await settled(world, asked);
+  });
+
+  test('reports a position that precedes the writes which storage did not see', async () => {
+    const world = await ledByN1();
+    const { appliedIndex } = world.node('n1').machineState();
+    const release = hold(world, 'values', empty);
+    const asked = await settled(world, world.range('n1', { reportsPoint: true }));
+    world.put('n1', 'a', 'later');
+    await world.settle();
+    release();
+    expect((await settled(world, asked)).outcomes).toMatchObject([{ page: { point: { index: appliedIndex } } }]);
+  });
+});
+
+describe('a replica whose state may have been replaced', () => {
   test('does not start a range read that was waiting for a slot', async () => {
     const world = await ledByN1({ rangeReadsMax: 1 });
     const release = hold(world, 'values', { values: [], expired: [], moreAfter: undefined });
@@ -199,23 +259,28 @@ describe('a replica whose state may have been replaced', () => {
     expect(shown(await settled(world, waiting))).toBe('not_leader');
   });
 
-  test.each(['a change of term', 'its own end'])(
-    'does not return a list of leases that it read across %s',
-    async (end) => {
-      const world = await ledByN1();
-      const release = hold(world, 'leaseIndex', []);
-      const asked: Asked = { outcomes: [] };
-      const query = { type: 'leases', query: { type: 'list', after: 0, limit: 10 } } as const;
-      world.node('n1').read(query, world.now + 60_000, (outcome) => asked.outcomes.push(outcome));
-      await world.settle();
-      if (end === 'its own end') {
-        world.node('n1').stop();
-      } else {
-        world.node('n1').leadership.transfer('n2' as NodeId);
-        await world.elect('n2');
-      }
-      release();
-      expect(shown(await settled(world, asked))).toBe('not_leader');
-    },
-  );
+  async function transfer(world: World, { from, to }: { readonly from: string; readonly to: string }): Promise<void> {
+    world.node(from).leadership.transfer(to as NodeId);
+    await world.elect(to);
+  }
+
+  async function leaveAndReturn(world: World): Promise<void> {
+    await transfer(world, { from: 'n1', to: 'n2' });
+    await transfer(world, { from: 'n2', to: 'n1' });
+  }
+
+  test.each<[string, (world: World) => unknown, string]>([
+    ['a change of term', (world) => transfer(world, { from: 'n1', to: 'n2' }), 'not_leader'],
+    ['the term of another leader', leaveAndReturn, 'not_leader'],
+    ['its own end', (world) => world.node('n1').stop(), 'not_leader'],
+    ['a split', narrow, 'moved'],
+  ])('does not return a list of leases that it read across %s', async (_, change, expected) => {
+    const world = await ledByN1();
+    const release = hold(world, 'leaseIndex', []);
+    const asked = world.read('n1', { type: 'leases', query: { type: 'list', after: 0, limit: 10 } }, 60_000);
+    await world.settle();
+    await change(world);
+    release();
+    expect(shown(await settled(world, asked))).toBe(expected);
+  });
 });

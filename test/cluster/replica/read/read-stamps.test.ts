@@ -1,8 +1,8 @@
 /** A replica changes its node's term stamp with every term, and trusts only stamps from its current leadership. */
 import { describe, expect, test } from 'vitest';
-import type { Message } from '../../../../src/core/raft/types.ts';
+import type { Message, Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
-import { heartbeat, heartbeatResponse } from '../../../core/raft/member.ts';
+import { at, heartbeat, heartbeatResponse, replica } from '../../../core/raft/member.ts';
 import { World } from '../world.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
@@ -74,6 +74,17 @@ describe('a follower', () => {
     expect(stamps.current).toBe(before + 2);
   });
 
+  test('changes the stamp in the turn in which a snapshot brings a new term', async () => {
+    const { world, stamps } = await started(n2);
+    const follower = world.node('n2');
+    const before = stamps.current;
+    const ids = { from: replica(3), to: replica(2), term: 2 as Term, index: at(1), snapshotTerm: 1 as Term };
+    const request = { type: 'InstallSnapshot', ...ids, configuration: follower.configuration() } as const;
+    void follower.install({ partition: follower.partition, request, machineState: follower.machineState() });
+    follower.drive();
+    expect([follower.term, stamps.current]).toEqual([2, before + 1]);
+  });
+
   test('sends no stamp with a response for a term that it has left', async () => {
     const { world, stamps } = await started(n2);
     const sent = new Map<number, number>();
@@ -85,4 +96,14 @@ describe('a follower', () => {
     await world.settle();
     expect(Object.fromEntries(sent)).toEqual({ 1: 0, 2: stamps.current });
   });
+});
+
+test('a sole voter changes the stamp in the tick in which it campaigns', async () => {
+  const world = await World.start(['n1']);
+  const stamps = new Stamps();
+  world.stamps.set(n1, stamps);
+  const voter = world.host(n1);
+  world.now += 50;
+  voter.tick();
+  expect([voter.status().term, stamps.current]).toEqual([1, 2]);
 });

@@ -1,0 +1,87 @@
+/** A partition's share of a read-only transaction, and whether its keys have changed since an earlier observation. */
+import { describe, expect, test } from 'vitest';
+import type { Observation } from '../../../../src/cluster/replica/read/collections.ts';
+import type { Command } from '../../../../src/core/kv/commands/table.ts';
+import { batch, del, get, put, touch } from '../../../core/kv/partition.ts';
+import { keyThat, upper } from '../../../core/kv/split-partition.ts';
+import { prepared } from '../stories.ts';
+import { World, type Asked } from '../world.ts';
+
+/** The key `present` has a TTL of a second, and the key `absent` does not exist. */
+async function started(limits: Parameters<typeof World.start>[1] = {}): Promise<World> {
+  const world = await World.start(['n1'], limits);
+  await world.elect('n1');
+  world.propose('n1', put('present', 'old', { ttlMs: 1000 }));
+  await world.settle();
+  return world;
+}
+
+async function collect(world: World, previous?: Observation): Promise<Asked> {
+  const share = { type: 'transaction', compare: [], then: [get('present'), get('absent')], otherwise: [] } as const;
+  const asked = world.read('n1', { type: 'collect', share, readBytesMax: 1000, previous });
+  await world.settle();
+  return asked;
+}
+
+function observe(world: World, keys = ['present', 'absent']): Observation | undefined {
+  return world.node('n1').observe(keys.map((key) => Buffer.from(key)));
+}
+
+test('a collection waits for the locks on its keys', async () => {
+  const world = await started();
+  const finish = await prepared(world, put('present', 'new'));
+  const { outcomes } = await collect(world);
+  expect(outcomes).toEqual([]);
+  await finish();
+  const results = [{ record: { value: Buffer.from('new') } }, { type: 'not_found' }];
+  expect(outcomes).toMatchObject([{ result: { then: { results } } }]);
+});
+
+test('a collection reports an expired key as absent only once its removal is committed', async () => {
+  const world = await started();
+  await world.advance(1000);
+  world.stalled.add(world.members[0]!.nodeId);
+  const { outcomes } = await collect(world);
+  expect(outcomes).toEqual([]);
+  world.stalled.clear();
+  await world.settle();
+  expect(outcomes).toMatchObject([{ result: { then: { results: [{ type: 'not_found' }, { type: 'not_found' }] } } }]);
+});
+
+describe('the keys count as unchanged', () => {
+  test.each<[string, boolean, readonly Command[]]>([
+    ['a write of another key', true, [put('other', 'v')]],
+    ['a write of the same value', false, [put('present', 'old', { ttlMs: 1000 })]],
+    ['a touch', false, [batch(touch('present', 5000))]],
+    ['an insert that was deleted again', false, [put('absent', 'v'), del('absent')]],
+    ['more log than is searched', false, [put('other', 'v'.repeat(300_000)), put('absent', 'v'), del('absent')]],
+  ])('after %s: %s', async (_, isUnchanged, commands) => {
+    const world = await started();
+    const previous = observe(world);
+    for (const command of commands) world.propose('n1', command);
+    await world.settle();
+    expect((await collect(world, previous)).outcomes).toMatchObject([{ collected: { isUnchanged } }]);
+  });
+
+  test.each([{ incarnation: 2 }, { index: 99 }])('never since an observation with %o', async (position) => {
+    const world = await started();
+    const { outcomes } = await collect(world, { ...observe(world)!, ...position });
+    expect(outcomes).toMatchObject([{ collected: { isUnchanged: false } }]);
+  });
+
+  test('never once the log since the observation is compacted', async () => {
+    const world = await started({ logKeepEntries: 1, compactEntriesMin: 1 });
+    const previous = observe(world);
+    for (const command of [put('absent', 'v'), del('absent'), put('other', 'v')]) world.propose('n1', command);
+    await world.ticks(6);
+    expect((await collect(world, previous)).outcomes).toMatchObject([{ collected: { isUnchanged: false } }]);
+  });
+});
+
+test('a child that is still being filled observes no key', async () => {
+  const world = await started();
+  expect(observe(world, [keyThat('moves')])).toBeDefined();
+  world.propose('n1', { type: 'split', step: 'reset', attempt: 1, range: upper });
+  await world.settle();
+  expect(observe(world, [keyThat('moves')])).toBeUndefined();
+});
