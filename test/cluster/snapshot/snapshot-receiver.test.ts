@@ -204,6 +204,47 @@ describe('a receiver', () => {
     expect(await scene.ask('begin', later, n3)).toEqual(refusal);
   });
 
+  it('does not stage a chunk whose transfer was replaced while it waited for its turn', async () => {
+    const scene = new Scene();
+    const pipelined = { ...begin, pipelined: true };
+    await scene.ask('begin', pipelined);
+    const staging = scene.start('chunk', first);
+    const replacing = scene.start('begin', { ...pipelined, term: 6, from: 3 }, n3);
+    const waiting = scene.start('chunk', second);
+    await scene.clock.advance(10);
+    expect(await Promise.all([staging, replacing, waiting])).toMatchObject([staged, go(null, 0), refusal]);
+    expect(scene.node.staging.staged.get(p1)?.size).toBe(0);
+  });
+
+  it('does not stage a chunk whose replica has ended while it waited for its turn', async () => {
+    const scene = new Scene();
+    const preparing = scene.start('begin', { ...begin, pipelined: true });
+    const waiting = scene.start('chunk', first);
+    const ended = scene.node.receiver.end(p1);
+    await scene.clock.advance(10);
+    await Promise.all([preparing, ended]);
+    expect([await waiting, scene.node.staging.chunks]).toEqual([refusal, 0]);
+  });
+
+  it('does not resume a transfer for another replica id', async () => {
+    const scene = new Scene();
+    await scene.ask('begin', begin);
+    await scene.ask('chunk', first);
+    expect(await scene.ask('chunk', { ...second, to: 4 })).toEqual(refusal);
+  });
+
+  it('neither completes nor clears the staging area while a chunk is being staged', async () => {
+    const scene = new Scene();
+    await scene.ask('begin', begin);
+    await scene.ask('chunk', first);
+    const staging = scene.start('chunk', second);
+    expect(await scene.start('end', { ...end, last: first.last })).toEqual(refusal);
+    scene.node.appliedIndex.set(p1, 200);
+    expect(await scene.start('begin', begin)).toEqual({ type: 'not_needed' });
+    await scene.clock.advance(5);
+    expect([await staging, scene.node.staging.begun, scene.node.staging.overlaps]).toEqual([staged, 1, []]);
+  });
+
   it('begins nothing during an installation, and then checks again whether the snapshot is needed', async () => {
     const scene = new Scene();
     scene.node.installMs = 300;

@@ -121,6 +121,20 @@ describe('a follower that lacks compacted entries', () => {
     expect(world.node('n3').machineState().logTime).toBeGreaterThan(logTime);
   });
 
+  test('keeps the transfer open until the log write that installs the snapshot is durable', async () => {
+    const world = await worldWithLaggard();
+    const { receiver } = world.snapshots.get(n3)!;
+    world.onRequest = (kind) => {
+      if (kind === 'snapshot.end') world.stalled.add(n3);
+    };
+    world.cut.delete(n3);
+    await world.ticks(aWhile);
+    expect([world.stalled.has(n3), receiver.status().length]).toEqual([true, 1]);
+    world.stalled.clear();
+    await world.settle();
+    expect(receiver.status()).toEqual([]);
+  });
+
   test('keeps the whole snapshot after a crash', async () => {
     const world = await worldWithLaggard();
     world.cut.delete(n3);
