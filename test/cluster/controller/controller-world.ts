@@ -27,6 +27,8 @@ export class ControllerWorld extends MetadataWorld {
   /** What the leader of each parent reports. By default its copy comes no further. */
   splitStatus = (): Promise<SplitStatus> => Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
   spareBytes = Infinity;
+  /** Runs before the nodes' reports arrive. */
+  onReports: () => void = () => undefined;
   hasBootstrapped = false;
   mostMoves = 0;
   readonly controller = new Controller({
@@ -96,6 +98,7 @@ export class ControllerWorld extends MetadataWorld {
   }
 
   #reports(): StatusReports {
+    this.onReports();
     const reports = new Map<NodeId, ReplicaStatus[]>();
     for (const { nodeId } of memberNodes(this.map)) {
       if (!this.up.has(nodeId) || this.mute.has(nodeId)) continue;

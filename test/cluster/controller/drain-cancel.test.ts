@@ -74,6 +74,21 @@ test('a cancel that loses against the removal is refused', async () => {
   expect([world.standing('n3'), world.lost]).toEqual(['removed', ['put node/n3']]);
 });
 
+test('a removal that loses against a cancel leaves the node a member', async () => {
+  const world = await fourNodes();
+  world.clinging.add('n3');
+  await world.remove('n3');
+  await world.rest(5000);
+  world.clinging.clear();
+  world.onReports = () => {
+    world.onReports = () => undefined;
+    const { record } = world.state.nodes.get('n3' as NodeId)!;
+    void world.record({ type: 'node', record: { ...record, standing: 'up' } });
+  };
+  await world.rest(1000);
+  expect([world.standing('n3'), world.lost]).toEqual(['up', ['put node/n3']]);
+});
+
 test('a drain whose outcome was unknown cannot take effect after a cancel', async () => {
   const world = await fourNodes();
   const write = world.writer.write.bind(world.writer);

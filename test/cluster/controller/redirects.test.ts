@@ -1,6 +1,12 @@
 /** Which new targets a move in flight may take. */
 import { expect, test } from 'vitest';
+import { Detours } from '../../../src/cluster/controller/moves/detours.ts';
+import type { StalledMove } from '../../../src/cluster/controller/moves/move-tracker.ts';
 import { mayRedirect, type Cluster, type Target } from '../../../src/cluster/controller/moves/placements.ts';
+import { LiveMap } from '../../../src/cluster/map/live-map.ts';
+import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
+import { bootstrap } from '../bootstrap/initial-members.ts';
+import { moveRecord, ofPartitions, partitionRecord } from '../metadata/samples.ts';
 
 /** Each letter is a node. */
 test.each([
@@ -18,4 +24,16 @@ test.each([
   };
   const redirect = { partition: 1, target: Array.from(target), reason };
   expect(mayRedirect(cluster as unknown as Cluster, redirect as unknown as Target)).toBe(isAllowed);
+});
+
+test('a purge whose destination has failed goes on without it, and does not keep the purged node', () => {
+  const map = new LiveMap(buildPartitionMap({ ...bootstrap(4), partitions: 1 }));
+  map.merge(ofPartitions([partitionRecord(1, 2, ['n1', 'n2', 'n3']), 5]));
+  const record = moveRecord(1, ['n1', 'n2', 'n4'], { reason: 'purge' });
+  const nodes = { isUp: () => true, isLost: () => false, isLow: () => false };
+  const moves = new Map([[record.partition, { record }]]);
+  const cluster = { map, moves, ...nodes, replicationFactor: 3, virtualNodes: 8, bytesOf: () => 0 };
+  const stalled = { record, obstacle: { destination: 'n4' }, idleMs: 60_000 } as unknown as StalledMove;
+  const detour = new Detours({ monotonicMs: () => 0 }).next(cluster, [stalled]);
+  expect(detour).toEqual({ partition: 1, target: ['n1', 'n2'], reason: 'purge' });
 });

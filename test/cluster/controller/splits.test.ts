@@ -1,10 +1,15 @@
 /** The controller beside splits whose parents stall, do not respond, or decide against it. */
 import { expect, test, vi } from 'vitest';
+import { PartitioningGoal } from '../../../src/cluster/controller/splits/partitioning-goal.ts';
 import { SplitSurvey } from '../../../src/cluster/controller/splits/split-survey.ts';
+import { Splits } from '../../../src/cluster/controller/splits/splits.ts';
+import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { upper } from '../../core/kv/split-partition.ts';
+import { AdmissionWorld } from './admission-world.ts';
 import { ControllerWorld } from './controller-world.ts';
 import { FakeGroup } from './move-world.ts';
-import { id } from '../metadata/samples.ts';
+import { id, moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
 
 const members = ['n1', 'n2', 'n3'] as NodeId[];
 
@@ -68,6 +73,47 @@ test('a split that is decided while a cancel commits is not recorded', async () 
   expect(await world.ask({ type: 'cancel_splits' })).toMatchObject({ type: 'accepted' });
   await world.rest(5000);
   expect([world.lost, world.map.forming]).toEqual([['put split/2'], []]);
+});
+
+test('a cancel includes a split that is recorded just before it', async () => {
+  const world = new ControllerWorld(1);
+  vi.spyOn(world.levels, 'active').mockReturnValue(6);
+  const { replicas, preferredLeader } = world.map.partition(id(1))!;
+  const child = { child: id(2), parent: id(1), ...upper, incarnation: 1, replicas, preferredLeader };
+  world.onWrite = () => {
+    world.onWrite = () => undefined;
+    void world.record({ type: 'split', record: { ...child, phase: 'copy', sinceMs: 0 } });
+  };
+  const detail = expect.stringContaining('partition 1 did not confirm the cancellation') as string;
+  expect(await world.ask({ type: 'cancel_splits' })).toEqual({ type: 'unknown', detail });
+});
+
+test.each<[string, MetadataRecord]>([
+  ['one of its nodes is drained', { type: 'node', record: nodeRecord('n3', { standing: 'draining' }) }],
+  ['one of its nodes rejoins', { type: 'node', record: nodeRecord('n3', { standing: 'joining', stay: 1 }) }],
+  ['its parent starts to move', { type: 'move', record: moveRecord(1, ['n1', 'n2']) }],
+  ['its parent has moved', { type: 'partition', record: partitionRecord(1, 2, ['n1', 'n2']) }],
+])('a split is not recorded if %s right after the checks', async (_, record) => {
+  const world = await AdmissionWorld.start();
+  const ports = world.ports();
+  const splits = new Splits({ ...ports, goal: new PartitioningGoal(ports) } as never);
+  const cluster = { map: world.map, moves: world.state.moves, isUp: () => true, isLow: () => false };
+  const survey = { shortage: () => undefined, leaderOf: () => undefined, bytesOf: () => 0 };
+  world.writeMs = 10;
+  const begun = splits.begin(id(1), cluster as never, survey as never, { dryRun: false, deadlineAt: Infinity });
+  world.writeMs = 0;
+  await world.record(record);
+  await world.clock.until(begun, 100);
+  expect([world.lost, world.map.forming]).toEqual([['put split/3'], []]);
+});
+
+test('the id of an abandoned child is not used again', async () => {
+  const world = await splitting(1);
+  world.splitStatus = () => Promise.resolve({ phase: 'abandoned', cause: 'disk', progress: 0, blockedBy: null });
+  await world.rest(1000);
+  world.controller.stop();
+  await world.ask({ type: 'split_partition', partition: id(1) });
+  expect(world.map.forming.map((child) => child.id)).toEqual([3]);
 });
 
 test('splits and moves do not count on the same space', async () => {

@@ -4,7 +4,7 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { ControllerWorld, dropReplicas, fourNodes, receiving, unresponsive } from './controller-world.ts';
 import { Joiner } from '../metadata/metadata-world.ts';
 import { FakeGroup } from './move-world.ts';
-import { id, moveRecord } from '../metadata/samples.ts';
+import { id, moveRecord, nodeRecord } from '../metadata/samples.ts';
 
 type Hindrance = (world: ControllerWorld, partition: number) => void;
 
@@ -168,6 +168,22 @@ describe('a group without a leader slows no other move', () => {
     await world.rest(20_000);
     expect([moving(world), world.loads()['n3']]).toEqual([[1], 1]);
   });
+});
+
+test('a dead, draining node is not removed while a stalled move has left it a voter', async () => {
+  const world = unhurried(new ControllerWorld(1));
+  const group = world.group(1);
+  group.voters.set(4, 'n4');
+  group.committed = false;
+  await world.record(
+    { type: 'node', record: nodeRecord('n4', { standing: 'draining' }) },
+    { type: 'move', record: moveRecord(1, ['n1', 'n2', 'n3']) },
+  );
+  await world.rest(45_000);
+  expect(world.standing('n4')).toBe('draining');
+  group.committed = true;
+  await world.rest(15_000);
+  expect(world.standing('n4')).toBe('removed');
 });
 
 test('a stalled split frees its slot for other splits', async () => {

@@ -57,6 +57,20 @@ describe('the level becomes active', () => {
     expect(await phaseAfterStep(world, founders)).toBe('active');
   });
 
+  test('only after a read that begins once the promises have arrived', async () => {
+    const world = await AdmissionWorld.start();
+    const calls: string[] = [];
+    const raiseAll = async () => {
+      await world.clock.advance(10);
+      calls.push('promises');
+      return new Map<NodeId, LevelReport>();
+    };
+    const confirm = () => Promise.resolve(calls.push('read') > 0);
+    await world.record(raising);
+    await new LevelRaiser({ ...world.ports(), levelExchange: { raiseAll }, confirm }).step(Infinity);
+    expect(calls).toEqual(['promises', 'read']);
+  });
+
   test('only after a linearizable read, which shows a node that another controller added meanwhile', async () => {
     const world = await AdmissionWorld.start();
     expect(await phaseAfterStep(world, founders, () => Promise.resolve(false))).toBe('raising');

@@ -24,6 +24,12 @@ describe('the bootstrap map', () => {
     expect(map.changesSince(0)).toEqual({ nodes: [], partitions: [] });
   });
 
+  test('keeps the spaces around its labels, from which the initial voters were derived', () => {
+    const nodes = bootstrap(3).nodes.map((node) => ({ ...node, labels: { zone: ' a' } }));
+    const map = new LiveMap(buildPartitionMap({ ...bootstrap(3), nodes }));
+    expect([map.initial.node(n1)?.labels, map.node(n1)?.labels]).toEqual([{ zone: ' a' }, { zone: 'a' }]);
+  });
+
   test('is not changed by records', () => {
     const map = new LiveMap(founding);
     map.merge(ofNodes([nodeRecord('n1', { standing: 'removed' }), 5]));

@@ -297,3 +297,9 @@ describe('peer messages are validated', () => {
     expect(world.node('n4').map.changesSince(0)).toEqual({ nodes: [], partitions: [] });
   });
 });
+
+test('a node that knows of its removal supplies no map, because it may lack earlier records', () => {
+  const { map, exchange } = new World().node('n4');
+  map.merge(ofNodes([nodeRecord('n4', { standing: 'removed' }), 30]));
+  expect(serveNow(exchange, 'map.since', { epoch: 1 })).toBeNull();
+});

@@ -111,6 +111,14 @@ test('no partition waits for the job of another, and a repeated request is harml
   expect((await world.taken({}, 500)).type).toBe('taken');
 });
 
+test('the digest of one slice is not returned for another at the same index', async () => {
+  const first = { slice: { from: Buffer.alloc(0), bytesMax: 100 } };
+  const second = { slice: { from: Buffer.from('key 5'), bytesMax: 100 } };
+  world.ask('begin', first);
+  expect((await world.taken(first)).type).toBe('taken');
+  expect([world.ask('result', second).type, world.ask('result').type]).toEqual(['refused', 'refused']);
+});
+
 test('a passed index is reported, and one that is not reached in time is given up', async () => {
   expect(world.ask('begin', { index: 9 })).toEqual({ type: 'passed' });
   expect(world.ask('begin', { index: 11 })).toEqual(begun);
