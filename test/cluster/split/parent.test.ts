@@ -1,0 +1,161 @@
+/** The waits of a parent's leader: each ends with the leadership, and the one for the child's voters follows their progress. */
+import { describe, expect, test } from 'vitest';
+import { silentLogger } from '../../../src/base/logger.ts';
+import { sleep } from '../../../src/base/clock.ts';
+import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
+import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
+import { giveUp } from '../../../src/cluster/split/give-up.ts';
+import { Leaderships, type Leadership, type LeadershipPorts } from '../../../src/cluster/split/leadership.ts';
+import { Parent, type ParentPorts } from '../../../src/cluster/split/parent.ts';
+import { awaitVoters } from '../../../src/cluster/split/prune.ts';
+import { firstRow, readRows } from '../../../src/cluster/split/rows.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { LogIndex } from '../../../src/core/raft/types.ts';
+import { upper, whole } from '../../core/kv/split-partition.ts';
+import { receiving } from '../controller/controller-world.ts';
+import { viewOf } from '../controller/move-world.ts';
+import { VirtualClock } from '../virtual-clock.ts';
+
+const child = 2 as PartitionId;
+const voters = { 1: 'n1', 2: 'n2', 3: 'n3' };
+const load = { step: 'load', attempt: 1, loads: 1, rows: [] } as const;
+
+/** The leader of partition 1. Its storage, its log and its child each respond after 10 ms. */
+class Leader {
+  readonly clock = new VirtualClock();
+  replica = {
+    leads: true,
+    term: 1,
+    range: () => ({ children: this.children }),
+    committedConfiguration: () => ({ incarnation: 1 }),
+  };
+  children: { partition: number }[] = [];
+  childView = (): GroupView | Unanswered => viewOf({ voters });
+  isDiskShort = false;
+  /** How the work has ended: `done`, or `deposed` if its leadership ended first. */
+  ending: string | undefined;
+  readonly #leaderships = new Leaderships({
+    replicas: {
+      replica: () => this.replica,
+      execute: () => this.#later({ type: 'done', result: { type: 'split', accepted: true, revision: 9 } }),
+    },
+    storage: {
+      values: () => this.#later({ values: [{}] }),
+      rememberedResults: () => this.#later([{ at: 1, name: Buffer.from('request') }]),
+      state: () => ({ remembered: () => undefined }),
+    },
+    onFailure: (error: unknown) => expect.unreachable(String(error)),
+  } as unknown as LeadershipPorts);
+
+  start(work: (parent: Parent) => Promise<unknown>): void {
+    const run = (leadership: Leadership) => work(new Parent(leadership, this.#ports())).then(() => 'done');
+    void this.#leaderships.run(1 as PartitionId, run).then((ending = 'deposed') => (this.ending = ending));
+  }
+
+  #later<Result>(result: Result): Promise<Result> {
+    return sleep(this.clock, 10).then(() => result);
+  }
+
+  #ports(): ParentPorts {
+    return {
+      clock: this.clock,
+      logger: silentLogger,
+      limits: { stepTimeoutMs: 1000, entryBytesMax: 1000 },
+      levels: { active: () => 5 },
+      map: { created: () => whole, partition: () => ({ replicas: [{ nodeId: 'n1' }] }) },
+      space: { measure: () => this.#later(0), shortNode: () => (this.isDiskShort ? 'n1' : undefined) },
+      members: { view: () => this.#later(this.childView()) },
+      children: { step: () => this.#later({ type: 'applied', accepted: true }) },
+    } as unknown as ParentPorts;
+  }
+}
+
+describe('work ends at its next wait', () => {
+  test.each<[string, (leader: Leader) => unknown]>([
+    ['steps down', ({ replica }) => (replica.leads = false)],
+    ['leads a later term', ({ replica }) => (replica.term = 3)],
+    ['is replaced by another', (leader) => (leader.replica = { ...leader.replica })],
+  ])('if the replica %s', async (_, change) => {
+    const leader = new Leader();
+    leader.start((parent) => parent.wait(10));
+    change(leader);
+    await leader.clock.advance(10);
+    expect(leader.ending).toBe('deposed');
+  });
+
+  const size = { limit: 10, bytesMax: 1000 };
+
+  test.each<[string, (parent: Parent) => Promise<unknown>]>([
+    ['a read of values', ({ leadership }) => readRows(leadership, firstRow, size)],
+    ['a read of an index', ({ leadership }) => readRows(leadership, { ...firstRow, table: 1 }, size)],
+    ['a step in its own log', (parent) => parent.begin()],
+    ['a step of the child', (parent) => parent.send(child, load)],
+    ['a round of loads', (parent) => parent.sendAll(child, [load])],
+    ['a measurement of the disks', (parent) => parent.measureSpace(child)],
+    ['a view of the child', (parent) => awaitVoters(parent, child, 1)],
+  ])('which may be for %s', async (_, work) => {
+    const leader = new Leader();
+    leader.start(work);
+    leader.replica.term = 3;
+    await leader.clock.advance(10);
+    expect(leader.ending).toBe('deposed');
+  });
+});
+
+describe('the wait for the voters of a child that has its rows at index 1000', () => {
+  const behind = { matchIndex: 999 as LogIndex };
+
+  async function endingAfter(ms: number, leader: Leader): Promise<string | undefined> {
+    leader.start((parent) => awaitVoters(parent, child, 1000));
+    await leader.clock.advance(ms);
+    return leader.ending;
+  }
+
+  function viewing(childView: (nowMs: number) => GroupView | Unanswered): Leader {
+    const leader = new Leader();
+    leader.childView = () => childView(leader.clock.monotonicMs());
+    return leader;
+  }
+
+  test.each<[string, (nowMs: number) => Partial<MemberProgress>]>([
+    ['a snapshot', (nowMs) => receiving(nowMs)],
+    ['entries', (nowMs) => ({ matchIndex: Math.floor(nowMs / 1000) as LogIndex })],
+  ])('lasts for as long as one receives %s', async (_, progressAt) => {
+    const leader = viewing((nowMs) => viewOf({ voters, progress: { 3: progressAt(nowMs) } }));
+    expect(await endingAfter(90_000, leader)).toBeUndefined();
+  });
+
+  test('lasts for as long as the child has no leader', async () => {
+    expect(
+      await endingAfter(
+        90_000,
+        viewing(() => ({ type: 'unanswered', asked: false })),
+      ),
+    ).toBeUndefined();
+  });
+
+  test('includes an outgoing voter, but no learner', async () => {
+    const outgoing = viewing(() => viewOf({ voters, outgoing: { 4: 'n4' }, progress: { 4: behind } }));
+    const learner = viewing(() => viewOf({ voters, learners: { 4: 'n4' }, progress: { 4: behind } }));
+    expect([await endingAfter(1000, outgoing), await endingAfter(1000, learner)]).toEqual([undefined, 'done']);
+  });
+
+  test.each([
+    { isDiskShort: false, waitMs: 60_000 },
+    { isDiskShort: true, waitMs: 2000 },
+  ])('ends for one that comes no further: %o', async ({ isDiskShort, waitMs }) => {
+    const leader = viewing(() => viewOf({ voters, progress: { 3: behind } }));
+    leader.isDiskShort = isDiskShort;
+    expect(await endingAfter(waitMs - 500, leader)).toBeUndefined();
+    await leader.clock.advance(1000);
+    expect(leader.ending).toBe('done');
+  });
+});
+
+test('a copy that is given up does not empty a child to which an earlier attempt has handed the range', async () => {
+  const leader = new Leader();
+  leader.start((parent) => giveUp(parent, { partition: child, ...upper, revision: Infinity }));
+  leader.children = [{ partition: child }];
+  await leader.clock.advance(10);
+  expect(leader.ending).toBe('done');
+});
