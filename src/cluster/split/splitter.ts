@@ -95,7 +95,8 @@ async function copyAndNarrow(parent: Parent, child: CopyTarget): Promise<void> {
     await parent.wait(delayPollMs);
   }
   const attempt = await parent.begin();
-  // Safety: the entries of earlier attempts are applied now, and one of them may have narrowed the partition.
+  // The entries of earlier attempts are applied now, and one of them may have narrowed the partition. `runSplits` then
+  // interrupts `begin` already, as it does any wait once the split is decided.
   if (hasChild(parent.leadership.replica.range(), child.partition)) return;
   const copy = new Copy(parent, child, attempt);
   try {

@@ -2,7 +2,7 @@
  * Finds a way around a stalled move. A required move goes to another node, if one can take the replica. A move that
  * the group can do without is given up, so that it does not block a split or the rejoin of a node for good.
  *
- * Safety: a detour only gives the move a new target, which the usual steps then reach from any configuration.
+ * A detour only gives the move a new target, which the usual steps then reach from any configuration.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';

@@ -22,7 +22,7 @@ export interface EntryKeys {
 export class ChangedKeys {
   readonly #log: Pick<ChangeLog, 'readKeys'>;
   readonly #clock: Pick<Clock, 'after'>;
-  /** Safety: an applied entry never changes, so nothing here goes out of date. */
+  /** An applied entry never changes, so nothing here goes out of date. */
   readonly #byIndex = new Map<number, readonly string[]>();
 
   constructor(log: Pick<ChangeLog, 'readKeys'>, clock: Pick<Clock, 'after'>) {
