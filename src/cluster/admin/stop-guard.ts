@@ -8,14 +8,17 @@
  */
 import { stopReservationMs } from '../../api/limits.ts';
 import type { Clock } from '../../base/clock.ts';
+import { survives } from '../../base/group-survival.ts';
 import type { Logger } from '../../base/logger.ts';
+import { nameGroup } from '../../base/replication.ts';
 import { fieldsOf } from '../../base/shapes.ts';
-import { layoutOf } from '../../base/status-layout.ts';
+import { layoutOf, votersOf } from '../../base/status-layout.ts';
 import { obstacleToStop, refusalToStop } from '../../base/stop-check.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { call, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
+import type { PartitionStatus } from './status-types.ts';
 import { metadataStatus, partitionStatuses, type StatusReports } from './status.ts';
 import { prepareStopRpc, stopIntentRpc, type StopIntent, type StopVerdict } from './stop-messages.ts';
 
@@ -122,7 +125,10 @@ export class StopGuard {
     const members = memberNodes(map).map((node) => node.nodeId);
     const other = members.find((id) => id !== nodeId && intents.get(id) === 'reserved');
     const reason =
-      other === undefined ? obstacleToStop(layoutOf({ nodes: [], ...groups }), nodeId) : `${other} is about to stop`;
+      other === undefined
+        ? (obstacleToStop(layoutOf({ nodes: [], ...groups }), nodeId) ??
+          unknownVoters([...groups.partitions, groups.metadata], nodeId, reports))
+        : `${other} is about to stop`;
     if (reason === undefined) return { type: 'done' };
     const haveAllAsked = members.every((id) => (intents.get(id) ?? 'none') !== 'none');
     if (haveAllAsked) this.#shutdownUntilMs = this.#waitingUntilMs;
@@ -144,4 +150,18 @@ export class StopGuard {
       fieldsOf(failure)['kind'] === 'unknown_call' ? 'too_old' : undefined,
     );
   }
+}
+
+/**
+ * Safety: the directory records a move only after it has finished, and a deposed leader reports an old configuration.
+ * So only a leader with a quorum can tell that its group does without a replica. A node that has not reported may have
+ * a replica of any group.
+ */
+function unknownVoters(groups: readonly PartitionStatus[], nodeId: NodeId, reports: StatusReports): string | undefined {
+  const running = reports.get(nodeId)?.filter(({ state }) => state === 'ok' || state === 'snapshot');
+  const hosted = running && new Set(running.map(({ partition }) => partition));
+  const isLed = (group: PartitionStatus): boolean =>
+    group.leader !== null && survives(votersOf(group), new Set([nodeId]));
+  const unled = groups.find((group) => hosted?.has(group.id) !== false && !isLed(group));
+  return unled && `${nameGroup(unled.id)} may need ${nodeId}: no leader with a quorum is known`;
 }
