@@ -19,6 +19,7 @@ const storyFiles = [
   () => import('./seeded/splits.ts'),
   () => import('./seeded/liveness.ts'),
   () => import('./seeded/scheduler.ts'),
+  () => import('./seeded/upgrades.ts'),
 ];
 
 for (const load of storyFiles) {

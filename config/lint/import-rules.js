@@ -248,7 +248,7 @@ const modules = {
       ...nodeParts,
       ...consensus,
     ],
-    types: ['api/backup/format'],
+    types: ['api/backup/format', 'api/backup/reader'],
     packages: ['node:'],
   },
   /** Runs only in a checkout, so it may parse the sources with a development dependency. */

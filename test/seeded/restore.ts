@@ -1,8 +1,9 @@
 /** Stories for the seeded bugs in restores. */
+import type { PartitionDescriptor } from '../../src/cluster/map/descriptors.ts';
 import { revisionOf } from '../../src/core/kv/revision.ts';
 import { put } from '../core/kv/partition.ts';
 import { imported, RestoredPartition, steps } from '../core/kv/restored-partition.ts';
-import { sourceGeneration, Target } from '../server/node/restore-world.ts';
+import { keysOf, sourceGeneration, Target } from '../server/node/restore-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
@@ -32,5 +33,25 @@ export const stories: readonly Story[] = [
     },
     without: 'client',
     planted: 'restored',
+  },
+  {
+    bug: 'restore-opens-coordinator-first',
+    title: 'the node of a committed restore dies when the first partition has opened, and the operator aborts',
+    run: async () => {
+      const target = await Target.start();
+      const { nodes } = target;
+      const isOpenAgain = ({ id }: PartitionDescriptor): boolean =>
+        nodes.all.some((node) => {
+          const record = node.replica(id)?.restoreRecord();
+          return record?.phase === 'open' && record.backupId !== '';
+        });
+      void target.startRestore('n1', 'a');
+      await nodes.untilEvent(() => nodes.world.map.partitions.some(isOpenAgain), 10_000);
+      nodes.node('n1').kill();
+      await target.abort('n2');
+      return (await target.served('n2')).length === keysOf('a').length ? 'all keys' : 'some keys';
+    },
+    without: 'all keys',
+    planted: 'some keys',
   },
 ];

@@ -65,6 +65,15 @@ export const counterLabels = {
   heldSteps: 'steps held',
   lostResponses: 'responses lost',
   heavyCalls: 'calls of heavy loads',
+  restores: 'backups restored',
+  interruptedRestores: 'restores interrupted or refused',
+  allowedStops: 'stops allowed',
+  delayedStops: 'stops told to wait',
+  upgrades: 'nodes upgraded',
+  rollbacks: 'nodes rolled back',
+  refusedFinalizations: 'finalizations refused',
+  finalizations: 'upgrades finalized under faults',
+  refusedFeatures: 'requests above the feature level',
 } as const;
 
 export type Counter = keyof typeof counterLabels;

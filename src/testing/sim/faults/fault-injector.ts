@@ -58,7 +58,7 @@ export class FaultInjector {
     this.#resting = true;
   }
 
-  /** Lets a protocol disturb the cluster as a fault of this kind would, so that the disturbance is counted and healed. */
+  /** Lets a protocol disturb the cluster as a fault of this kind would, which is then counted and healed. */
   actingAs(kind: FaultKind): Pick<FaultContext, 'hold' | 'injectAt' | 'isHealed'> {
     return this.#contextFor(kind);
   }
@@ -122,11 +122,11 @@ export class FaultInjector {
   }
 
   onStep(step: Step): Interference | undefined {
-    return this.#healed ? undefined : this.#hooks.get('held steps')?.onStep?.(step);
+    return this.#healed || this.#resting ? undefined : this.#hooks.get('held steps')?.onStep?.(step);
   }
 
   losesResponse(): boolean {
-    return !this.#healed && this.#hooks.get('held steps')?.losesResponse?.() === true;
+    return !this.#healed && !this.#resting && this.#hooks.get('held steps')?.losesResponse?.() === true;
   }
 
   isCorrupted(nodeId: NodeId): boolean {

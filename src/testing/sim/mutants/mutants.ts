@@ -15,6 +15,7 @@ import { schedulerMutants } from './scheduler.ts';
 import { splitMutants } from './splits.ts';
 import { storageMutants } from './storage.ts';
 import { transactionMutants } from './transactions.ts';
+import { upgradeMutants } from './upgrades.ts';
 import { watchMutants } from './watch.ts';
 
 export const mutants = {
@@ -35,6 +36,7 @@ export const mutants = {
   ...splitMutants,
   ...livenessMutants,
   ...schedulerMutants,
+  ...upgradeMutants,
 };
 
 export type SeededBug = keyof typeof mutants;

@@ -14,4 +14,15 @@ export const restoreMutants = {
     storyOnly: true,
     edits: [{ file: 'core/kv/commands/restore', find: "if (phase !== 'loading') return false;", replace: '' }],
   },
+  'restore-opens-coordinator-first': {
+    description:
+      'A committed restore opens its coordinator first, so the next call empties the partitions that are closed.',
+    edits: [
+      {
+        file: 'server/service/restore/attempt',
+        find: "await inEach(others, ({ partition }) => steps.send(partition, attempt, { step: 'open' }));",
+        replace: "await steps.send(coordinator.partition, attempt, { step: 'open' }); $&",
+      },
+    ],
+  },
 } satisfies Record<string, Mutant>;

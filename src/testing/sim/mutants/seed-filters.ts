@@ -59,6 +59,10 @@ const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions
 const oneEntry: Filter = (swarm) => swarm.transactional && swarm.partitions === 1;
 const slowCopies: Filter = (swarm) => swarm.snapshotBytesPerSecondMax < 8000;
 const cancelling: Filter = (swarm) => swarm.cancelsSplits && !swarm.cannotAbandon;
+const runs =
+  (protocol: string): Filter =>
+  ({ protocols }) =>
+    protocols.includes(protocol);
 
 const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'old-term-counted': [often('kill all')],
@@ -158,6 +162,10 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'split-cancel-undecided': [cancelling],
   'split-keeps-abandoned': [cancelling],
   'split-never-slows': [({ heavyWriters, imports }) => heavyWriters > 48 && !imports],
+  'restore-opens-coordinator-first': [runs('restore'), severalPartitions],
+  'stop-checked-unmarked': [runs('stops'), fewFaults, ({ replicationFactor }) => replicationFactor === 3],
+  'level-without-absent-member': [runs('upgrade'), fewFaults],
+  'increment-flag-at-old-level': [runs('upgrade'), (swarm) => !swarm.transactional],
 };
 
 /** Only faults that aim find these. The filters of the other bugs were tuned without them. */

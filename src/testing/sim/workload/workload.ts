@@ -87,7 +87,8 @@ export class Workload {
       everyMs: swarm.data.scanEveryMs === 0 ? 0 : sharedGetEveryMs,
       focus: () => this.#currentFocus(),
     });
-    this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs });
+    const mayLackFeatures = swarm.protocols.includes('upgrade');
+    this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs, mayLackFeatures });
     this.#prefixDeletes = new PrefixDeletes({
       ...options,
       // Faults that aim need steps to aim at, and leave some waiting after their request has ended.

@@ -125,6 +125,11 @@ export class SimNode {
     return this.#paused;
   }
 
+  /** How often the node has been paused. */
+  pauses(): number {
+    return this.#pauses;
+  }
+
   /** The accessors return undefined unless the node is up. A paused node accepts requests, but does not respond. */
   admin(): Admin | undefined {
     return this.#state === 'up' ? this.#start.node?.admin : undefined;

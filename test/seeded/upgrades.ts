@@ -1,0 +1,65 @@
+/** Stories for the seeded bugs in restarting and upgrading nodes. */
+import { featureLevels, supportedLevel } from '../../src/base/feature-levels.ts';
+import { metadataPartition } from '../../src/cluster/map/records.ts';
+import { unconditional } from '../../src/core/kv/types.ts';
+import type { Admin } from '../../src/server/service/admin.ts';
+import type { KvService } from '../../src/server/service/kv-service.ts';
+import { isRefusal } from '../../src/server/service/refusal.ts';
+import { clientContext } from '../../src/testing/sim/workload/context.ts';
+import type { SimNode } from '../../src/testing/sim/world/sim-node.ts';
+import { Nodes } from '../server/node/world.ts';
+import type { Story } from './story.ts';
+
+export const stories: readonly Story[] = [
+  {
+    bug: 'stop-checked-unmarked',
+    title: 'two of three nodes ask at once whether they may stop',
+    run: async () => {
+      const nodes = await Nodes.start({ distanceMs: () => 20 });
+      await nodes.run(1000);
+      nodes.world.scheduler.maySettlePromises();
+      const requests = nodes.all.slice(0, 2).map((node) => (node.admin() as Admin).prepareStop(node.nodeId));
+      const { outcome } = await nodes.done(Promise.all(requests));
+      return outcome.every(({ type }) => type === 'done') ? 'both may stop' : 'a quorum stays';
+    },
+    without: 'a quorum stays',
+    planted: 'both may stop',
+  },
+  {
+    bug: 'level-without-absent-member',
+    title: 'a member is stopped for a rollback just as the upgrade is finalized',
+    run: async () => {
+      const nodes = await Nodes.start({ supportedLevels: { n1: 1 } });
+      nodes.node('n1').supportedLevel = supportedLevel;
+      await nodes.restart('n1');
+      await nodes.run(2000);
+      const leader = nodes.all.find((node) => node.replica(metadataPartition)?.leads === true) as SimNode;
+      const absent = nodes.all.find((node) => node !== leader) as SimNode;
+      const admin = leader.admin() as Admin;
+      nodes.world.scheduler.maySettlePromises();
+      const finalized = admin.finalizeUpgrade(admin.nowMs() + 3000);
+      await nodes.untilEvent(() => nodes.asked.includes(`${leader.nodeId}>${absent.nodeId} level.raise`), 1000);
+      absent.kill();
+      await nodes.done(finalized);
+      return { active: leader.activeLevel(), promised: absent.disk.promisedLevel() };
+    },
+    without: { active: 1, promised: 1 },
+    planted: { active: supportedLevel, promised: 1 },
+  },
+  {
+    bug: 'increment-flag-at-old-level',
+    title: 'a client increments with keepLease while a node knows that flag only for a put',
+    run: async () => {
+      const nodes = await Nodes.start({ supportedLevels: { n3: featureLevels.keepLease } });
+      const head = { key: Buffer.from('counter'), ttlMs: 0, conditions: unconditional };
+      const then = [{ type: 'increment', ...head, by: 1n, keepLease: true }] as const;
+      const transaction = { type: 'transaction', compare: [], then, otherwise: [] } as const;
+      nodes.world.scheduler.maySettlePromises();
+      const kv = nodes.node('n1').kv() as KvService;
+      const { outcome } = await nodes.done(kv.transaction(transaction, clientContext(5000)));
+      return isRefusal(outcome) ? outcome.code : outcome.type;
+    },
+    without: 'feature_not_enabled',
+    planted: 'done',
+  },
+];
