@@ -1,7 +1,8 @@
 /** Writes that wait between the router and the log while what they rely on changes, on whole nodes in virtual time. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
+import { HostedReplicas } from '../../../src/server/node/groups/hosted-replicas.ts';
 import { increment, put } from '../../core/kv/partition.ts';
 import { started, write } from './backup-world.ts';
 import { backendOf, deletePrefix, serviceWith } from './deposed-world.ts';
@@ -31,11 +32,15 @@ describe.each(Object.entries(holds))('in %s', (_place, hold) => {
     const nodes = await startWithKeys();
     const release = hold(nodes);
     await nodes.run(1);
+    const perform = vi.spyOn(HostedReplicas.prototype, 'perform');
+    onTestFinished(() => perform.mockRestore());
     const writing = startIncrement(nodes, 5000);
     await nodes.lead('n2');
     await nodes.lead('n1');
     release();
     expect((await nodes.done(writing)).outcome).toMatchObject({ type: 'done' });
+    const arrivals = perform.mock.calls.filter(([partition, { type }]) => partition === p1 && type === 'write');
+    expect(arrivals.length).toBeGreaterThan(1);
     expect(await readKey(nodes, 'n1', 'n')).toBe('1');
   });
 
