@@ -1,0 +1,28 @@
+/** A transaction without locks is serialized at its last collection, so its ranges must hold until then. */
+import { expect, test } from 'vitest';
+import type { Collected, Observation } from '../../../../src/cluster/replica/read/collections.ts';
+import { readWithoutLocks } from '../../../../src/server/service/transactions/read-only.ts';
+import { get } from '../../../core/kv/partition.ts';
+import { done, p1, p2, scriptedPorts } from '../scripted-ports.ts';
+
+const transaction = { type: 'transaction', compare: [], then: [get('count')], otherwise: [] } as const;
+const trial = { type: 'transaction', succeeded: true, results: [] } as const;
+const prepared = done({ type: 'prepared', revision: 0, holds: true, then: trial, otherwise: trial });
+
+test.each([
+  ['one partition', [p1]],
+  ['two partitions', [p1, p2]],
+])('in %s, a write to a key and a range during the first collection fails the comparison', async (_, partitions) => {
+  let collects = 0;
+  const collect = () => {
+    collects += 1;
+    return { ...prepared, collected: { isUnchanged: collects > partitions.length } as Collected };
+  };
+  const outcome = await readWithoutLocks(scriptedPorts(collect, { observe: () => ({}) as Observation }), {
+    shares: partitions.map((partition) => ({ partition, transaction, positions: { then: [0], otherwise: [] } })),
+    validate: () => Promise.resolve({ type: 'compared', holds: collects === 0 }),
+    options: { route: 'forward', hops: 0, deadlineAt: Infinity },
+    failOnStall: undefined,
+  });
+  expect(outcome).toMatchObject({ result: { type: 'transaction', succeeded: false } });
+});
