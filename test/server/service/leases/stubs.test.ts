@@ -1,0 +1,89 @@
+/** A lease with a key in another partition than its home, while one of the two is unavailable or outdated. */
+import { describe, expect, test } from 'vitest';
+import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
+import { cleanUp } from '../../../../src/server/service/leases/cleanup.ts';
+import { LeasePartitions } from '../../../../src/server/service/leases/partitions.ts';
+import { LeaseReaper } from '../../../../src/server/service/leases/reaper.ts';
+import { Stubs } from '../../../../src/server/service/leases/stubs.ts';
+import { Partition, put } from '../../../core/kv/partition.ts';
+import { grant, noLeader, p1, p2, scriptedPorts, serve, stepOf } from '../scripted-ports.ts';
+
+class TwoPartitions {
+  readonly home = new Partition();
+  readonly other = new Partition();
+  readonly id = grant(this.home);
+  /** May return an outcome for a request, which is then not served. */
+  instead: (request: KvRequest, partition: number) => KvOutcome | undefined = () => undefined;
+  readonly ports = scriptedPorts((request) => {
+    const partition = 'partition' in request ? request.partition : p1;
+    return this.instead(request, partition) ?? serve(partition === p1 ? this.home : this.other, request);
+  });
+  readonly partitions = new LeasePartitions(this.ports, Infinity);
+
+  /** Puts `k` in the other partition, whether or not its stub could be prepared. */
+  async attach(): Promise<void> {
+    await new Stubs(this.ports.clock).prepare(this.partitions, { id: this.id, partition: p2 }, () => undefined);
+    this.other.apply(put('k', 'v', { lease: this.id }));
+  }
+
+  /** Ends the lease, and runs one cleanup. */
+  async revoke(): Promise<void> {
+    this.home.apply({ type: 'lease', step: 'end', ids: [this.id], owner: undefined });
+    await cleanUp(this.partitions, p1, [...this.home.leases.values()]);
+  }
+}
+
+test('a stub that its home has not registered takes no key, because no cleanup would find it', async () => {
+  const world = new TwoPartitions();
+  world.instead = (request) => (stepOf(request) === 'register' ? noLeader : undefined);
+  await world.attach();
+  expect(world.other.value('k')).toBeUndefined();
+});
+
+test('an ended lease keeps its record until its stub is closed, so that the next cleanup finds the key', async () => {
+  const world = new TwoPartitions();
+  await world.attach();
+  world.instead = (_, partition) => (partition === p2 ? noLeader : undefined);
+  await world.revoke();
+  expect([world.home.leases.size, world.other.value('k')]).toEqual([1, 'v']);
+  world.instead = () => undefined;
+  await world.revoke();
+  expect([world.home.leases.size, world.other.value('k')]).toEqual([0, undefined]);
+});
+
+test('a lease that was renewed after its leader found it overdue keeps its key', async () => {
+  const world = new TwoPartitions();
+  await world.attach();
+  await new LeaseReaper(world.ports).reap(p1, [...world.home.leases.values()]);
+  expect(world.other.value('k')).toBe('v');
+});
+
+describe('the check of a stub', () => {
+  async function keyAfterCheck(prepare: (world: TwoPartitions) => void): Promise<string | undefined> {
+    const world = new TwoPartitions();
+    await world.attach();
+    prepare(world);
+    await new LeaseReaper(world.ports).reap(p2, [...world.other.leases.values()]);
+    return world.other.value('k');
+  }
+
+  test('deletes the key if the home has no such lease', async () => {
+    expect(await keyAfterCheck(({ home }) => home.leases.clear())).toBeUndefined();
+  });
+
+  test('keeps the key if the home does not respond', async () => {
+    const key = await keyAfterCheck((world) => {
+      world.instead = (_, partition) => (partition === p1 ? noLeader : undefined);
+    });
+    expect(key).toBe('v');
+  });
+
+  test('does not believe a deposed leader of the home, which lacks the grant', async () => {
+    const deposed = new Partition();
+    const key = await keyAfterCheck((world) => {
+      world.instead = (request, partition) =>
+        partition === p1 && 'isTentative' in request ? serve(deposed, request) : undefined;
+    });
+    expect(key).toBe('v');
+  });
+});

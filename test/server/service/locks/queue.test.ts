@@ -1,0 +1,66 @@
+/** A node's copy of a lock's queue, which may lag behind the partition. */
+import { describe, expect, test } from 'vitest';
+import { formatLeaseId } from '../../../../src/core/kv/leases.ts';
+import { allowAll } from '../../../../src/server/service/access.ts';
+import { Leases } from '../../../../src/server/service/leases/leases.ts';
+import { contenderKey, lockPrefix } from '../../../../src/server/service/locks/names.ts';
+import { probe } from '../../../../src/server/service/locks/probe.ts';
+import { ContenderQueues } from '../../../../src/server/service/locks/queues.ts';
+import { MemoryBudget } from '../../../../src/server/service/memory-budget.ts';
+import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
+import { clientContext } from '../../../../src/testing/sim/workload/context.ts';
+import { del, Partition, put } from '../../../core/kv/partition.ts';
+import { grant, p1, scriptedPorts, serve } from '../scripted-ports.ts';
+
+const holder = contenderKey('l', 'holder');
+
+/** The lock is held, and the copy shows that. It gets no later change unless `copy` is called. */
+function start() {
+  const partition = new Partition();
+  let sink!: WatchSink;
+  const ports = scriptedPorts((request) => serve(partition, request), {
+    watch: ({ begin }) => {
+      sink = begin();
+      return Promise.resolve({ type: 'watching', close: () => undefined });
+    },
+  });
+  const queues = new ContenderQueues(ports, new MemoryBudget(ports.limits));
+  const { queue } = queues.open(lockPrefix('l'), '');
+  const enqueue = (key: Buffer) => {
+    partition.apply(put(key.toString(), ''));
+    return { key, ...partition.records.get(key.toString())! };
+  };
+  const copy = (place: ReturnType<typeof enqueue>) => sink.event({ type: 'put', ...place }, p1, '');
+  copy(enqueue(holder));
+  sink.synced('');
+  const lease = grant(partition);
+  const tryLock = () =>
+    probe({ ports, leases: new Leases(ports, allowAll), queues, context: clientContext(5000), name: 'l', lease });
+  return { partition, queue, enqueue, copy, lease, tryLock };
+}
+
+test('a key that is written again moves to the end of the queue', () => {
+  const { queue, enqueue, copy } = start();
+  const waiter = enqueue(contenderKey('l', 'waiter'));
+  const rewritten = enqueue(holder);
+  for (const place of [waiter, rewritten]) copy(place);
+  expect([queue.standing(waiter), queue.standing(rewritten)]).toEqual(['first', 'waiting']);
+});
+
+describe('a try', () => {
+  test('is refused from reads alone while the holder exists', async () => {
+    expect(await start().tryLock()).toMatchObject({ code: 'lock_held' });
+  });
+
+  test('goes on if the holder in the copy has released the lock', async () => {
+    const { partition, tryLock } = start();
+    partition.apply(del(holder.toString()));
+    expect(await tryLock()).toBeUndefined();
+  });
+
+  test('goes on if the caller has a key from an earlier request, which the copy lacks', async () => {
+    const { enqueue, lease, tryLock } = start();
+    enqueue(contenderKey('l', formatLeaseId(lease)));
+    expect(await tryLock()).toBeUndefined();
+  });
+});
