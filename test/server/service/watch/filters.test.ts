@@ -65,7 +65,7 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
   const both = new KeyRanges([boundsOf('a'), boundsOf('b')]);
 
   /** The response that the next poll gets at once. */
-  function respond(next: Pick<Poll, 'filter'>): ChangesResponse | undefined {
+  function respond(next: Partial<Poll> & Pick<Poll, 'filter'>): ChangesResponse | undefined {
     let appliedIndex = 10;
     const change = { type: 'delete', key: Buffer.from('b'), incarnation: 1, revision: 11 } as const;
     const subscriptions = new Subscriptions({ appliedIndex: () => appliedIndex, limits: defaults.raft });
@@ -96,5 +96,9 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
 
   test('a poll that names only an unknown filter is refused', () => {
     expect([respond({ filter: 1 }), respond({ filter: 2 })]).toEqual([undefined, { type: 'not_here' }]);
+  });
+
+  test('a poll in another generation inherits neither the filter nor the skipped entries', () => {
+    expect(respond({ filter: 1, after: { incarnation: 2, index: 10 } })).toEqual({ type: 'not_here' });
   });
 });

@@ -26,16 +26,20 @@ function log(...changes: Change[]): Polled {
   return { type: 'changes', entries, through: { incarnation: 1, index: 20 } };
 }
 
-/** The watcher is at index 10 and has the keys below `b`. The page holds `c` and `d`. The leader is at index 20. */
-async function list(polled: Polled, incarnation = 1): Promise<string[]> {
+/**
+ * The watcher is at index 10 and has the keys below `b`. The page holds `c` and `d`. The leader is at `index`. With
+ * `isSlow`, the watcher's buffer is full once the page has been read, until the listing waits for it.
+ */
+async function list(polled: Polled, { incarnation = 1, index = 20, isSlow = false } = {}): Promise<string[]> {
   const seen: string[] = [];
+  let queuedBytes = 0;
   const sink: WatchSink = {
     event: ({ type, key, revision }) => seen.push(`${type} ${Buffer.from(key).toString()} ${revision}`),
     bookmark: () => undefined,
     synced: () => seen.push('synced'),
     end: ({ type }) => seen.push(type),
-    queuedBytes: () => 0,
-    drained: () => Promise.resolve(),
+    queuedBytes: () => queuedBytes,
+    drained: () => Promise.resolve(void (queuedBytes = 0)),
   };
   const watcher = new Watcher({
     ...{ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.from('b') },
@@ -49,9 +53,12 @@ async function list(polled: Polled, incarnation = 1): Promise<string[]> {
   const done = new Listing(watcher, {
     clock,
     limits: defaults.watch,
-    read: () => Promise.resolve(page),
+    read: () => {
+      if (isSlow) queuedBytes = defaults.watch.bufferBytesMax + 1;
+      return Promise.resolve(page);
+    },
     catchUp: new CatchUpReads({ read: () => Promise.resolve(polled) }, clock),
-    point: () => Promise.resolve({ type: 'point', point: { incarnation, index: 20 } } as KvOutcome),
+    point: () => Promise.resolve({ type: 'point', point: { incarnation, index } } as KvOutcome),
     partitionOf: () => partition,
     buffers: new WatchBuffers(clock, defaults.watch),
     slots: undefined,
@@ -67,13 +74,18 @@ test('changes within the page are applied to it, and changes to listed keys are 
   expect(await list(changes)).toEqual(['put a 14', 'put b 15', 'put c 16', 'synced']);
 });
 
+test('a page that reflects entries beyond its goal is sent only after their changes to listed keys', async () => {
+  const changes = log(put('c', 12), put('a', 14), put('c', 16));
+  expect(await list(changes, { index: 12, isSlow: true })).toEqual(['put a 14', 'put c 16', 'put d 5', 'synced']);
+});
+
 test.each<[string, Polled, number, string]>([
   ['the log is compacted', { type: 'too_old', detail: '' }, 1, 'too_old'],
   ['the partition was force-recovered', log(), 2, 'too_old'],
   ['no replica responds', { type: 'nobody' }, 1, 'no_contact'],
   ['the page outgrows the memory budget', log(put('e', 11, 100_000)), 1, 'refused'],
 ])('the page is not sent if %s', async (_, polled, incarnation, end) => {
-  expect(await list(polled, incarnation)).toEqual([end]);
+  expect(await list(polled, { incarnation })).toEqual([end]);
 });
 
 test('a page without entries sends a bookmark, which shows the reader that the listing advances', () => {
