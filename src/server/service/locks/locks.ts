@@ -122,7 +122,8 @@ export class Locks {
     const whole = locksQuery(prefix);
     const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
     if (isRefusal(rest)) return rest;
-    // Safety: the client controls the cursor, and each listed lock is read whole, so it must not widen the range.
+    // The client controls the cursor, and each listed lock is read whole, so it must not widen the range. `resumeScan`
+    // has already refused such a cursor.
     if (rest.from.compare(whole.from) < 0) return refusal('invalid_request', 'Invalid cursor. Omit it to start again.');
     return (
       checkScanLimit(Number.isInteger(limit) ? limit : 0, operationsMax) ??

@@ -104,7 +104,10 @@ export function parseStepCursor(
   return positionOf(query, hash, key === undefined ? [] : [{ to: (starts[at + 1] ?? hashMax + 1) - 1, key }]);
 }
 
-/** Safety: the client controls the cursor, and only `query` is authorized, so a key below the range is refused. */
+/**
+ * The client controls the cursor, and only `query` is authorized, so a key below the range is refused. `resumeScan`
+ * already enforces that.
+ */
 function positionOf(
   query: ScanQuery,
   hash: number,
