@@ -264,7 +264,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     locks,
     onFailure,
   });
-  const freshness = new Freshness(replicaId, () => applier.state.appliedIndex);
+  const freshness = new Freshness({ self: replicaId, state: () => applier.state, logClock, clock });
   const staleSources = { reader, applier, leadership, freshness, logClock, clock };
   const writeHold = new WriteHold({
     proposals,

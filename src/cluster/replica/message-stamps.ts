@@ -57,7 +57,7 @@ export class MessageStamps {
         return logClock.follow(message);
       case 'Heartbeat':
         logClock.follow({ timeTerm: message.term, logTime: message.logTime });
-        return freshness.heard(message);
+        return freshness.heard(message.term, message);
       case 'HeartbeatResponse':
         return this.#observeHeartbeatResponse(message);
       default:

@@ -183,7 +183,7 @@ export interface StaleRead {
   readonly logTime: number;
   /** The state includes everything that was committed at least this long ago. */
   readonly stalenessMs: number;
-  /** The replica has not heard from a leader since it started, so the age comes from wall clocks and is no bound. */
+  /** The replica has not caught up with a leader since it started, so the age comes from wall clocks and is no bound. */
   readonly estimated: boolean;
 }
 

@@ -113,7 +113,7 @@ function noReplica(partition: PartitionId): KvOutcome {
 function tooStale({ origin, stalenessMs, estimated }: StaleValue, { stalenessMsMax }: StaleRequest): KvOutcome {
   const { partition, nodeId } = origin;
   const age = estimated
-    ? `${nodeId} has not heard from a leader since it started`
+    ? `${nodeId} has not caught up with a leader since it started`
     : `the freshest reachable replica, on ${nodeId}, is ${stalenessMs} ms old`;
   return { type: 'too_stale', partition, detail: `${age}; the requested maximum staleness is ${stalenessMsMax} ms` };
 }

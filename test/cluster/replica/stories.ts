@@ -53,3 +53,22 @@ export async function narrow(world: World): Promise<void> {
   world.propose('n1', { type: 'split', step: 'narrow', attempt, loads: 0, child, keys: 0, bytes: 0 });
   await world.settle();
 }
+
+/**
+ * n1 leads, and overwrites "a" while n3 is cut off. The `restarted` nodes are then down for ten seconds, which the log time
+ * of the next term lacks. For half a second, n3 gets the heartbeats of that term, but no entries.
+ */
+export async function lagBehindRestartedVoters(world: World, restarted: readonly string[]): Promise<void> {
+  world.put('n1', 'a', 'one');
+  await world.ticks(10);
+  world.cut.add('n3' as NodeId);
+  world.put('n1', 'a', 'two');
+  await world.ticks(2);
+  for (const name of restarted) await world.kill(name);
+  await world.ticks(200);
+  for (const name of restarted) world.host(name as NodeId);
+  await world.elect('n1');
+  world.cut.clear();
+  world.isLost = ({ to, message }) => to === 'n3' && message.type === 'AppendEntriesRequest';
+  await world.ticks(10);
+}

@@ -53,6 +53,7 @@ export class LogClock {
   /** The time of the newest applied command. Log time never falls below it. */
   #appliedTime = 0;
   #leads = false;
+  #onTermEnding: () => void = () => undefined;
 
   /** Takes the time of the newest applied entry. `logTime` is 0 if no command has been applied. */
   constructor(clock: Clock, { timeTerm, logTime }: TermTime, isChild = false) {
@@ -64,6 +65,16 @@ export class LogClock {
     this.#appliedTime = logTime;
     this.#receivedAt = clock.monotonicMs();
     this.openedAt = this.#receivedAt;
+  }
+
+  /** The term of the leader whose time this clock continues. */
+  get timeTerm(): Term {
+    return this.#timeTerm;
+  }
+
+  /** `notify` is called just before the clock moves to another term, whose time may be lower. */
+  onTermEnding(notify: () => void): void {
+    this.#onTermEnding = notify;
   }
 
   /** The current log time in whole ms. On a leader it never decreases. */
@@ -90,17 +101,15 @@ export class LogClock {
     const known = this.#logTime !== 0;
     if (known && timeTerm < this.#timeTerm) return;
     if (known && timeTerm === this.#timeTerm && this.#hasReached(logTime)) return;
-    if (timeTerm > this.#timeTerm) this.#leads = false;
     // A late vote may bring a leader its first reading. With that term, it would take its own entries for a successor's.
-    if (!this.#leads) this.#timeTerm = timeTerm;
+    if (timeTerm > this.#timeTerm || !this.#leads) this.#enter(timeTerm, false);
     this.#take(Math.max(logTime, this.#appliedTime));
   }
 
   /** This replica has become the leader, so its clock defines the time of `term`. */
   lead(term: Term): void {
     if (this.#logTime !== 0) this.#take(this.now());
-    this.#leads = true;
-    this.#timeTerm = term;
+    this.#enter(term, true);
   }
 
   /**
@@ -137,6 +146,12 @@ export class LogClock {
       this.stored(entries);
       next = (next + entries.length) as LogIndex;
     }
+  }
+
+  #enter(timeTerm: Term, leads: boolean): void {
+    if (timeTerm !== this.#timeTerm) this.#onTermEnding();
+    this.#timeTerm = timeTerm;
+    this.#leads = leads;
   }
 
   #take(logTime: number): void {

@@ -13,9 +13,16 @@
  * 6.4). Later heartbeats carry the pair, and a replica that has applied the index is as fresh as the time.
  *
  * The age is measured with the local log clock, which lags by the transit time of the fastest heartbeat.
+ *
+ * Safety: log times are comparable only within a term, because a leader that restarted voters elect lacks the time for
+ * which they were down. So evidence counts only while the log clock follows its term. When the clock moves to another
+ * term, the age so far continues on the monotonic clock.
  */
+import type { Clock } from '../../../base/clock.ts';
+import type { MachineState } from '../../../core/kv/types.ts';
 import { quorumValue } from '../../../core/raft/quorum.ts';
-import type { Configuration, LogIndex, ReplicaId } from '../../../core/raft/types.ts';
+import type { Configuration, LogIndex, ReplicaId, Term } from '../../../core/raft/types.ts';
+import type { LogClock } from '../expiry/log-clock.ts';
 
 /** Everything committed by `freshTime` (log time, ms) is at or below `freshIndex`. Both are 0 if unknown. */
 export interface FreshPoint {
@@ -23,26 +30,34 @@ export interface FreshPoint {
   readonly freshTime: number;
 }
 
+export interface FreshnessOptions {
+  readonly self: ReplicaId;
+  /** Its applied index must never decrease. */
+  readonly state: () => MachineState;
+  readonly logClock: Pick<LogClock, 'now' | 'timeTerm' | 'onTermEnding'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+}
+
 /** Ample, since heartbeats go out ten or more times a second and a response takes milliseconds. */
 const pointsMax = 64;
 const nothing: FreshPoint = { freshIndex: 0 as LogIndex, freshTime: 0 };
 
 export class Freshness {
-  readonly #self: ReplicaId;
-  readonly #appliedIndex: () => number;
+  readonly #options: FreshnessOptions;
   /** The points recorded with this leadership's heartbeats that no quorum has acknowledged yet. */
   #sent: FreshPoint[] = [];
   readonly #acknowledgedAt = new Map<ReplicaId, number>();
   /** Confirmed points whose index may not be applied here yet, oldest first. */
   #known: FreshPoint[] = [];
   #applied = nothing;
-  /** False until a leader is heard. Before that, the local log clock lacks the time for which the node was down. */
+  /** False until the leader of the log clock's term is heard. A time from the log or from a voter may be far behind. */
   #knowsTime = false;
+  /** The monotonic time by which all commits are applied here, as far as earlier terms have shown. */
+  #earlierFreshAt = -Infinity;
 
-  /** `appliedIndex` must never decrease. */
-  constructor(self: ReplicaId, appliedIndex: () => number) {
-    this.#self = self;
-    this.#appliedIndex = appliedIndex;
+  constructor(options: FreshnessOptions) {
+    this.#options = options;
+    options.logClock.onTermEnding(() => this.#endTerm());
   }
 
   /** Acknowledgements of an earlier leadership's heartbeats confirm nothing in the next one. */
@@ -70,7 +85,31 @@ export class Freshness {
   }
 
   /** Takes a confirmed point from a heartbeat. It stays true even if that leader has been deposed since. */
-  heard({ freshIndex, freshTime }: FreshPoint): void {
+  heard(term: Term, point: FreshPoint): void {
+    if (term === this.#options.logClock.timeTerm) this.#add(point);
+  }
+
+  /** Everything that was committed at least this many ms ago is applied here. Infinity if no such time is known. */
+  ageMs(): number {
+    const { state, logClock, clock } = this.#options;
+    const { appliedTerm, logTime } = state();
+    this.#dropApplied();
+    // If the term has no command yet, `logTime` precedes its no-op, which follows all commits of earlier terms.
+    const commandTime = this.#knowsTime && appliedTerm === logClock.timeTerm ? logTime : 0;
+    const freshTime = Math.max(this.#applied.freshTime, commandTime);
+    const earlierAgeMs = clock.monotonicMs() - this.#earlierFreshAt;
+    return freshTime === 0 ? earlierAgeMs : Math.min(earlierAgeMs, logClock.now() - freshTime);
+  }
+
+  #endTerm(): void {
+    this.#earlierFreshAt = this.#options.clock.monotonicMs() - Math.max(0, this.ageMs());
+    this.#known = [];
+    this.#applied = nothing;
+    this.#knowsTime = false;
+    this.leadershipChanged();
+  }
+
+  #add({ freshIndex, freshTime }: FreshPoint): void {
     this.#knowsTime = true;
     // Drop the applied points first. Keeping one per heartbeat would add up over many replicas.
     this.#dropApplied();
@@ -78,18 +117,8 @@ export class Freshness {
     if (freshTime > newest.freshTime) push(this.#known, { freshIndex, freshTime });
   }
 
-  /**
-   * The log time in ms by which all committed entries are applied here, or undefined if none is known. `logTime` is
-   * that of the newest applied command.
-   */
-  freshAt(logTime: number): number | undefined {
-    this.#dropApplied();
-    const freshTime = this.#knowsTime ? Math.max(this.#applied.freshTime, logTime) : 0;
-    return freshTime === 0 ? undefined : freshTime;
-  }
-
   #dropApplied(): void {
-    const appliedIndex = this.#appliedIndex();
+    const { appliedIndex } = this.#options.state();
     while (this.#known[0] !== undefined && this.#known[0].freshIndex <= appliedIndex) {
       this.#applied = this.#known.shift() as FreshPoint;
     }
@@ -98,11 +127,11 @@ export class Freshness {
   #confirm(configuration: Configuration): void {
     if (this.#sent.length === 0) return;
     const quorumTime = quorumValue(configuration, (id) =>
-      id === this.#self ? Infinity : (this.#acknowledgedAt.get(id) ?? 0),
+      id === this.#options.self ? Infinity : (this.#acknowledgedAt.get(id) ?? 0),
     );
     const waiting = this.#sent.findIndex(({ freshTime }) => freshTime > quorumTime);
     const confirmed = this.#sent.splice(0, waiting < 0 ? this.#sent.length : waiting).at(-1);
-    if (confirmed !== undefined) this.heard(confirmed);
+    if (confirmed !== undefined) this.#add(confirmed);
   }
 }
 

@@ -10,7 +10,7 @@ export interface StaleReadSources {
   readonly reader: Pick<StateReader, 'get'>;
   readonly applier: { readonly state: MachineState };
   readonly leadership: Pick<ReplicaLeadership, 'term'>;
-  readonly freshness: Pick<Freshness, 'freshAt'>;
+  readonly freshness: Pick<Freshness, 'ageMs'>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
@@ -20,14 +20,15 @@ export function readStale(sources: StaleReadSources, key: Uint8Array): StaleRead
   const appliedAt = applier.state.logTime;
   const logTime = logClock.now();
   const record = reader.get(key);
-  const freshAt = freshness.freshAt(appliedAt);
-  // Until a leader is heard, wall time gives an estimate: log time starts as wall time and pauses only in outages.
-  const ageMs = freshAt === undefined ? clock.wallMs() - appliedAt : logTime - freshAt;
+  const boundMs = freshness.ageMs();
+  const estimated = boundMs === Infinity;
+  // Without a bound, wall time gives an estimate: log time starts as wall time and pauses only in outages.
+  const ageMs = estimated ? clock.wallMs() - appliedAt : boundMs;
   return {
     term: leadership.term,
     record: record === undefined || isExpired(record, logTime) ? undefined : record,
     logTime,
     stalenessMs: Math.max(0, Math.floor(ageMs)),
-    estimated: freshAt === undefined,
+    estimated,
   };
 }

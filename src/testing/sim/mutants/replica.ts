@@ -35,7 +35,7 @@ export const replicaMutants = {
     edits: [
       {
         file: 'cluster/replica/expiry/log-clock',
-        find: 'this.#timeTerm = term;',
+        find: 'this.#enter(term, true);',
         replace: '$& this.#take(this.#appliedTime);',
       },
     ],

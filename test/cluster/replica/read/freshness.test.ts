@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { put } from '../../../core/kv/partition.ts';
-import { staleUnderUnknowingLeader } from '../stories.ts';
+import { lagBehindRestartedVoters, staleUnderUnknowingLeader } from '../stories.ts';
 import { World } from '../world.ts';
 
 const tickMs = 50;
@@ -171,6 +171,20 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3').value).toBe('two');
     expect(staleOf(world, 'n3').stalenessMs).toBeLessThanOrEqual(4 * tickMs);
   });
+
+  test.each(['keeps running', 'restarts too'])(
+    'counts the time that restarted voters have lost, on a lagging follower that %s',
+    async (follower) => {
+      const world = await ledByN1({ quiesceTicks: 0 });
+      await lagBehindRestartedVoters(world, follower === 'keeps running' ? ['n1', 'n2'] : ['n1', 'n2', 'n3']);
+      expect(staleOf(world, 'n3').value).toBe('one');
+      expect(staleOf(world, 'n3').stalenessMs).toBeGreaterThanOrEqual(210 * tickMs);
+      world.isLost = () => false;
+      await world.ticks(10);
+      expect(staleOf(world, 'n3')).toMatchObject({ value: 'two', estimated: false });
+      expect(staleOf(world, 'n3').stalenessMs).toBeLessThanOrEqual(4 * tickMs);
+    },
+  );
 
   test('wakes a quiesced group, so that the next read gets a tighter bound', async () => {
     const world = await ledByN1({ quiesceTicks: 5 });
