@@ -71,6 +71,11 @@ export class PolicyCache {
     return this.#required;
   }
 
+  /** The revision of the copy, however old it is. */
+  get revision(): number {
+    return this.#copy.revision;
+  }
+
   /** The policy to authorize by. Undefined before the first confirmation, and while the last one is too old. */
   current(): Policy | undefined {
     const ageMs = this.ageMs();

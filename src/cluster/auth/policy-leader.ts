@@ -24,6 +24,7 @@ import type { MetadataState } from '../metadata/state.ts';
 import type { MetadataWriter } from '../metadata/writer.ts';
 import type { LeaderCall } from '../routing/leader-calls.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
+import { ChangeFence, type PolicyPosition } from './change-fence.ts';
 import type { AuthMembers } from './members.ts';
 import {
   bootstrapPolicy,
@@ -73,6 +74,16 @@ export interface ChangeRequest extends Fields {
 export type PolicyChangeResponse = Fields &
   ({ readonly type: 'changed'; readonly created: boolean } | { readonly type: 'unknown' } | ChangeRefusal);
 
+export interface ChangeAttempt extends ChangeRequest {
+  /** A revision that the policy had before the attempt was sent (`change-fence.ts`). Earlier releases omit and ignore it. */
+  readonly seen?: number;
+}
+
+/** With `outdated`, nothing was changed. The caller may send the change again, having seen `revision`. */
+export type AttemptResponse =
+  | PolicyChangeResponse
+  | (Fields & { readonly type: 'outdated'; readonly revision: number });
+
 /** An arbitrary absent key. Reading it confirms leadership, and that all earlier commits have been applied. */
 const confirmingKey = Buffer.concat([policyKey, Buffer.from('?')]);
 /** Kept free in the largest command, for its header and for bootstrap tokens. */
@@ -90,11 +101,12 @@ export class PolicyLeader {
     handle: (_partition, request, deadlineAt) => this.#confirm(request, deadlineAt),
   };
 
-  readonly changeCall: LeaderCall<ChangeRequest, PolicyChangeResponse> = {
+  readonly changeCall: LeaderCall<ChangeAttempt, AttemptResponse> = {
     kind: 'auth.change',
-    decodePayload: ({ change, by }) => {
+    decodePayload: ({ change, by, seen }) => {
       const decoded = decodeChange(change);
-      return decoded && (by === null || typeof by === 'string') ? { change: decoded, by } : undefined;
+      if (decoded === undefined || (by !== null && typeof by !== 'string')) return undefined;
+      return { change: decoded, by, ...(isCount(seen) && { seen }) };
     },
     decodeResponse: decodeChangeResponse,
     handle: (_partition, request, deadlineAt) => this.#change(request, deadlineAt),
@@ -103,6 +115,7 @@ export class PolicyLeader {
   readonly #ports: PolicyLeaderPorts;
   /** Writes run one after the other, because each replaces the whole record. */
   #lastWrite: Promise<unknown> = Promise.resolve();
+  readonly #fence = new ChangeFence();
   #enabling: Promise<void> | undefined;
 
   constructor(ports: PolicyLeaderPorts) {
@@ -110,11 +123,11 @@ export class PolicyLeader {
   }
 
   /** Undefined unless a quorum confirms, after the call, that this node leads. */
-  async #read(deadlineAt: number): Promise<Revised<Policy> | undefined> {
+  async #read(deadlineAt: number): Promise<(Revised<Policy> & PolicyPosition) | undefined> {
     const { replicas, state } = this.#ports;
     const read = await replicas.execute(metadataPartition, { type: 'read', key: confirmingKey }, deadlineAt);
     if (read.type !== 'value' || !state.loaded) return undefined;
-    return state.policy ?? { record: emptyPolicy, revision: 0 };
+    return { ...(state.policy ?? { record: emptyPolicy, revision: 0 }), term: read.origin.term };
   }
 
   async #confirm(request: ConfirmRequest, deadlineAt: number): Promise<Confirmation | undefined> {
@@ -144,14 +157,18 @@ export class PolicyLeader {
     return true;
   }
 
-  async #change({ change, by }: ChangeRequest, deadlineAt: number): Promise<PolicyChangeResponse | undefined> {
-    const response = await this.#serialized(async (): Promise<PolicyChangeResponse | undefined> => {
+  async #change({ change, by, seen }: ChangeAttempt, deadlineAt: number): Promise<AttemptResponse | undefined> {
+    const response = await this.#serialized(async (): Promise<AttemptResponse | undefined> => {
       const current = await this.#read(deadlineAt);
       if (current === undefined) return undefined;
+      if (seen !== undefined && this.#fence.isOutdated(change, seen, current)) {
+        return { type: 'outdated', revision: current.revision };
+      }
       const bytesMax = Math.min(authLimits.policyBytesMax, this.#ports.limits.commandBytesMax - reservedBytes);
       const level = this.#ports.levels.active();
       const changed = changePolicy(current.record, change, { by, bytesMax, level, wallMs: this.#wallMs() });
       if (changed.type === 'refused') return { ...changed };
+      this.#fence.writing(change, current);
       const written = await this.#write(current, changed.policy, deadlineAt);
       return written ? { type: 'changed', created: changed.created } : { type: 'unknown' };
     });
@@ -203,7 +220,8 @@ function decodeConfirmRequest({ nodeId, revision, bootstrap }: Fields): ConfirmR
   return { nodeId, revision, bootstrap: { tokens: decoded, promised: promised === true } };
 }
 
-function decodeChangeResponse({ type, created, code, detail }: Fields): PolicyChangeResponse | undefined {
+function decodeChangeResponse({ type, created, code, detail, revision }: Fields): AttemptResponse | undefined {
+  if (type === 'outdated') return isCount(revision) ? { type, revision } : undefined;
   if (type === 'changed') return { type, created: created === true };
   if (type === 'unknown') return { type };
   const known = changeRefusalCodes.find((one) => one === code);

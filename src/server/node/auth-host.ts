@@ -117,12 +117,18 @@ export class AuthHost implements AuthBackend {
     if (payload.change.type === 'limit_token' && !this.#leaderLimitsTokens) return leaderTooOld;
     let lostResponses = 0;
     const onResponseLost = (): void => void (lostResponses += 1);
-    const args = { partition: metadataPartition, payload, deadlineAt, onResponseLost };
-    const response = await this.#options.questions.ask(this.#leader.changeCall, args);
-    if (isUnanswered(response)) return response.asked ? { type: 'unknown' } : undefined;
-    // The condition may have failed on the effect of this change's own first attempt.
-    const hasFailedCondition = response.type === 'refused' && response.code === 'precondition_failed';
-    return hasFailedCondition && lostResponses > 0 ? { type: 'unknown' } : response;
+    for (let seen = this.cache.revision; ;) {
+      const args = { partition: metadataPartition, payload: { ...payload, seen }, deadlineAt, onResponseLost };
+      const response = await this.#options.questions.ask(this.#leader.changeCall, args);
+      if (isUnanswered(response)) return response.asked || lostResponses > 0 ? { type: 'unknown' } : undefined;
+      if (response.type === 'outdated') {
+        seen = response.revision;
+        continue;
+      }
+      // The condition may have failed on the effect of this change's own first attempt.
+      const hasFailedCondition = response.type === 'refused' && response.code === 'precondition_failed';
+      return hasFailedCondition && lostResponses > 0 ? { type: 'unknown' } : response;
+    }
   }
 
   syncMembers(): Promise<MemberReports> {

@@ -69,7 +69,7 @@ class World {
     await Promise.resolve();
     if (!this.hasQuorum) return { type: 'not_leader', partition: metadataPartition, hint: undefined };
     for (const record of this.unapplied.splice(0)) this.#map.merge(ofNodes([record, 9]));
-    return { type: 'value', record: undefined } as LocalOutcome;
+    return { type: 'value', origin: { term: 1 }, record: undefined } as LocalOutcome;
   }
 }
 

@@ -128,7 +128,7 @@ test.each([
     map: { nodes: [nodeRecord('n1'), nodeRecord('n2', { standing: 'removed' })] },
     state: { loaded: true },
     writer: { write: () => Promise.resolve(++written > 0 ? 'written' : 'lost') },
-    replicas: { execute: () => Promise.resolve({ type: 'value' }) },
+    replicas: { execute: () => Promise.resolve({ type: 'value', origin: { term: 1 } }) },
     levels: { active: () => 2 },
     clock: { wallMs: () => 0 },
     limits: defaults.limits,
