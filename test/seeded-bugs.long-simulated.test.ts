@@ -16,6 +16,7 @@ const storyFiles = [
   () => import('./seeded/transactions.ts'),
   () => import('./seeded/ranges.ts'),
   () => import('./seeded/reads.ts'),
+  () => import('./seeded/access.ts'),
   () => import('./seeded/splits.ts'),
   () => import('./seeded/liveness.ts'),
   () => import('./seeded/scheduler.ts'),

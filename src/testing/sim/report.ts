@@ -74,6 +74,13 @@ export const counterLabels = {
   refusedFinalizations: 'finalizations refused',
   finalizations: 'upgrades finalized under faults',
   refusedFeatures: 'requests above the feature level',
+  staleReads: 'stale reads',
+  outdatedReads: 'stale reads of overwritten values',
+  tooStale: 'reads refused as too stale',
+  accessWithdrawals: 'tokens and grants withdrawn',
+  tokensAccepted: 'tokens accepted',
+  tokensRefused: 'tokens refused',
+  stalePolicies: 'refusals for a stale policy',
 } as const;
 
 export type Counter = keyof typeof counterLabels;

@@ -1,4 +1,5 @@
 /** Bugs that real stores have shipped. Each is applied to the simulated nodes to show that the simulator finds it. */
+import { accessMutants } from './access.ts';
 import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
 import { leaseMutants } from './leases.ts';
@@ -33,6 +34,7 @@ export const mutants = {
   ...transactionMutants,
   ...rangeMutants,
   ...readMutants,
+  ...accessMutants,
   ...splitMutants,
   ...livenessMutants,
   ...schedulerMutants,

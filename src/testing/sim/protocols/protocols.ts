@@ -2,11 +2,19 @@ import { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 import type { Protocol } from './protocol.ts';
 import { restore } from './restore/restore.ts';
+import { staleReads } from './stale-reads/stale-reads.ts';
 import { stops } from './stops/stops.ts';
+import { tokens } from './tokens/tokens.ts';
 import { upgrade } from './upgrade/upgrade.ts';
 
 /** A protocol's name selects its random streams, so a new one changes nothing about the seeds that do not run it. */
-export const protocols: Readonly<Record<string, Protocol>> = { restore, stops, upgrade };
+export const protocols: Readonly<Record<string, Protocol>> = {
+  restore,
+  'stale-reads': staleReads,
+  stops,
+  tokens,
+  upgrade,
+};
 
 export function drawProtocols(seed: number, swarm: Swarm): readonly string[] {
   if (swarm.isBasic === true) return [];

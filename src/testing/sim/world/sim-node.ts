@@ -38,7 +38,7 @@ import { poolThreads } from './machine/processor.ts';
 import { timedMachine } from './machine/timed-machine.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
 import type { Random } from '../random.ts';
-import type { ClockSetting } from './sim-clock.ts';
+import { SimClock, type ClockSetting } from './sim-clock.ts';
 import { disturbedHandlers, type StepFaults } from './steps.ts';
 import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
@@ -128,6 +128,13 @@ export class SimNode {
   /** How often the node has been paused. */
   pauses(): number {
     return this.#pauses;
+  }
+
+  /** Reads the machine's wall clock, whether or not the node runs. */
+  wallMs(): number {
+    const clock =
+      this.servicePorts()?.clock ?? new SimClock(this.#options.world.scheduler, this.clock, () => undefined);
+    return clock.wallMs();
   }
 
   /** The accessors return undefined unless the node is up. A paused node accepts requests, but does not respond. */
