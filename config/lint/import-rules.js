@@ -241,6 +241,7 @@ const modules = {
   'testing/sim': {
     values: [
       'api/backup/position',
+      'api/limits',
       'api/session-keys',
       'server/node',
       'testing/history',

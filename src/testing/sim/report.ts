@@ -81,6 +81,14 @@ export const counterLabels = {
   tokensAccepted: 'tokens accepted',
   tokensRefused: 'tokens refused',
   stalePolicies: 'refusals for a stale policy',
+  listedChanges: 'changes listed',
+  sizeReports: 'reports of sizes',
+  loadReports: 'reports of load',
+  leaseListings: 'listings of leases and locks',
+  ownersRevoked: 'revocations by owner',
+  statusReports: 'reports of status',
+  dryRuns: 'dry runs',
+  cancelledDrains: 'drains cancelled',
 } as const;
 
 export type Counter = keyof typeof counterLabels;

@@ -54,6 +54,7 @@ import {
   type LogReader,
   type Message,
   type ReplicaId,
+  type Term,
 } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../../core/ports/ids.ts';
 import { checkDestroyed, checkSentForDead } from './raft/change-rules.ts';
@@ -139,6 +140,11 @@ export class RaftChecker {
 
   committed(partition: PartitionId): LogIndex {
     return this.#partition(partition).committedIndex;
+  }
+
+  /** The node that has acted as the leader of this term, if one has. */
+  leaderOf(partition: PartitionId, term: Term): string | undefined {
+    return this.#partitions.get(partition)?.leaderOf(term)?.replica.nodeId;
   }
 
   /**

@@ -2,9 +2,12 @@
 import { accessMutants } from './access.ts';
 import { backupMutants } from './backup.ts';
 import { clusterMutants } from './cluster.ts';
+import { diagnosisMutants } from './diagnosis.ts';
 import { leaseMutants } from './leases.ts';
+import { listingMutants } from './listings.ts';
 import { livenessMutants } from './liveness.ts';
 import { lockMutants } from './locks.ts';
+import { operatorMutants } from './operator.ts';
 import { prefixDeleteMutants } from './prefix-deletes.ts';
 import { raftMutants } from './raft.ts';
 import { rangeMutants } from './ranges.ts';
@@ -27,9 +30,12 @@ export const mutants = {
   ...clusterMutants,
   ...watchMutants,
   ...backupMutants,
+  ...diagnosisMutants,
   ...renewalMutants,
   ...leaseMutants,
+  ...listingMutants,
   ...lockMutants,
+  ...operatorMutants,
   ...prefixDeleteMutants,
   ...transactionMutants,
   ...rangeMutants,

@@ -1,5 +1,8 @@
 import { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
+import { diagnosis } from './diagnosis/diagnosis.ts';
+import { listings } from './listings/listings.ts';
+import { operator } from './operator/operator.ts';
 import type { Protocol } from './protocol.ts';
 import { restore } from './restore/restore.ts';
 import { staleReads } from './stale-reads/stale-reads.ts';
@@ -9,6 +12,9 @@ import { upgrade } from './upgrade/upgrade.ts';
 
 /** A protocol's name selects its random streams, so a new one changes nothing about the seeds that do not run it. */
 export const protocols: Readonly<Record<string, Protocol>> = {
+  diagnosis,
+  listings,
+  operator,
   restore,
   'stale-reads': staleReads,
   stops,
