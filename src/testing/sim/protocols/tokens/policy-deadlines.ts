@@ -53,7 +53,8 @@ export class PolicyDeadlines {
     if (contact === undefined || agoMs < 0) return undefined;
     const { startedAt, reached } = contact;
     let reason: string;
-    if (agoMs * node.clock.rate > this.#maxAgeMs) reason = `a policy may be ${this.#maxAgeMs} ms old`;
+    if (agoMs * node.clock.rate > this.#maxAgeMs)
+      reason = `a policy may be ${this.#maxAgeMs} ms old by the node's clock`;
     else if (startedAt > acknowledgedAt) reason = 'the node has started since';
     else if (reached && reached.untilMs - Math.max(reached.sinceMs, acknowledgedAt) > connectedWithinMs) {
       reason = 'the node reaches the metadata leader';

@@ -148,10 +148,11 @@ class TokenClients implements ProtocolHooks {
     });
   }
 
+  /** The first attempts come early, because the later faults seldom leave every member reachable. */
   async #enable(): Promise<void> {
     const { simulation, random, calls, isRunning } = this.#options;
     while (this.#closed.size === 0) {
-      await sleep(simulation.world.scheduler, random.exponential(useEveryMs));
+      await sleep(simulation.world.scheduler, random.magnitude(20, 2000));
       if (!isRunning()) return;
       const status = await calls.asAdmin(({ auth }, call) => auth.enable({ insecure: true }, call));
       if (status !== undefined && !isRefusal(status)) for (const { nodeId } of status.nodes) this.#closed.add(nodeId);
