@@ -38,6 +38,8 @@ export class Durability {
   /** Since the newest term or vote was handed out, and what the last two took to become durable. */
   #voteWaitedTicks = 0;
   #lastVoteTicks = 0;
+  /** The last before the newest was handed out. Votes that wait behind one stall thus count as one. */
+  #earlierVoteTicks = 0;
   #voteTicks = 0;
   #handedOutIndex: LogIndex;
   #durableIndex: LogIndex;
@@ -158,6 +160,7 @@ export class Durability {
     if (changed) {
       this.#handedOut = hardState;
       this.#voteWaitedTicks = 0;
+      this.#earlierVoteTicks = this.#lastVoteTicks;
     }
     this.#newestLastIndex = this.#handedOutIndex;
     this.#newestTruncatedSince = false;
@@ -179,7 +182,7 @@ export class Durability {
     this.#waitedTicks = 0;
     if (this.#durable !== hardState) {
       this.#durable = hardState;
-      this.#voteTicks = Math.min(this.#lastVoteTicks, this.#voteWaitedTicks);
+      this.#voteTicks = Math.min(this.#earlierVoteTicks, this.#voteWaitedTicks);
       this.#lastVoteTicks = this.#voteWaitedTicks;
     }
     this.#durableIndex = Math.max(this.#durableIndex, lastIndex) as LogIndex;

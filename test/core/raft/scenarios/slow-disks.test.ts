@@ -257,3 +257,12 @@ test.each([3, 5])('%i members elect a leader although each write outlasts the el
   }
   expect(network.leaders()).toHaveLength(1);
 });
+
+test('several votes that wait behind one stall do not make a member put off its campaign', () => {
+  const member = slowMember();
+  for (const term of [3, 4, 5]) member.receive(voteRequest({ term, last: [0, 0] }));
+  for (let tick = 0; tick < limits.electionTicksMin - 1; tick += 1) member.raft.tick();
+  while (member.writes.length > 0) member.completeWrite();
+  for (let tick = 0; tick < limits.electionTicksMax; tick += 1) member.raft.tick();
+  expect(member.raft.status().role).toBe('preCandidate');
+});
