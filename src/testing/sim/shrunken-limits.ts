@@ -23,9 +23,9 @@ const ranges: { readonly [Name in Section]: { readonly [Setting in keyof Config[
   state: { sweepItemsMax: [1, 8], sweepItemsUnhurried: [1, 4] },
   snapshots: { transfersMax: [1, 1] },
   placement: { movesMax: [1, 1] },
-  transport: { requestsMax: [4, 32], smallAnswerBytesMax: [16, 256], coalesceBytesMax: [1024, 4096] },
+  transport: { requestsMax: [8, 32], smallAnswerBytesMax: [16, 256], coalesceBytesMax: [1024, 4096] },
   limits: {
-    requestsMax: [4, 32],
+    requestsMax: [8, 32],
     writesUnderWayMin: [1, 8],
     writeWaitMs: [2, 30],
     stallWaitMs: [10, 200],

@@ -54,10 +54,11 @@ function baseConfig(swarm: Swarm): SimConfig {
       compactEntriesMin: swarm.compactEntriesMin,
       quiesceTicks: swarm.quiesceTicks,
       // The settings require that an append and one more entry fit a frame, and the production transport relies on it.
-      ...(swarm.sockets && swarm.heavyWriters > 0 && {
-        appendBytesMax: Math.min(swarm.appendBytesMax, heavyFrameBytes / 4),
-        joinedBytesMax: heavyFrameBytes / 4,
-      }),
+      ...(swarm.sockets &&
+        swarm.heavyWriters > 0 && {
+          appendBytesMax: Math.min(swarm.appendBytesMax, heavyFrameBytes / 4),
+          joinedBytesMax: heavyFrameBytes / 4,
+        }),
     },
     // Still longer than any client retries.
     state: { ...defaults.state, ...(swarm.outlivesSession && { idempotencyRetentionMs: 60_000 }) },

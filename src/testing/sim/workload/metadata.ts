@@ -3,6 +3,7 @@
  * leases end. Pages, snapshots, validated marks, atomic reads and counts race with them, and a `MomentChecker` compares
  * every field that they return. One range lies in a single partition, and the other spans all.
  */
+import { defaults } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
@@ -39,6 +40,8 @@ const readsPerRoundMax = 3;
 const disturbedShare = 0.08;
 /** More than a range has. */
 const wholeLimit = 100;
+/** A partition's share of a range is then one read, also in a seed that has lowered this limit. */
+const inOneRead = { scanPieceKeysMax: defaults.limits.scanPieceKeysMax };
 
 export function metadataRanges(): MetadataRanges {
   return { tagged: new MomentChecker('{meta}/', checkLease), spread: new MomentChecker('meta/', checkLease) };
@@ -136,7 +139,7 @@ export class MetadataClients {
     const query = this.#drawQuery(range);
     const checks = range.beginRead();
     const page = await this.#call({
-      limits: snapshot && random.chance(0.5) ? { scanPieceKeysMax: 2 } : {},
+      limits: snapshot && random.chance(0.5) ? { scanPieceKeysMax: 2 } : inOneRead,
       ...delayOfOne(random, snapshot ? ['range', 'unchanged'] : []),
       run: (kv, memory) => kv.scanPage({ query, limit: wholeLimit, snapshot }, context(), memory),
     });
@@ -175,7 +178,7 @@ export class MetadataClients {
     do {
       const request = { range: bounds, cursor, mayBeAbandoned: () => false };
       const outcome = await this.#call({
-        limits: isOneStep ? {} : { scanPieceKeysMax: random.whole(1, 2) },
+        limits: isOneStep ? inOneRead : { scanPieceKeysMax: random.whole(1, 2) },
         ...delayOfOne(random, cursor === undefined ? [] : ['range']),
         run: (kv) => kv.count(request, clientContext(request.cursor === undefined ? timeoutMs : timeoutMs / 4)),
       });

@@ -128,11 +128,14 @@ export class ProgressProbe {
   #startWaiters(locked: Buffer): void {
     const { world } = this.#options;
     const context = clientContext(waiterTimeoutMs);
+    // The four kinds take at most half of a node's requests. Beyond its limit, a node is right to refuse the probes.
+    const countMax = Math.floor(Math.min(world.config.limits.requestsMax, world.config.transport.requestsMax) / 8);
     const keepWaiting = async (request: Request): Promise<void> => {
       for (; !this.#isOver; await sleep(world.scheduler, 5 * retryMs)) await this.#send(request, waiterTimeoutMs);
     };
     const start = (count: number, request: Request): void => {
-      for (let started = 0; started < count; started += 1) keepWaiting(request).catch(world.violated);
+      for (let started = 0; started < Math.min(count, countMax); started += 1)
+        keepWaiting(request).catch(world.violated);
     };
     const query = prefixQuery(this.#key(''));
     const scan: Request = (kv, memory) => kv.scanPage({ query, limit: undefined }, context, memory);
