@@ -47,7 +47,11 @@ export class ModuleCoverage {
     this.#wasLoaded ||= ranges.length > 0;
     for (const [statement, offset] of this.#unexecuted) {
       const innermost = ranges.findLast(({ start, end }) => start <= offset && offset < end);
-      if (innermost?.executed === true) this.#unexecuted.delete(statement);
+      if (innermost?.executed !== true) continue;
+      // V8 ends the range that follows an early return at the next branch of an expression, such as `?.`. The later
+      // statements then seem to have the count of a range that began before the return, but were never reached.
+      const unreachedAt = statement.predecessor && this.#unexecuted.get(statement.predecessor);
+      if (unreachedAt === undefined || unreachedAt < innermost.start) this.#unexecuted.delete(statement);
     }
   }
 

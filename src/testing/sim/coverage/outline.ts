@@ -15,8 +15,10 @@ export interface Lines {
 
 export interface Statement extends Lines {
   readonly kind: number;
-  /** The offset of a character that V8 counts exactly when the statement begins to execute. */
+  /** The offset at which to look up V8's count. */
   readonly offset: number;
+  /** A statement that always begins before this one: the previous one of its block, or else the enclosing one. */
+  readonly predecessor: Statement | undefined;
   /** The innermost named function around the statement. */
   readonly within: NamedFunction | undefined;
 }
@@ -39,23 +41,29 @@ export function outlineOf(fileName: string, text: string): Outline {
   const linesOf = (node: ts.Node): Lines => ({ first: lineAt(node.getStart(source)), last: lineAt(node.end) });
   const statements: Statement[] = [];
   const safetyRules: Lines[] = [];
-  const visit = (node: ts.Node, outer: NamedFunction | undefined): void => {
+  /** The latest statement of each block, case or module. */
+  const latest = new Map<ts.Node, Statement>();
+  const visit = (node: ts.Node, outer: NamedFunction | undefined, enclosing: Statement | undefined): void => {
     if (isAmbient(node)) return;
     if (text.slice(node.pos, node.getStart(source)).includes('Safety:')) {
       safetyRules.push({ first: lineAt(node.getStart(source)), last: lineAt(endOfRule(node)) });
     }
     const name = functionName(node);
     const within = name === undefined ? outer : { name, ...linesOf(node) };
+    let statement: Statement | undefined;
     if (isStatement(node)) {
-      statements.push({ kind: node.kind, offset: node.getStart(source), within, ...linesOf(node) });
+      const predecessor = latest.get(node.parent) ?? enclosing;
+      statement = { kind: node.kind, offset: node.getStart(source), predecessor, within, ...linesOf(node) };
+      if ('statements' in node.parent) latest.set(node.parent, statement);
     } else if (ts.isArrowFunction(node) && !ts.isBlock(node.body)) {
       // The body may itself be a function, which has a count of its own. The arrow belongs only to this one.
       const offset = node.equalsGreaterThanToken.getStart(source);
-      statements.push({ kind: node.kind, offset, within, ...linesOf(node.body) });
+      statement = { kind: node.kind, offset, predecessor: enclosing, within, ...linesOf(node.body) };
     }
-    node.forEachChild((child) => visit(child, within));
+    if (statement !== undefined) statements.push(statement);
+    node.forEachChild((child) => visit(child, within, statement ?? enclosing));
   };
-  source.forEachChild((child) => visit(child, undefined));
+  source.forEachChild((child) => visit(child, undefined, undefined));
   return { statements, safetyRules };
 }
 

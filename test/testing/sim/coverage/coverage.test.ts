@@ -68,6 +68,21 @@ describe('the report', () => {
     expect(await gapsAfter(sign, ...calls)).toEqual(['src/core/a.ts: 1 of 6 statements', '  lines: 7']);
   });
 
+  test('finds the statements after an early return, also beyond an optional call', async () => {
+    const lines = [
+      'function early(value: number, notify?: () => void): number {',
+      '  if (value === 1) return hoisted();',
+      '  notify?.();',
+      '  value += 1;',
+      '  return value;',
+      '  function hoisted(): number {',
+      '    return 1;',
+      '  }',
+      '}',
+    ];
+    expect(await gapsAfter(lines, 'early(1)')).toEqual(['src/core/a.ts: 3 of 6 statements', '  lines: 3-5']);
+  });
+
   test('covers methods, callbacks, and the code after an await that never ends', async () => {
     const lines = [
       'class Box {',
