@@ -8,7 +8,7 @@ import { put, QueueKeys } from '../../../src/client/queue/jobs/layout.ts';
 import { queue, type JobPage, type Queue } from '../../../src/client/queue/queue.ts';
 import { portOf } from '../../../src/client/queue/store-port.ts';
 import { startCluster } from '../../start-cluster.ts';
-import { all, gate, intercepted } from '../support/intercepted.ts';
+import { all, changedBeforeCommit, gate, intercepted } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
 
 const keys = new QueueKeys('q');
@@ -123,6 +123,13 @@ describe('clear', () => {
     await jobs.add(0, { id: 'a', key: 'k' });
     await jobs.add(0, { id: 'b', key: 'k', delay: '1h' });
     expect(await interrupted('transaction', () => jobs.cancel('a')).clear({ state: 'waiting' })).toBe(0);
+  });
+
+  it('of dead letters leaves one that is retried between its read and the commit', async () => {
+    await storeDeadLetters(['a']);
+    const overtaken = changedBeforeCommit(store, () => jobs.retry('a'));
+    expect(await queue(overtaken, 'q').clear({ state: 'dead' })).toBe(0);
+    expect(await jobs.get('a')).toMatchObject({ state: 'waiting' });
   });
 
   it('of dead letters leaves one that has been retried since it was listed', async () => {

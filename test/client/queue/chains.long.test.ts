@@ -4,7 +4,7 @@ import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
 import { queue, type Job, type Queue } from '../../../src/client/queue/queue.ts';
 import { startCluster } from '../../start-cluster.ts';
-import { gate, intercepted } from '../support/intercepted.ts';
+import { changedBeforeCommit, gate, intercepted } from '../support/intercepted.ts';
 import { work } from './queue-workers.ts';
 
 const fail = () => Promise.reject(new Error('no'));
@@ -90,6 +90,38 @@ describe('the next job of a key', () => {
     await inFunction.interfere(change);
     await started(order.length);
     expect([inFunction.runs(), runs.map(({ id }) => id)]).toEqual([1, order]);
+  });
+
+  it('is passed over if it is cancelled just before the commit that would unblock it', async () => {
+    await addToLine('a', 'b', 'c');
+    const overtaken = changedBeforeCommit(store, () => jobs.cancel('b'));
+    const { runs, started } = work(queue<string>(overtaken, 'q'));
+    await started(2);
+    expect(runs.map(({ id }) => id)).toEqual(['a', 'c']);
+  });
+
+  /** Only the line's tail shows the change, because the place after the first job is empty again. */
+  async function joinAfterGap(): Promise<void> {
+    await addToLine('b', 'c');
+    await jobs.cancel('b');
+  }
+
+  it('is found if it joins after a gap, just before the commit that would end the line', async () => {
+    await addToLine('a');
+    work(queue<string>(changedBeforeCommit(store, joinAfterGap), 'q'));
+    await expect.poll(() => jobs.get('a')).toBeUndefined();
+    expect((await jobs.get('c'))?.blocked).toBeUndefined();
+  });
+
+  it('is found if it joins after a gap, between the two reads of the tail', async () => {
+    await addToLine('a');
+    const afterRead = interruption();
+    const get = (send: () => Promise<unknown>, key: string) =>
+      send().finally(() => key.startsWith('q/lines/') && afterRead.wait());
+    work(queue<string>(intercepted(store, { get }), 'q'));
+    await afterRead.interfere(joinAfterGap);
+    await expect.poll(() => jobs.get('a')).toBeUndefined();
+    expect((await jobs.get('c'))?.blocked).toBeUndefined();
   });
 
   it('can be added by the commit, with the same id and without being awaited', async () => {

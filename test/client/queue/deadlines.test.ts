@@ -12,6 +12,12 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 const through = (interceptors: Interceptors = {}) => queue<number>(intercepted(store, interceptors), 'q');
 const waiting = async () => (await all(through().list({ state: 'waiting' }))).map(({ data }) => data);
 const errorOf = (call: Promise<unknown>) => call.catch((error: unknown) => error);
+const lostResponse = new FlotillaError({
+  code: 'unreachable',
+  detail: 'No node.',
+  outcome: 'unknown',
+  retryable: false,
+});
 const limits: [string, () => CallOptions][] = [
   ['deadline_exceeded', () => ({ timeoutMs: 20 })],
   ['aborted', () => ({ signal: AbortSignal.timeout(20) })],
@@ -36,7 +42,8 @@ function skipTime(): (ms: number) => void {
 describe('an add that waits for others of its key', () => {
   it.each(limits)('ends with %s meanwhile, and is never sent', async (code, options) => {
     const slow = gate();
-    const jobs = through({ transaction: (send) => slow.opened.then(send) });
+    // The store does not get the limits, so it would not refuse a call that has ended.
+    const jobs = through({ transaction: (_, run) => slow.opened.then(() => store.transaction(run)) });
     const [first, second, third] = [{}, options(), {}].map((call, n) => jobs.add(n, { key: 'k', ...call }));
     await expect(second).rejects.toMatchObject({ code, outcome: 'not_applied' });
     slow.open();
@@ -51,13 +58,44 @@ describe('an add that waits for others of its key', () => {
       await new Promise(setImmediate);
       spentMs += timeoutMs;
       skip(timeoutMs);
-      throw new FlotillaError({ code: 'unreachable', detail: 'No node.', outcome: 'unknown', retryable: false });
+      throw lostResponse;
     }
     const jobs = through({ transaction });
     const adds = range(12).map((n) => jobs.add(n, { key: 'k', signal: new AbortController().signal, ...call }));
     const errors = await Promise.all(adds.map(errorOf));
     expect(spentMs).toBeLessThanOrEqual(30_000);
     expect(errors).toMatchObject(range(12).map((n) => ({ outcome: n === 0 ? 'unknown' : 'not_applied' })));
+  });
+
+  it('is never sent after it has given up with an earlier one', async () => {
+    const transaction = vi.fn((send: () => unknown) => send()).mockRejectedValueOnce(lostResponse);
+    const jobs = through({ transaction });
+    const adds = [jobs.add(1, { key: 'k', signal: new AbortController().signal }), jobs.add(2, { key: 'k' })];
+    expect(await Promise.all(adds.map(errorOf))).toMatchObject([{ outcome: 'unknown' }, { outcome: 'not_applied' }]);
+    expect(transaction).toHaveBeenCalledOnce();
+  });
+
+  it('is not sent with too little of its time left', async () => {
+    const skip = skipTime();
+    const jobs = through({ transaction: (send: () => Promise<unknown>) => send().finally(() => skip(50_000)) });
+    const adds = [jobs.add(1, { key: 'k' }), jobs.add(2, { key: 'k', timeoutMs: 60_000 }), jobs.add(3, { key: 'k' })];
+    const [, late] = await Promise.all(adds.map(errorOf));
+    expect(late).toMatchObject({ code: 'deadline_exceeded', outcome: 'not_applied' });
+    expect(await waiting()).toEqual([1, 3]);
+  });
+
+  it('reports its commit, although its signal aborts before the response arrives', async () => {
+    const controller = new AbortController();
+    const jobs = through({ transaction: (send: () => Promise<unknown>) => send().finally(() => controller.abort()) });
+    expect(await jobs.add(1, { key: 'k', signal: controller.signal })).toMatchObject({ added: true });
+  });
+
+  it('is not sent again if the outcome of a shared transaction is unknown', async () => {
+    const transaction = vi.fn(() => Promise.reject(lostResponse));
+    const jobs = through({ transaction });
+    const adds = range(3).map((n) => jobs.add(n, { key: 'k', timeoutMs: 60_000 }));
+    expect(await Promise.all(adds.map(errorOf))).toEqual(range(3).map(() => lostResponse));
+    expect(transaction.mock.calls.length).toBeLessThanOrEqual(2);
   });
 
   it('shares a transaction with those that have the same limits, so that a burst ends in time', async () => {
@@ -102,6 +140,25 @@ describe('a call', () => {
       await Promise.all([first, jobs.in(tx).add(5, { key: 'k' })]);
     });
     expect([new Set(await waiting()), await jobs.schedules()]).toEqual([new Set([3, 5]), []]);
+  });
+
+  it('that is aborted during its reads leaves nothing in its transaction', async () => {
+    const jobs = through();
+    await jobs.add(1, { id: 'x' });
+    const controller = new AbortController();
+    await store.transaction(async (tx) => {
+      const get = tx.get.bind(tx);
+      // The call reads the job's state only once it has its turn.
+      const reads = vi.spyOn(tx, 'get').mockImplementation((key) => {
+        if (String(key).startsWith('q/active/')) controller.abort();
+        return get(key);
+      });
+      const cancelling = jobs.in(tx).cancel('x', { signal: controller.signal });
+      await expect(cancelling).rejects.toMatchObject({ code: 'aborted', outcome: 'not_applied' });
+      await Promise.all(reads.mock.results.map(({ value }) => value as Promise<unknown>));
+      await new Promise(setImmediate);
+    });
+    expect(await waiting()).toEqual([1]);
   });
 
   it.each<[string, (jobs: Queue<number>, call: CallOptions) => Promise<unknown>]>([

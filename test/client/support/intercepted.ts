@@ -1,5 +1,5 @@
 /** Lets a test step between a library and its store, to order a race or to lose a response. */
-import type { Store } from '../../../src/client/connect.ts';
+import type { CallOptions, Store, Tx } from '../../../src/client/connect.ts';
 
 type Method =
   | 'get'
@@ -27,6 +27,22 @@ export function intercepted(store: Store, interceptors: Interceptors): Store {
       };
     },
   });
+}
+
+/** The same store, but `change` happens between the function of its first transaction and the commit. */
+export function changedBeforeCommit(store: Store, change: () => Promise<unknown>): Store {
+  const reached = gate();
+  const changed = gate();
+  // If the function awaited the change itself, the store would warn of a call within a transaction.
+  void reached.opened.then(change).finally(changed.open);
+  const transaction = (_: unknown, run: (tx: Tx) => Promise<unknown>, options?: CallOptions) =>
+    store.transaction(async (tx) => {
+      const result = await run(tx);
+      reached.open();
+      await changed.opened;
+      return result;
+    }, options);
+  return intercepted(store, { transaction });
 }
 
 export async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
