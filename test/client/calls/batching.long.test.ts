@@ -33,6 +33,7 @@ const stored = { status: 201, revision: 7, etag: '"1-7"', created: true };
 const failed = (code: ErrorCode) => ({ status: 0, error: problem({ code, detail: code, requestId: 'r' }) });
 const batchesOf = ({ body }: StubRequest) => (JSON.parse(body) as { batches: SentBatch[] }).batches;
 const keyOf = ({ headers }: StubRequest) => String(headers['idempotency-key']);
+const slotOf = (idempotencyKey: string) => idempotencyKey.split(':')[2];
 const errorOf = (call: Promise<unknown>) => call.catch((error: unknown) => error) as Promise<FlotillaError>;
 
 /** Responds to each batch with what `resultOf` gives for its keys. A batch with an undefined result gets no line. */
@@ -134,6 +135,7 @@ describe('a write that a shared request leaves open', () => {
     ['a broken response', lines(() => undefined, 'break')],
     ['a response without its line', lines(() => undefined)],
     ['an unknown outcome', lines(() => failed('outcome_unknown'))],
+    ['a timeout of the whole request', () => refusal('outcome_unknown')],
   ])('is retried with the same idempotency key after %s', async (_, script) => {
     const { scripts, sent, setAll } = await started();
     scripts['/v1/batches'] = script;
@@ -226,16 +228,20 @@ describe('a key that a stalled transaction has locked', () => {
     ]);
   });
 
-  it('leaves an aborted batch unknown, because its other writes were applied', async () => {
-    const { store, sent } = await withLock({});
-    const controller = new AbortController();
-    const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
-    const call = errorOf(store.batch(deletes, { signal: controller.signal }));
-    await expect.poll(() => sent('/v1/batch').length).toBeGreaterThan(1);
-    controller.abort();
-    expect(await call).toMatchObject({ code: 'aborted', outcome: 'unknown' });
-    expect(new Set(sent('/v1/batch').map(keyOf)).size).toBe(1);
-  });
+  it.each(['aborted', 'closed'])(
+    'leaves a batch unknown if it is %s, because its other writes were applied',
+    async (code) => {
+      const { store, sent } = await withLock({});
+      const controller = new AbortController();
+      const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
+      const call = errorOf(store.batch(deletes, { signal: controller.signal }));
+      await expect.poll(() => sent('/v1/batch').length).toBeGreaterThan(1);
+      if (code === 'aborted') controller.abort();
+      else await store.close();
+      expect(await call).toMatchObject({ code, outcome: 'unknown' });
+      expect(new Set(sent('/v1/batch').map(keyOf)).size).toBe(1);
+    },
+  );
 });
 
 it('puts with a lease share a batch only with those whose lease has the same home', async () => {
@@ -275,6 +281,18 @@ describe('concurrent transactions', () => {
     ]);
     expect(sent('/')).toHaveLength(1);
     expect(new Set(transactionsOf(sent('/')[0]!).map(({ idempotencyKey }) => idempotencyKey)).size).toBe(3);
+  });
+
+  it('do not reuse the slot of one that has failed', async () => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/batches'] = responding(() => ({ error: failed('not_an_integer').error }));
+    const failTwo = () => Promise.all([one, one].map((txn) => errorOf(store.txn(txn))));
+    await failTwo();
+    await failTwo();
+    const keys = sent('/v1/batches')
+      .flatMap(transactionsOf)
+      .map(({ idempotencyKey }) => idempotencyKey);
+    expect(new Set(keys.map(slotOf)).size).toBe(4);
   });
 
   it('count once for each of their partitions in the window of a lane', async () => {
@@ -344,7 +362,30 @@ describe('a slot', () => {
     await Promise.all(setAll([key, other]));
     const [first, second] = sent('/v1/batches').map((one) => batchesOf(one)[0]!.idempotencyKey!);
     expect(error).toMatchObject({ code: 'aborted', outcome: 'unknown', idempotencyKey: `${first}:0` });
-    expect(second!.split(':')[2]).not.toBe(first!.split(':')[2]);
+    expect(slotOf(second!)).not.toBe(slotOf(first!));
+  });
+
+  it.each(['precondition_failed', 'outcome_unknown'] as const)(
+    'is not reused if one call of its batch got %s',
+    async (code) => {
+      const { scripts, sent, setAll } = await started();
+      const keys = keysIn(1, 2);
+      scripts['/v1/batches'] = lines((key) => (key === keys[0] ? failed(code) : stored));
+      scripts['/v1/batch'] = () => refusal('forbidden');
+      await Promise.allSettled(setAll(keys));
+      await Promise.allSettled(setAll(keys));
+      const [first, second] = sent('/v1/batches').map((one) => batchesOf(one)[0]!.idempotencyKey!);
+      expect(slotOf(second!)).not.toBe(slotOf(first!));
+    },
+  );
+
+  it("is not reused if one operation of the application's batch has failed", async () => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/batch'] = () => ok({ results: [failed('outcome_unknown')] });
+    await store.batch([{ op: 'delete', key: 'k' }]);
+    await store.batch([{ op: 'delete', key: 'k' }]);
+    const [first, second] = sent('/v1/batch').map(keyOf);
+    expect(slotOf(second!)).not.toBe(slotOf(first!));
   });
 
   it('that the cluster refuses for a lone write gives way to an ordinary key', async () => {

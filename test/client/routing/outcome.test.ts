@@ -1,8 +1,8 @@
 /** An error says `not_applied` only when no attempt of the call can have taken effect. */
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../../src/api/errors.ts';
-import type { Store } from '../../../src/client/connect.ts';
-import { ok, refusal, startStub, type Script } from '../support/stub-node.ts';
+import type { Store, Tx } from '../../../src/client/connect.ts';
+import { ok, refusal, startStub, written, type Script } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
 afterEach(closeAll);
@@ -16,8 +16,11 @@ async function storeReceiving(...responses: ReturnType<Script>[]): Promise<Store
 /** The wait exceeds the deadline, so the client gives up at once. */
 const noLeader = refusal('no_leader', { 'Retry-After': '60' });
 const put = { op: 'put', key: 'k', value: 'v' } as const;
-const batchFailing = (...codes: ErrorCode[]) =>
-  ok({ results: codes.map((code) => ({ error: problem({ code, detail: 'Failed.', requestId: 'r1' }) })) });
+const applied = { status: 200, revision: 7 };
+const failed = (code: ErrorCode, more = {}) => ({
+  error: problem({ code, detail: 'Failed.', requestId: 'r1', ...more }),
+});
+const batchFailing = (...codes: ErrorCode[]) => ok({ results: codes.map((code) => failed(code)) });
 
 describe.each<[string, ReturnType<Script>]>([
   ['a lost response', undefined],
@@ -36,6 +39,19 @@ describe.each<[string, ReturnType<Script>]>([
     ]);
   });
 
+  it('a write whose session has expired is unknown, and is not sent under another key', async () => {
+    const store = await storeReceiving(first, refusal('session_expired'), written);
+    await expect(store.set('k', 'v')).rejects.toMatchObject({ code: 'session_expired', outcome: 'unknown' });
+  });
+
+  it('a transaction whose retry meets a conflict is unknown, and its function does not run again', async () => {
+    const conflict = refusal('txn_conflict', {}, { retryable: false });
+    const store = await storeReceiving(first, conflict, ok({ succeeded: true, results: [applied] }));
+    const run = vi.fn((tx: Tx) => tx.set('k', 'v'));
+    await expect(store.transaction(run)).rejects.toMatchObject({ outcome: 'unknown' });
+    expect(run).toHaveBeenCalledOnce();
+  });
+
   it('a leadership transfer is unknown and safe to repeat', async () => {
     const store = await storeReceiving(first, noLeader);
     await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject({ outcome: 'unknown', retryable: true });
@@ -52,6 +68,29 @@ it('a write with a supplied idempotency key is unknown until the log decides it'
   await expect(store.set('k', 'v', options)).rejects.toMatchObject({ outcome: 'not_applied' });
   await store.close();
   await expect(store.set('k', 'v', options)).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' });
+});
+
+it('a write with a supplied idempotency key is unknown if the session of that key has expired', async () => {
+  const store = await storeReceiving(refusal('session_expired'));
+  await expect(store.set('k', 'v', { idempotencyKey: 'used-before' })).rejects.toMatchObject({ outcome: 'unknown' });
+});
+
+it('a write that is aborted in flight is unknown', async () => {
+  const controller = new AbortController();
+  const store = await storeReceiving(() => controller.abort());
+  const writing = store.set('k', 'v', { signal: controller.signal });
+  await expect(writing).rejects.toMatchObject({ code: 'aborted', outcome: 'unknown' });
+});
+
+it('a batch that is resent for a locked key keeps what its first attempt did, or may have done', async () => {
+  const first = ok({ results: [applied, failed('outcome_unknown'), failed('txn_conflict', { stalled: true })] });
+  const second = ok({ results: [failed('no_leader'), failed('no_leader'), applied] });
+  const store = await storeReceiving(first, second);
+  expect(await store.batch([put, put, put])).toMatchObject([
+    { type: 'put' },
+    { error: { outcome: 'unknown' } },
+    { type: 'put' },
+  ]);
 });
 
 it('a call whose attempts were all refused is not applied', async () => {
