@@ -5,6 +5,7 @@ import { binaryPageType } from '../../../src/api/binary-page.ts';
 import { problem } from '../../../src/api/errors.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
+import { formatCursor } from '../../../src/client/keys/page.ts';
 import { send } from '../../server/http/http-client.ts';
 import { startFront } from '../../server/http/start-front.ts';
 import { ok, refusal, startStub, type Script } from '../support/stub-node.ts';
@@ -210,5 +211,25 @@ describe('reading ahead', () => {
     const { items, take } = await start({}, '3');
     await take(3);
     expect(await items.return?.()).toMatchObject({ done: true });
+  });
+});
+
+describe('one page', () => {
+  it.each([
+    { reverse: false, key: 'a' },
+    { reverse: true, key: 'z' },
+  ])('stays within its bounds if a forged cursor names $key', async ({ reverse, key }) => {
+    const { node, store } = await stubbed(() => ok({ items: [] }));
+    const range = { start: 'c', end: 'e', reverse };
+    await store.page({ ...range, cursor: formatCursor(range, Buffer.from(key)) });
+    expect(Object.fromEntries(node.requests[0]!.url.searchParams)).toMatchObject({ start: 'c', end: 'e' });
+  });
+
+  it('of a snapshot is not filled up from a later moment if the node ends it early', async () => {
+    const items = [{ key: 'a', value: 'v', revision: 7, etag: '"1-7"' }];
+    const { store } = await stubbed(() => ok({ items, cursor: 'next' }));
+    const page = await store.page({ consistency: 'snapshot', limit: 2 });
+    expect(page.entries).toMatchObject([{ key: 'a' }]);
+    expect(page.cursor).toBeDefined();
   });
 });

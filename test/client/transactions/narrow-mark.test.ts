@@ -48,3 +48,29 @@ test('a scan that stops early makes no second request', async () => {
   expect(await reads.end()).toMatchObject([{ marks: [markOf(['n/\0', 'n/a\0'])] }]);
   expect(fetch).toHaveBeenCalledOnce();
 });
+
+const read = { key: 'a', etag: '"1-1"' };
+
+test.each([
+  ['is unchanged', { items: [read] }, 'second'],
+  ['has a new version', { items: [{ ...read, etag: '"1-2"' }] }, 'first'],
+  ['has a new expiry time', { items: [{ ...read, expiresAt: new Date(5000) }] }, 'first'],
+  ['has lost its key', { items: [] }, 'first'],
+  ['has another key in its place', { items: [{ ...read, key: 'A' }] }, 'first'],
+  ['has more keys than it had', { items: [read], cursor: 'next' }, 'first'],
+])('a part that is read again takes the new mark only if nothing has changed: it %s', async (_, again, mark) => {
+  // The client cannot take the expiry time of the unread key out of the first mark.
+  const first = { items: [read, { key: 'b', expiresAt: new Date(5000) }], mark: 'first' };
+  const fetch = vi
+    .fn()
+    .mockResolvedValueOnce(first)
+    .mockResolvedValueOnce({ ...again, mark: 'second' });
+  const reads = new TransactionScans({
+    keys: KeySpace.root,
+    buffer: new WriteBuffer(),
+    fetch,
+    checkOpen: () => undefined,
+  });
+  await reads.scan({}).next();
+  expect(await reads.end()).toMatchObject([{ marks: [mark] }]);
+});

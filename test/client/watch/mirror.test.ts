@@ -2,6 +2,7 @@
 import type { ServerResponse } from 'node:http';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
+import { encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../../src/client/connect.ts';
 import { bookmark, ended, put, refusal, watched, type StubResponse } from '../support/stub-node.ts';
@@ -21,6 +22,11 @@ const entry = (key: string, revision: number, cursor = listing(1)) => ({
   cursor,
   data: { key, value: `v${revision}`, revision, etag: `"1-${revision}"`, partition: 1 },
 });
+const pageWith = (key: string) => {
+  const item = { key: Buffer.from(key), value: Buffer.of(), contentType: '', generation: 1, revision: 1 };
+  const page = encodeBinaryPage({}, [{ ...item, expiresAtMs: 0, ttlMs: 0, leased: false }]);
+  return { event: 'page', cursor: listing(1), data: page.toString('base64') };
+};
 const send = (response: ServerResponse | undefined, ...lines: object[]): void =>
   void response?.write(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
 const contentOf = (mirror: Mirror): string[] => [...mirror].map(([key, { text }]) => `${String(key)}=${text()}`);
@@ -115,7 +121,7 @@ describe('a mirror', () => {
     mirror.on('error', onError);
     send(responses[0], ended('cursor_expired'));
     await until(() => responses.length).toBe(2);
-    send(responses[1], entry('gone', 4), ended('cursor_expired'));
+    send(responses[1], entry('gone', 4), pageWith('gone too'), ended('cursor_expired'));
     await until(() => responses.length).toBe(3);
     send(responses[2], entry('b', 2), entry('c', 5), ended('no_leader'));
     await until(() => responses.length).toBe(4);
