@@ -2,8 +2,9 @@
 import { once } from 'node:events';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
-import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import { expect, it, onTestFinished } from 'vitest';
+import nodeTls, { createServer as createTlsServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { HttpAttempt } from '../../../src/client/http/attempt.ts';
 import type { HttpRequest } from '../../../src/client/http/exchange.ts';
 import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
 import { createTransport } from '../../../src/client/http/tls.ts';
@@ -131,6 +132,14 @@ it('reports a request as never sent only if the store was closed before its firs
   expect(await after.send('/a')).toMatchObject({ reason: 'the store was closed', neverSent: false });
 });
 
+it('counts a request as sent if it fails during its first write', async () => {
+  const attempt = new HttpAttempt({} as HttpRequest, { host: '127.0.0.1', isReused: true, destroy: () => undefined });
+  const failure = await new Promise((resolve) => {
+    attempt.start({ connecting: false } as Socket, () => resolve(attempt.failure(new Error('The write failed.'))));
+  });
+  expect(failure).toMatchObject({ neverSent: false });
+});
+
 it('passes on each line as it arrives, even if a chunk ends within a character', async () => {
   const head = 'HTTP/1.1 200 OK\r\nFlotilla-Node: n1\r\nTransfer-Encoding: chunked\r\n\r\n';
   const { send, sockets } = await started((socket) => socket.write(`${head}3\r\na\n\xc3\r\n`, 'latin1'));
@@ -155,6 +164,24 @@ it('names the host in the TLS handshake, and resumes the session on the next con
     ['localhost', false],
     ['localhost', true],
   ]);
+});
+
+it('checks the host of a certificate itself under Bun, which checks only the CA', async () => {
+  const { connect } = nodeTls;
+  const connectLikeBun = (options: ConnectionOptions) => connect({ ...options, checkServerIdentity: () => undefined });
+  const spy = vi.spyOn(nodeTls, 'connect').mockImplementation(connectLikeBun as typeof connect);
+  process.versions['bun'] = '1';
+  onTestFinished(() => {
+    spy.mockRestore();
+    delete process.versions['bun'];
+  });
+  const { send, port, received } = await started((socket, path) => socket.write(echo(path)), { tls: true });
+  const sendToOtherName = () => send('/a', { node: `https://127.0.0.1:${port}` });
+  expect(await sendToOtherName()).toMatchObject({ tlsFailed: true, neverSent: true });
+  // A resumed session would skip the check.
+  expect(await sendToOtherName()).toMatchObject({ tlsFailed: true, neverSent: true });
+  expect(received).toEqual([]);
+  expect(await send('/b')).toMatchObject(answer('/b'));
 });
 
 it('does not reuse a connection after a 204 that announced a body, which may still come', async () => {
@@ -225,6 +252,13 @@ it('ends the session with the last connection, and sends nothing after it was cl
   exchanger.close();
   expect(await send('/c')).toMatchObject({ reason: 'the store was closed', neverSent: true });
   expect(sockets).toHaveLength(2);
+});
+
+it('ends the session as soon as it closes the last connection, before the socket reports that', async () => {
+  const { send, exchanger, node } = await started((socket, path) => socket.write(echo(path)));
+  await send('/a');
+  exchanger.pooled.discardIdle(Infinity);
+  expect(exchanger.pooled.sessionWith(node)).toBeUndefined();
 });
 
 it('an upload has had no effect until the server asks for its body', async () => {

@@ -174,6 +174,17 @@ describe('the token', () => {
     expect(node.requests.filter(({ headers }) => headers.authorization !== undefined)).toEqual([]);
   });
 
+  it('is added only for an address that is configured or listed as a member', () => {
+    const guard = new TokenGuard(['https://given.test'], { token });
+    guard.setMembers(['https://member.test']);
+    const authorizationFor = (host: string) => {
+      const headers: Record<string, string> = {};
+      guard.authorize(`https://${host}.test`, headers);
+      return headers['Authorization'];
+    };
+    expect(['given', 'member', 'other'].map(authorizationFor)).toEqual([bearer, bearer, undefined]);
+  });
+
   it('goes over plain HTTP only to loopback, unless that is allowed', () => {
     const remote = 'http://db.test:7001';
     expect(() => new TokenGuard([remote], { token })).toThrow(`would be sent unencrypted to ${remote}`);

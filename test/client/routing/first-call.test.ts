@@ -1,5 +1,9 @@
 /** The round trips of a store's first calls, with 10 or 60 ms between all processes. */
-import { beforeEach, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { failureOf } from '../../../src/client/http/exchange.ts';
+import type { Identity } from '../../../src/client/routing/cluster-identity.ts';
+import { ClusterVote } from '../../../src/client/routing/cluster-vote.ts';
+import { FirstContact } from '../../../src/client/routing/first-contact.ts';
 import { refusal } from '../support/stub-node.ts';
 import { virtualCluster } from '../support/virtual-cluster.ts';
 import { settled, useFakeTimersFromZero } from '../support/virtual-network.ts';
@@ -39,4 +43,41 @@ it('addresses that have no cluster when they are first asked still outvote a for
   script.override = ({ at }) => (at === 0 ? { clusterId: 'b'.repeat(32) } : Date.now() < 5 && { clusterId: '' });
   await settled(store.set('k', 'v'));
   expect(takeCalls().map(({ at }) => at)).toEqual([1]);
+});
+
+it('addresses that are down when they are first asked still outvote a foreign one', async () => {
+  let identity: Identity = failureOf('connection refused');
+  const vote = new ClusterVote(['foreign', 'second', 'third'], async () => identity);
+  vote.askOthers('foreign', 1000);
+  await vi.advanceTimersByTimeAsync(10);
+  identity = { type: 'node', clusterId: 'a' };
+  expect(await vote.decide({ node: 'foreign', clusterId: 'b' }, 1000)).toBe('a');
+});
+
+describe('a call that waits for a slow address', () => {
+  /** The other addresses respond at once, each with the id of its cluster. */
+  function resultBeside(others: string[], clusterId?: string) {
+    const contact = new FirstContact({
+      named: ['slow', ...others.keys()].map(String),
+      clusterId,
+      identify: async (node) => ({ type: 'node', clusterId: others[Number(node)]! }),
+      pin: () => undefined,
+    });
+    const result = new Promise((resolve) => setTimeout(resolve, 1000, 'checked'));
+    return settled(contact.unlessOvertaken('slow', { result, isPending: true }));
+  }
+
+  it.each([{ others: ['a', 'a'] }, { others: ['b', 'a'], given: 'a' }])(
+    'is taken over unsent with %j',
+    async ({ others, given }) => {
+      expect(await resultBeside(others, given)).toMatchObject({ overtaken: true, neverSent: true });
+    },
+  );
+
+  it.each([{ others: ['a', 'b'] }, { others: ['a', 'a', 'b'] }, { others: ['b', 'b'], given: 'a' }])(
+    'stays with %j',
+    async ({ others, given }) => {
+      expect(await resultBeside(others, given)).toBe('checked');
+    },
+  );
 });

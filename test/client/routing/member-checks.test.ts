@@ -1,6 +1,6 @@
 /** A store among scripted nodes that are replaced, on virtual time. */
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { connect, type Store } from '../../../src/client/connect.ts';
+import { connect, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { ok, refusal, written, type StubResponse } from '../support/stub-node.ts';
 import { serveVirtually, settled, useFakeTimersFromZero } from '../support/virtual-network.ts';
 
@@ -10,8 +10,8 @@ const urlOf = (at: number): string => `http://127.0.0.1:${at + 1}`;
 const firstMembers = [0, 1, 2];
 
 /** A node that is cut off keeps the first list. Any other that is not a member responds like a removed one. */
-function start(given: readonly number[]) {
-  const cluster = { members: firstMembers, cutOff: -1, hasDigests: true, refusesList: false };
+function start(given: readonly number[], options: ConnectOptions = {}) {
+  const cluster = { members: firstMembers, cutOff: -1, foreign: -1, hasDigests: true, refusesList: false };
   const respond = (at: number, path: string): StubResponse => {
     const members = at === cluster.cutOff ? firstMembers : cluster.members;
     if (!members.includes(at)) return path === '/livez' ? ok({}) : refusal('no_leader');
@@ -25,8 +25,11 @@ function start(given: readonly number[]) {
     const error: unknown = JSON.parse(refusal('no_leader').body!);
     return ok({ results: [at === cluster.cutOff ? { status: 503, error } : { status: 200, value: '' }] });
   };
-  const requests = serveVirtually(({ at, path }) => ({ ...respond(at, path), clusterId: 'a'.repeat(32), afterMs: 1 }));
-  const store = connect(given.map(urlOf));
+  const requests = serveVirtually(({ at, path }) => {
+    if (at !== cluster.foreign) return { ...respond(at, path), clusterId: 'a'.repeat(32), afterMs: 1 };
+    return { ...ok({ nodes: [] }, { 'Flotilla-Members': 'others' }), clusterId: 'b'.repeat(32), afterMs: 1 };
+  });
+  const store = connect(given.map(urlOf), options);
   onTestFinished(() => store.close());
   const replaceAll = async (pauseMs: number): Promise<void> => {
     for (const next of [3, 4, 5]) {
@@ -55,6 +58,30 @@ it('a node that is cut off does not hide the new members', async () => {
   cluster.cutOff = 0;
   await replaceAll(6000);
   await expect(write(store)).resolves.toMatchObject({ revision: 7 });
+});
+
+it('an address that another cluster has taken over does not hide the new members', async () => {
+  const { cluster, store, replaceAll } = start([0]);
+  await write(store);
+  await vi.advanceTimersByTimeAsync(2000);
+  cluster.foreign = 0;
+  await replaceAll(6000);
+  await expect(write(store)).resolves.toMatchObject({ revision: 7 });
+});
+
+it('a check carries no token, and an address must identify itself before the list is loaded from it', async () => {
+  const { cluster, store, requests, count } = start([0], { token: 'flt_secret' });
+  await write(store);
+  await vi.advanceTimersByTimeAsync(2000);
+  requests.length = 0;
+  cluster.members = [1, 2, 3];
+  await vi.advanceTimersByTimeAsync(6000);
+  expect(count('/readyz')).toBeGreaterThan(0);
+  const checks = requests.filter(({ path }) => path === '/readyz');
+  expect(checks.filter(({ text }) => text.includes('flt_secret'))).toEqual([]);
+  const { at } = checks.at(-1)!;
+  const paths = requests.filter((request) => request.at === at).map(({ path }) => path);
+  expect(paths.slice(0, 3)).toEqual(['/readyz', '/livez', '/v1/cluster']);
 });
 
 it('a store that was given only a node that is cut off finds the others', async () => {

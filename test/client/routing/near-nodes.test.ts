@@ -140,6 +140,27 @@ describe('probes', () => {
     expect(await nodesOf(staleGet)).toEqual([0, 1]);
   });
 
+  it('that measure a node carry no token', async () => {
+    const { nodesOf, probes } = start([1, 1, 50], { token: 'flt_secret' });
+    await nodesOf(staleGet, 60);
+    const before = probes().length;
+    await vi.advanceTimersByTimeAsync(5000);
+    await nodesOf(staleGet);
+    const measuring = probes().slice(before);
+    expect(measuring).not.toEqual([]);
+    expect(measuring.filter(({ text }) => text.includes('flt_secret'))).toEqual([]);
+  });
+
+  it('that measure a node do not replace its identity check', async () => {
+    const { nodes, nodesOf, cutOff } = start([1, 1, 50]);
+    await nodesOf(staleGet, 60);
+    nodes[2]!.clusterId = 'b'.repeat(32);
+    await vi.advanceTimersByTimeAsync(5000);
+    await nodesOf(staleGet, 60);
+    cutOff.add(0).add(1);
+    expect(await nodesOf((store) => staleGet(store).catch(() => undefined), 1)).toEqual([0, 1]);
+  });
+
   it('are not sent among near nodes', async () => {
     const { nodesOf, probes } = start([1, 1, 1]);
     await nodesOf(staleGet);
