@@ -27,7 +27,7 @@ export function lockNameOf(given: string, keys: KeySpace): LockName {
  * What a namespace adds to the names of its locks. A name is text without braces, so the prefix's braces are
  * percent-encoded, as are its bytes above 127 if it is not UTF-8. `%` stays, because released clients leave it.
  *
- * Safety: the encoding can equal another namespace's prefix. The two then share locks, which only excludes more.
+ * The encoding can equal another namespace's prefix. The two then share locks, which only excludes more.
  */
 export function lockNamespaceOf(keys: KeySpace): string {
   const bytes = bytesOf(keys.target({ prefix: '' }).prefix, 'prefix');

@@ -157,6 +157,22 @@ it('a lease is revoked, not reused, if a lost request might still join the queue
   expect(routes().slice(4)).toEqual(['DELETE /v1/leases/L1', 'POST /v1/leases', 'POST /v1/locks/a']);
 });
 
+it('a lease is revoked, not reused, if a try was refused after a lost request', async () => {
+  const { store, routes } = await cluster({
+    'POST /v1/locks/a': (_, count) => (count === 1 ? undefined : refusal('lock_held')),
+  });
+  expect(await store.tryLock('a')).toBeUndefined();
+  expect(routes().at(-1)).toBe('DELETE /v1/leases/L1');
+});
+
+it('the lease of a waiter that fails while it has a place in the queue is not reused', async () => {
+  const responses = [refusal('lock_held'), refusal('forbidden'), granted];
+  const { store, of } = await cluster({ 'POST /v1/locks/a': (_, count) => responses[count - 1] });
+  await expect(store.lock('a')).rejects.toMatchObject({ code: 'forbidden' });
+  await store.lock('a');
+  expect(of('POST /v1/leases')).toHaveLength(2);
+});
+
 it('a lock that could not be released is no longer renewed', async () => {
   const { store, of } = await cluster({ 'DELETE /v1/locks/a': () => refusal('internal_error') });
   const lock = await store.lock('a');
