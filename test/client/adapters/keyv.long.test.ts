@@ -121,6 +121,7 @@ describe('Keyv 5 and 6', () => {
     it.each(['iterator', 'clear'])('if %s is its first other call', async (first) => {
       const [keyv, namespaced] = [new Keyv6(newStore()), new Keyv6(newStore(), { namespace: 'six' })];
       await namespaced.set('k', 'kept');
+      expect(await keysOf(namespaced)).toEqual(['k']);
       await keyv.setMany(keys.map((key) => ({ key, value: 1 })));
       if (first === 'iterator') expect(await keysOf(keyv)).toEqual(keys.toSorted());
       await keyv.clear();
@@ -144,6 +145,14 @@ describe('Keyv 5 and 6', () => {
       const [keyv, namespaced] = [new Keyv6(shared), new Keyv6(shared, { namespace: 'six' })];
       await Promise.all([keyv.set('k', 1), namespaced.set('k', 'kept')]);
       await keyv.clear();
+      expect(await namespaced.get('k')).toBe('kept');
+    });
+
+    it('nor those that a namespace wrote before the store was shared', async () => {
+      const shared = newStore();
+      const namespaced = new Keyv6(shared, { namespace: 'six' });
+      await namespaced.set('k', 'kept');
+      await new Keyv6(shared).clear();
       expect(await namespaced.get('k')).toBe('kept');
     });
 

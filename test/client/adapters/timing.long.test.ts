@@ -123,6 +123,31 @@ describe('sessions', () => {
     }
   });
 
+  it('are not revived by a copy that was refused once, even after the tombstone has expired', async () => {
+    const sessions = newSessions();
+    const copy = data('ada');
+    await sessions.destroy('a');
+    await sessions.set('a', copy);
+    simulated.pass(30 * 3_600_000);
+    await sessions.set('a', Object.assign(copy, data('ada')));
+    expect(await sessions.get('a')).toBeNull();
+  });
+
+  it.each(['save', 'destroy'])('stay destroyed if the other call precedes each write of a %s', async (overtaken) => {
+    const save = () => newSessions().set('a', data('ada'));
+    const destroy = () => newSessions().destroy('a');
+    const [call, other] = overtaken === 'save' ? [save, destroy] : [destroy, save];
+    const overtake = async (method: string) => {
+      if (method === 'get') return;
+      simulated.before = () => {};
+      await other();
+      simulated.before = overtake;
+    };
+    simulated.before = overtake;
+    await call();
+    expect(await newSessions().get('a')).toBeNull();
+  });
+
   it('keep a save of another process that overlaps a touch', async () => {
     const [here, there] = [newSessions(), newSessions()];
     await here.set('a', data('ada'));
