@@ -104,6 +104,28 @@ describe('after a build, entries and records agree', () => {
     expect(await entries()).toEqual(['index/team/s:blue!ada ada']);
   });
 
+  it('although a slow build sends its entries during the second pass of another, and then stops', async () => {
+    await plain.insert('ada', { email: 'a', team: 'red' });
+    const arrived = gate();
+    const swept = gate();
+    const txn = async (send: () => unknown, { then = [] }: Transaction) => {
+      if (!then.some(({ key }) => String(key).startsWith('users/index/'))) return send();
+      arrived.open();
+      await swept.opened.then(send);
+      throw new Error('interrupted');
+    };
+    const slow = teamsOf(intercepted(store, { txn })).buildIndexes();
+    await arrived.opened;
+    await teamsOf(store).update('ada', { team: 'blue' });
+    async function* scan(send: () => AsyncIterable<unknown>) {
+      yield* send();
+      swept.open();
+      await expect(slow).rejects.toThrow('interrupted');
+    }
+    await teamsOf(intercepted(store, { scan })).buildIndexes();
+    expect(await entries()).toEqual(['index/team/s:blue!ada ada']);
+  });
+
   it('although a record returns to the value of an entry that the build is about to delete', async () => {
     await teamsOf(store).insert('ada', { email: 'a', team: 'red' });
     await plain.update('ada', { team: 'blue' });

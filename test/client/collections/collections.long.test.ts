@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { collection, type Item } from '../../../src/client/collections/collection.ts';
 import { FlotillaError, type Store, type Tx } from '../../../src/client/connect.ts';
-import { all, intercepted } from '../support/intercepted.ts';
+import { all, changedBeforeCommit, gate, intercepted } from '../support/intercepted.ts';
 import { embeddedOnly, useLibraryStore } from '../support/store-setup.ts';
 
 const schema = z.object({
@@ -265,6 +265,22 @@ describe('many records with TTLs', () => {
     expect([scans < 10, codes]).toEqual([true, []]);
   });
 
+  it('do not give an entry the TTL of an earlier version of its record', async () => {
+    await insertAll(range(3), () => '1h');
+    const ttlsRead = gate();
+    const extended = gate();
+    void ttlsRead.opened.then(() => users.set('u2', member(2), { ttl: '9h' })).finally(extended.open);
+    await store.transaction(async (tx) => {
+      // The second update also reads the TTLs of its neighbours.
+      for (const id of ['u0', 'u1']) await users.in(tx).update(id, { age: 2 });
+      ttlsRead.open();
+      await extended.opened;
+      await users.in(tx).update('u2', { age: 2 });
+    });
+    const indexed = await all(store.scan('users/index/team,age/', { metadata: true }));
+    expect(indexed.map(({ metadata }) => Math.floor(metadata!.ttlMs! / 3_600_000))).toEqual([1, 1, 9]);
+  });
+
   it('can be inserted and changed by the same transaction', async () => {
     await store.transaction(async (tx) => {
       await Promise.all(range(120).map((n) => users.in(tx).insert(`u${n}`, member(n), { ttl: '1h' })));
@@ -373,6 +389,16 @@ describe('indexes', () => {
     await users.insert('next', { email: 'ada@x' });
   });
 
+  it.each<[string, (own: typeof users) => Promise<unknown>, string[]]>([
+    ['set', (own) => own.set('ada', { email: 'c' }), ['users/unique/email/s:c!']],
+    ['update', (own) => own.update('ada', () => ({ email: 'c' })), ['users/unique/email/s:c!']],
+    ['delete', (own) => own.delete('ada'), []],
+  ])('lose the entries of a version that is written just before the commit of a %s', async (_, write, left) => {
+    await users.insert('ada', { email: 'a' });
+    await write(usersOf(changedBeforeCommit(store, () => users.update('ada', { team: 'red', age: 1 }))));
+    expect(await entries()).toEqual(left);
+  });
+
   it('do not return a record that changed after its entry was read', async () => {
     await users.insert('ada', { email: 'a', team: 'red', age: 1 });
     const getMany = async (send: () => unknown) => users.update('ada', { team: 'blue' }).then(send);
@@ -460,6 +486,36 @@ describe('a transaction', () => {
     });
     expect(outcomes[1]).toMatchObject({ code: 'duplicate' });
     expect(await all(users.list())).toEqual([{ id: 'ada', value: { email: 'a', age: 3 } }]);
+  });
+
+  it('keeps a value unique among its own updates whose functions are asynchronous', async () => {
+    for (const id of ['ada', 'bob']) await users.insert(id, { email: id });
+    const returned = gate();
+    const outcomes = await store.transaction(async (tx) => {
+      const claim = () => returned.opened.then(() => ({ email: 'same' }));
+      const updates = ['ada', 'bob'].map((id) => outcomeOf(users.in(tx).update(id, claim)));
+      // This call has its turn once both functions are running.
+      await users.in(tx).delete('absent');
+      returned.open();
+      return Promise.all(updates);
+    });
+    expect(outcomes[1]).toMatchObject({ code: 'duplicate' });
+  });
+
+  it('runs again if an expired record that its lookup has omitted is created again', async () => {
+    const ada = { email: 'a', team: 'red', age: 1 };
+    await users.buildIndexes();
+    await users.insert('ada', ada, { ttl: '1ms' });
+    await expect.poll(() => users.get('ada')).toBeUndefined();
+    const overtaken = changedBeforeCommit(store, () => users.insert('ada', ada));
+    expect(await overtaken.transaction((tx) => idsOf(users.in(tx).by('teamAge').list()))).toEqual(['ada']);
+  });
+
+  it('finds a live record whose entry is about to expire', async () => {
+    await users.buildIndexes();
+    await users.insert('ada', { email: 'a', team: 'red', age: 1 }, { ttl: '1m' });
+    for (const key of await entries()) await store.touch(key, '2m');
+    expect(await store.transaction((tx) => idsOf(users.in(tx).by('teamAge').list()))).toEqual(['ada']);
   });
 });
 

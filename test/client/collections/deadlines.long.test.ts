@@ -101,6 +101,7 @@ describe.each<[string, () => CallOptions]>([
       await users.get('a');
       await expect(users.update('a', slow, limit())).rejects.toMatchObject({ code });
       release.open();
+      await new Promise(setImmediate);
       await users.update('a', (old) => old);
     });
     expect(await usersOf(store).get('a')).toEqual({ email: 'a' });
@@ -114,6 +115,29 @@ it.each(calls)('refuses a signal that has aborted already, within a transaction:
     await expect(calling).rejects.toMatchObject({ code: 'aborted' });
   });
   expect(await usersOf(store).get('a')).toEqual({ email: 'a' });
+});
+
+it.each<[string, Call]>([
+  ['set', (users, call) => users.set('a', changed, call)],
+  ['update', (users, call) => users.update('a', () => changed, call)],
+  ['delete', (users, call) => users.delete('a', call)],
+])('a call that is aborted at any one of its reads never writes later: %s', async (_, call) => {
+  await addUser();
+  for (let abortAt = 1, isAborted = true; isAborted; abortAt += 1) {
+    isAborted = await store.transaction(async (tx) => {
+      const controller = new AbortController();
+      let reads = 0;
+      const get = (send: () => unknown) => {
+        if ((reads += 1) === abortAt) controller.abort();
+        return send();
+      };
+      const users = usersOf(store).in(intercepted(tx as never, { get }) as never);
+      const [outcome] = await Promise.allSettled([call(users, { signal: controller.signal })]);
+      await users.set('later', { email: 'later' });
+      return outcome.status === 'rejected';
+    });
+    expect((await usersOf(store).get('a'))?.email === 'a').toBe(isAborted);
+  }
 });
 
 async function addUser(): Promise<void> {
