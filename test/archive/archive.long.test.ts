@@ -20,6 +20,11 @@ async function fourPoints() {
   return { archive, names, times: names.map((name) => parseName(name)!.timeMs) };
 }
 
+const withToken = (name: string) => ({
+  roles: [],
+  tokens: [{ hash: 'a'.repeat(64), name, roles: [], createdAt: 1, expiresAt: 0 }],
+});
+
 function gate() {
   let [open, fail] = [() => {}, () => {}];
   const promise = new Promise<void>((resolve, reject) => {
@@ -66,6 +71,15 @@ describe('a restore', () => {
     expect(Object.keys(state).length).toBeLessThan(8);
   });
 
+  test('does not shorten TTLs by the downtime between a point and its time', async () => {
+    const archive = new TestArchive();
+    archive.cluster.put('a', 'v', 60_000);
+    const timeMs = await archive.point();
+    archive.cluster.wallMs += 3_600_000;
+    await archive.point();
+    expect((await archive.restore(timeMs + 1_800_000)).state).toEqual({ a: 'v/60000' });
+  });
+
   test('follows the chain after the clock was set back, and an exact time still selects its point', async () => {
     const { archive, times } = await fourPoints();
     archive.cluster.wallMs = times[0]! - 500;
@@ -92,10 +106,6 @@ describe('a restore', () => {
 
   test('has the newest credentials and the highest generation in the whole archive', async () => {
     const archive = new TestArchive();
-    const withToken = (name: string) => ({
-      roles: [],
-      tokens: [{ hash: 'a'.repeat(64), name, roles: [], createdAt: 1, expiresAt: 0 }],
-    });
     archive.cluster.credentials = withToken('revoked');
     const first = await archive.pointWith({ a: '0' });
     archive.cluster.generation = 3;
@@ -117,6 +127,39 @@ describe('a restore', () => {
     restoredCopy.cluster.generation = 4;
     await restoredCopy.point();
     expect((await archive.restore(first, archive.cluster.clusterId)).header.generation).toBe(4);
+  });
+
+  test('has a generation whose only base has failed', async () => {
+    const archive = new TestArchive();
+    const first = await archive.pointWith({ a: '0' });
+    const { promise, fail } = gate();
+    archive.cluster.baseGate = promise;
+    archive.cluster.generation = 3;
+    await archive.writer.round({ isAwaited: true });
+    fail();
+    await archive.writer.settled();
+    expect((await archive.restore(first)).header.generation).toBe(3);
+  });
+
+  test('has the generation of the newest base if the newest file is corrupt', async () => {
+    const archive = new TestArchive();
+    const first = await archive.pointWith({ a: '0' });
+    archive.cluster.generation = 3;
+    for (const a of '12') await archive.pointWith({ a });
+    rmSync(archive.path(markerName));
+    truncateSync(archive.path(archive.names().at(-1)));
+    expect((await archive.restore(first)).header.generation).toBe(3);
+  });
+
+  test('warns if a file that may have revoked a token is corrupt', async () => {
+    const archive = new TestArchive();
+    archive.cluster.credentials = withToken('revoked');
+    const first = await archive.pointWith({ a: '0' });
+    archive.cluster.credentials = withToken('new');
+    await archive.pointWith({});
+    rmSync(archive.path(markerName));
+    truncateSync(archive.path(archive.names().at(-1)));
+    expect((await archive.restore(first)).warnings.join()).toContain('It may have revoked tokens.');
   });
 
   test('asks for the cluster if there are several', async () => {
@@ -162,6 +205,15 @@ describe('a file that is', () => {
     });
   });
 
+  test.each(['missing', 'empty'])('%s just after the chosen point is named in a warning', async (kind) => {
+    const { archive, names, times } = await fourPoints();
+    damages[kind]!(archive.path(names[2]), { archive, names });
+    expect(await archive.restore(times[1]! + 500)).toMatchObject({
+      state: { a: '1' },
+      warnings: [expect.stringContaining(names[2]!)],
+    });
+  });
+
   test('the marker fails a restore if it is corrupt, and causes a warning if it is missing', async () => {
     const { archive, times } = await fourPoints();
     truncateSync(archive.path(markerName), 30);
@@ -202,6 +254,17 @@ describe('the backup process', () => {
     }
     expect(archive.names()).toEqual(names);
     expect(await archive.restore()).toMatchObject({ timeMs, state: { a: '3' } });
+  });
+
+  test('continues from the marker of a second process, and not from its own last point', async () => {
+    const archive = new TestArchive();
+    await archive.pointWith({ a: 'v' });
+    const first = archive.writer;
+    archive.writer = archive.newWriter();
+    await archive.pointWith({ b: 'v' });
+    archive.writer = first;
+    await archive.pointWith({ c: 'v' });
+    expect(await listed(archive)).toEqual(['base +1 -0', 'increment +1 -0', 'increment +1 -0', 'current']);
   });
 
   test('keeps storing increments during a base, which count once it is complete', async () => {

@@ -122,6 +122,12 @@ describe('a download that breaks', () => {
     bucket.objects.set('x/c/file', data.subarray(1, MiB + 1));
     await expect(buffer(chunks!)).rejects.toMatchObject({ code: 'unavailable' });
   });
+
+  it('does not continue if the server ignores the range', async () => {
+    const chunks = await store.read('c/file');
+    bucket.intercept = (_, serve) => ({ headers: { ETag: serve().headers!['ETag']! }, body: content });
+    await expect(buffer(chunks!)).rejects.toMatchObject({ code: 'unavailable' });
+  });
 });
 
 describe('a slow link', () => {
