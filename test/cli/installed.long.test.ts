@@ -39,8 +39,9 @@ it('sim names the Flotilla version, not the commit of the surrounding project', 
   expect(stdout).toMatch(/^starting at seed \d+, version \d+\.\d+\.\d+/);
 });
 
-/** Seed 2 is the first that passes the seed filter of `vote-before-durable`. */
-const mutants = (bug: string): Promise<Finished> => flotilla('mutants', '--only', bug, '--from', '2', '--workers', '1');
+/** Seed 13 is the first that passes the seed filter of `vote-before-durable`. */
+const mutants = (bug: string): Promise<Finished> =>
+  flotilla('mutants', '--only', bug, '--from', '13', '--workers', '1');
 
 it('mutants needs neither sources nor a compiler', async () => {
   const { code, stdout } = await mutants('vote-before-durable');
@@ -51,7 +52,7 @@ it('mutants needs neither sources nor a compiler', async () => {
 it.each([
   ['does not apply', { find: 'noSuchCall()', replace: '' }, 'expected `noSuchCall()` once in core/raft/election'],
   ['does not parse', { replace: '{{' }, 'the patched modules do not load: SyntaxError'],
-  ['crashes', { replace: 'noSuchCall(); $&' }, 'seed 2 crashed with ReferenceError'],
+  ['crashes', { replace: 'noSuchCall(); $&' }, 'seed 13 crashed with ReferenceError'],
 ])('a patch that %s is reported as broken, not as caught', async (_, edit, reason) => {
   const bug = 'vote-before-durable';
   const path = join(installed, 'dist', 'testing', 'sim', 'mutants', 'raft.js');
@@ -64,7 +65,7 @@ it.each([
   expect(all.stdout).toContain('0 of 1 caught');
   expect(all.code).toBe(1);
 
-  const one = await flotilla('sim', '--seed', '2', '--bug', bug);
+  const one = await flotilla('sim', '--seed', '13', '--bug', bug);
   expect(one.stderr).toContain(`flotilla: the patch of ${bug} is broken: ${reason}`);
   expect(one.stdout).not.toContain('VIOLATION');
   expect(one.code).toBe(70);

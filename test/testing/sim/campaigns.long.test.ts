@@ -5,9 +5,9 @@
 import { expect, test } from 'vitest';
 import { run } from '../../cli/program.ts';
 
-test('no invariant is violated by the first seeds', async () => {
-  // One worker takes a second seed. Without the flag, seed 3 would split partitions.
-  const { code, stdout, stderr } = await run(['sim', '--from', '1', '--seeds', '3', '--workers', '2', '--no-splits']);
+test('no invariant is violated by a few seeds', async () => {
+  // One worker takes a second seed. Without the flag, seed 14 would split partitions.
+  const { code, stdout, stderr } = await run(['sim', '--from', '13', '--seeds', '3', '--workers', '2', '--no-splits']);
   expect(code, stdout + stderr).toBe(0);
   expect(stdout).toMatch(/^[23] runs /m);
   expect(stdout).toContain(' 0 partitions split');
@@ -15,10 +15,10 @@ test('no invariant is violated by the first seeds', async () => {
 
 /** The bugs that are caught soonest, each with a seed that catches it. `npm run mutants` covers them all. */
 test.each([
-  ['own-append-counted-early', '2'],
-  ['vote-erased-on-step-down', '1'],
-  ['read-past-lock', '22'],
-  ['split-misses-attachments', '2384'],
+  ['own-append-counted-early', '13'],
+  ['vote-erased-on-step-down', '13'],
+  ['read-past-lock', '240'],
+  ['split-misses-attachments', '161'],
 ])('a seeded bug is caught: %s', async (bug, seed) => {
   const { code, stdout, stderr } = await run(['mutants', '--only', bug, '--from', seed, '--workers', '1']);
   expect(stdout + stderr).toContain('1 of 1 caught');
