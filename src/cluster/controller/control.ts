@@ -2,7 +2,7 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
+import { isUnanswered, unknownAfterRefusal, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import { decodeAll, fieldsOf, isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import type {
@@ -83,12 +83,18 @@ export class Control {
       if (reported.type === 'no_leader') return reported;
       if (reported.waiting === undefined) return cannotCancelDrains;
     }
+    let lostResponses = 0;
     const response = await this.#leaderCalls.ask(this.#change, {
       partition: metadataPartition,
       payload: { change, dryRun },
       deadlineAt,
+      onResponseLost: () => (lostResponses += 1),
     });
-    if (!isUnanswered(response)) return response;
+    if (!isUnanswered(response)) {
+      const deniesEffect =
+        response.type === 'refused' || response.type === 'not_found' || response.type === 'no_leader';
+      return deniesEffect && lostResponses > 0 && !dryRun ? unknownAfterRefusal(response.detail) : response;
+    }
     if (response.asked && !dryRun) return { type: 'unknown', detail: 'the metadata leader did not respond in time' };
     return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
   }

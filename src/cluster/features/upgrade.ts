@@ -2,7 +2,7 @@
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
-import { isUnanswered, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
+import { isUnanswered, unknownAfterRefusal, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import type { LevelExchange } from './level-exchange.ts';
 import { isLevel } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
@@ -72,13 +72,15 @@ export class Upgrade {
     const refused = await this.#refusal(level);
     if (refused !== undefined) return refused;
     if (levels.active() < level) {
-      const args = { partition: metadataPartition, payload: { level }, deadlineAt };
+      let lostResponses = 0;
+      const onResponseLost = (): void => void (lostResponses += 1);
+      const args = { partition: metadataPartition, payload: { level }, deadlineAt, onResponseLost };
       const response = await questions.ask(this.#finalize, args);
       if (isUnanswered(response)) {
         if (response.asked) return notConfirmed;
         return { type: 'no_leader', detail: 'no leader of the metadata group responded in time' };
       }
-      if (response.type === 'refused') return response;
+      if (response.type === 'refused') return lostResponses > 0 ? unknownAfterRefusal(response.detail) : response;
       if (response.type === 'raising') return notConfirmed;
     }
     const members = await levelExchange.raiseAll({ promised: level, active: level });

@@ -56,6 +56,17 @@ export function isUnanswered(response: object): response is Unanswered {
   return (response as Fields)['type'] === 'unanswered';
 }
 
+/**
+ * The outcome of a call that was refused after an earlier attempt had lost its response. Safety: that attempt may have taken
+ * effect, and may even be the reason for the refusal. So the call must not count as not applied.
+ */
+export function unknownAfterRefusal(detail: string): { readonly type: 'unknown'; readonly detail: string } {
+  return {
+    type: 'unknown',
+    detail: `an attempt got no response and may have taken effect; the next one failed: ${detail}`,
+  };
+}
+
 interface Search extends LeaderSearch {
   /** The call may have taken effect, or still may: the local handler is running, or it was sent to a peer. */
   mayHaveRun: boolean;

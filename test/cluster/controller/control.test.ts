@@ -161,6 +161,26 @@ describe('a change', () => {
     expect(world.asked.length).toBeGreaterThan(1);
   });
 
+  test.each(['refused', 'not_found', 'no_leader'] as const)(
+    'has an unknown outcome if its response is lost and the next attempt gets %s',
+    async (type) => {
+      const world = new World();
+      const loseFirstResponse = (): void => {
+        world.fault = async (deliver) => {
+          await deliver();
+          world.fault = (next) => next();
+          world.outcome = { type, detail: 'for a reason' };
+          throw failure(true);
+        };
+      };
+      loseFirstResponse();
+      const detail = expect.stringContaining('for a reason') as string;
+      expect(await world.change('n1', rebalance)).toEqual({ type: 'unknown', detail });
+      loseFirstResponse();
+      expect(await world.change('n1', rebalance, true)).toMatchObject({ type });
+    },
+  );
+
   const malformed: readonly unknown[] = [
     {},
     { change: rebalance },

@@ -160,6 +160,17 @@ describe('finalize', () => {
     await nodes.until(() => activeLevels(nodes).every((level) => level === supportedLevel));
   });
 
+  test('is not reported as refused if the controller dies after it has begun, and the next one refuses', async () => {
+    const nodes = await upgraded();
+    const leader = controller(nodes);
+    const caller = nodes.all.find(({ nodeId }) => nodeId !== leader)!.nodeId;
+    const outcome = beginFinalize(nodes, caller);
+    expect(await nodes.untilEvent(() => nodes.node(leader).disk.promisedLevel() > 1, 1000)).toBe(true);
+    nodes.node(leader).kill();
+    const detail = expect.stringContaining(`${leader} is unreachable`) as string;
+    expect((await nodes.done(outcome)).outcome).toEqual({ type: 'unknown', detail });
+  });
+
   test('is completed by the next controller', async () => {
     const nodes = await upgraded();
     const { leader, absent } = await raiseWithoutOne(nodes);
