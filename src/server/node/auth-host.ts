@@ -125,9 +125,8 @@ export class AuthHost implements AuthBackend {
         seen = response.revision;
         continue;
       }
-      // The condition may have failed on the effect of this change's own first attempt.
-      const hasFailedCondition = response.type === 'refused' && response.code === 'precondition_failed';
-      return hasFailedCondition && lostResponses > 0 ? { type: 'unknown' } : response;
+      // The first attempt may have caused the refusal, by creating the role or by revoking the caller's own token.
+      return response.type === 'refused' && lostResponses > 0 ? { type: 'unknown' } : response;
     }
   }
 

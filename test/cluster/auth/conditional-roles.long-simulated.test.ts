@@ -1,5 +1,6 @@
-/** A role that may only be created, on whole nodes in virtual time. */
+/** A role that may only be created, and changes that their own first attempt makes fail, on whole nodes in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { principalOf } from '../../../src/server/service/access.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
 import { Link } from '../../../src/testing/sim/world/network-link.ts';
 import { failure } from '../routing/router-world.ts';
@@ -23,8 +24,8 @@ test('is created once if every node tries at the same time', async () => {
   expect(read.map(String)).toEqual([names[outcome.indexOf('created')]]);
 });
 
-test('is not reported as refused after the response to its creation was lost', async () => {
-  const world = await AuthWorld.start({ required: true });
+/** Returns a follower, which will lose the response to its next change after that has taken effect. */
+async function loseNextResponse(world: AuthWorld): Promise<string> {
   const follower = world.followers[0]!;
   await world.nodes.until(() => world.decision(follower, world.admin) === 'allowed');
   // oxlint-disable-next-line typescript/unbound-method
@@ -36,5 +37,19 @@ test('is not reported as refused after the response to its creation was lost', a
     throw failure(true);
   });
   onTestFinished(() => spy.mockRestore());
+  return follower;
+}
+
+test('is not reported as refused after the response to its creation was lost', async () => {
+  const world = await AuthWorld.start({ required: true });
+  const follower = await loseNextResponse(world);
   expect((await world.nodes.done(create(world, follower))).outcome).toBe('outcome_unknown');
+});
+
+test('nor is an administrator who has revoked their own token told that this was forbidden', async () => {
+  const world = await AuthWorld.start({ required: true });
+  const follower = await loseNextResponse(world);
+  const { id } = principalOf(world.admin);
+  const revoking = world.begin(follower, world.admin, (auth, call) => auth.revokeToken({ id, force: true }, call));
+  expect((await world.nodes.done(revoking)).outcome).toMatchObject({ code: 'outcome_unknown' });
 });
