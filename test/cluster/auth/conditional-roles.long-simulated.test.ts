@@ -32,7 +32,7 @@ async function loseNextResponse(world: AuthWorld): Promise<string> {
   const { request } = Link.prototype;
   const spy = vi.spyOn(Link.prototype, 'request').mockImplementation(async function (this: Link, sent) {
     const response = await request.call(this, sent);
-    if (sent.kind !== 'auth.change') return response;
+    if (sent.kind !== 'auth.change' || !JSON.stringify(response).includes('"changed"')) return response;
     spy.mockRestore();
     throw failure(true);
   });
