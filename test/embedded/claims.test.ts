@@ -65,6 +65,12 @@ describe('a store', () => {
     expect(fs.readdirSync(directory, { recursive: true })).toEqual([guardName]);
   });
 
+  it.runIf(process.platform === 'linux')("leaves the node's lock to an earlier release in this process", async () => {
+    const directory = scratchDirectory();
+    onTestFinished(await lockDirectory(directory));
+    await expect(claimDirectory(directory)).rejects.toThrow('in use by another store of this process');
+  });
+
   it('locks the guard, which keeps out an earlier release', async () => {
     const claimed = await claimDirectory(scratchDirectory());
     onTestFinished(() => claimed.release());

@@ -61,6 +61,11 @@ describe('the time that a store was closed', () => {
     expect([openAt(-1000), openAt(1)]).toEqual([0, 1]);
   });
 
+  it('does not include the correction of a clock that was set back twice', () => {
+    const { openAt } = openedStore();
+    expect([openAt(-1000), openAt(-2000), openAt(1)]).toEqual([0, 0, 1]);
+  });
+
   it('is not read from the wall clock in a takeover', () => {
     const { openAt } = openedStore();
     expect(openAt(4, { isTakeover: true })).toBeCloseTo(0, 1);

@@ -308,6 +308,16 @@ describe('staged state', () => {
     expect((await storage.crash()).group(p1).machineState.appliedIndex).toBe(30);
   });
 
+  test('waits for its entry even when the storage closes', async () => {
+    const { storage } = await storageAtWork();
+    storage.stageState(p1, [put('a', 'one')], machineState(1));
+    const closed = storage.close();
+    expect(underWay(storage)).toEqual(['log']);
+    await storage.completeBatch('log');
+    await storage.completeBatch('state');
+    await closed;
+  });
+
   test('within one batch only the last value of a key and the last machine state are written', async () => {
     const { clock, storage } = await storageAtWork();
     storage.appendLog(logWrite(p1, { entries: entries(2, 9, 1) }), nothing);

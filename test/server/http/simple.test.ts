@@ -37,6 +37,11 @@ describe('set', () => {
     await ask({ method: 'DELETE', path: '/delete?key=k' });
   });
 
+  it('GET /set/ writes nothing', async () => {
+    expect((await get('/set/?key=slash&value=v')).status).toBeGreaterThanOrEqual(400);
+    expectProblem(await get('/v1/kv/slash'), 'key_not_found');
+  });
+
   it.each([
     [42, '42'],
     [true, 'true'],

@@ -1,6 +1,7 @@
 /** What a whole node must know before it takes part in Raft. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { GroupHost } from '../../../src/server/node/groups/group-host.ts';
 import { Nodes, p1 } from './world.ts';
 
 test('an initial member starts no replica until the cluster is bootstrapped', async () => {
@@ -29,4 +30,16 @@ test('a node hears from no leader while its peers have seen a later start of it'
   await nodes.run(3000);
   expect(nodes.leaders()).toHaveLength(1);
   expect(nodes.replica('n3').leader()).toBeUndefined();
+});
+
+test('a wiped initial member starts no replica when it finds the cluster bootstrapped', async () => {
+  const nodes = await Nodes.start();
+  const n1 = nodes.node('n1');
+  const startGroups = vi.spyOn(GroupHost.prototype, 'start');
+  onTestFinished(() => startGroups.mockRestore());
+  n1.wipe();
+  n1.start();
+  const { starts } = n1;
+  await nodes.until(() => n1.starts > starts);
+  expect(startGroups).not.toHaveBeenCalled();
 });

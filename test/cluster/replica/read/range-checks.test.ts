@@ -2,7 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { checkedBytesMax } from '../../../../src/cluster/replica/read/range-checks.ts';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
+import { neverSplit } from '../../../../src/core/kv/range-record.ts';
 import { batch, del, get, increment, match, put, touch, transaction } from '../../../core/kv/partition.ts';
+import { upper } from '../../../core/kv/split-partition.ts';
 import { World } from '../world.ts';
 import { CheckedPartition } from './checked-partition.ts';
 
@@ -93,6 +95,13 @@ describe('the log', () => {
     expect(await leader.check([mark])).toBe('changed');
   });
 
+  test('need not show an expiry in only one of several ranges', async () => {
+    const leader = withKey();
+    const marks = [leader.mark('q/'), leader.mark('r/', { expiresAt: 2000 }), leader.mark('s/')];
+    leader.logTime = 2000;
+    expect(await leader.check(marks)).toBe('changed');
+  });
+
   test('may show the removal of an expired key that the scan omitted, but not its replacement', async () => {
     const leader = withKey();
     const revision = leader.apply(put('r/swept', 'v', { ttlMs: 1 }));
@@ -105,6 +114,14 @@ describe('the log', () => {
     leader.apply(put('r/replaced', 'v'));
     expect(await leader.check([mark])).toBe('changed');
   });
+});
+
+test('a sender that does not know of a split gets no verdict, because it would not ask the child', async () => {
+  const leader = withKey();
+  const mark = leader.mark('r/');
+  const child = { partition: 2, ...upper, index: 1, revision: 1, start: { incarnation: 1, index: 1 } };
+  leader.partition.rangeRecord = { ...neverSplit, children: [child] };
+  expect(await leader.check([mark])).toBe('moved');
 });
 
 describe('unknown history fails:', () => {

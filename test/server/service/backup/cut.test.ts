@@ -30,6 +30,16 @@ test.each([
   expect((await cut.take(100))?.detail).toBe(detail);
 });
 
+test('a cut fails if a partition with an earlier child was split again after the leaders were looked up', async () => {
+  const cutOf = (partition: number) => ({ partition, generation: 1, index: 10, keys: 0, bytes: 0 });
+  const confirmed = { type: 'confirmed', partitions: [{ ...cutOf(p1), children: [p2, 3] }, cutOf(p2)] };
+  const request = (_: string, name: string) =>
+    Promise.resolve(name === holdRpc.name ? { type: 'held', shares: [] } : confirmed);
+  const leaders = new Map([[origin.nodeId, [p1, p2]]]);
+  const cut = new Cut({ id: 'cut', leaders, transport: { request }, clock: new VirtualClock() });
+  expect((await cut.take(100))?.detail).toBe('A partition was split while the cut was taken.');
+});
+
 test('a confirmation does not wait for an intent, because the entry that finishes it is being held', async () => {
   const read: CutReplica['read'] = (query, _deadlineAt, answer) => {
     const waits = query.type !== 'point' || query.ignoresIntents !== true;

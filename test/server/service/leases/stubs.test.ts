@@ -5,6 +5,7 @@ import { cleanUp } from '../../../../src/server/service/leases/cleanup.ts';
 import { LeasePartitions } from '../../../../src/server/service/leases/partitions.ts';
 import { LeaseReaper } from '../../../../src/server/service/leases/reaper.ts';
 import { Stubs } from '../../../../src/server/service/leases/stubs.ts';
+import { settle } from '../../../cluster/virtual-clock.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { grant, noLeader, p1, p2, scriptedPorts, serve, stepOf } from '../scripted-ports.ts';
 
@@ -49,6 +50,20 @@ test('an ended lease keeps its record until its stub is closed, so that the next
   world.instead = () => undefined;
   await world.revoke();
   expect([world.home.leases.size, world.other.value('k')]).toEqual([0, undefined]);
+});
+
+test('a partition that does not respond does not delay the cleanup in another', async () => {
+  const home = new Partition();
+  home.apply({ type: 'lease', step: 'end', ids: [grant(home)], owner: undefined });
+  const ended = Array.from(home.leases.values(), (lease) => ({ ...lease, stubs: [2, 3] }));
+  const asked = new Set<number>();
+  const ports = scriptedPorts((request) => {
+    if ('partition' in request) asked.add(request.partition);
+    return new Promise(() => undefined);
+  });
+  void cleanUp(new LeasePartitions(ports, Infinity), p1, ended);
+  await settle();
+  expect(asked).toEqual(new Set([1, 2, 3]));
 });
 
 test('a lease that was renewed after its leader found it overdue keeps its key', async () => {

@@ -78,7 +78,10 @@ class Target {
         this.#generations.set(partition, generation);
         return Promise.resolve({ type: 'done' });
       },
-      recordGeneration: () => Promise.resolve({ type: 'done' }),
+      recordGeneration: async () => {
+        await this.#held.get('record the generation');
+        return { type: 'done' };
+      },
       leftovers: (_from, { partition }) => {
         const keys = Array.from(this.state(partition).records.keys(), (key) => Buffer.from(key));
         return Promise.resolve({ type: 'keys', keys, more: false });
@@ -91,6 +94,7 @@ test.each([
   ['asks for its file only once it has its number', 'inspect 1', 'read'],
   ['closes the coordinator first', 'close 1', 'close 2'],
   ['loads only after all partitions are closed', 'close 2', 'load 1'],
+  ['loads only after the map has its generation', 'record the generation', 'load 1'],
   ['commits only after all partitions are sealed', 'seal 2', 'commit 1'],
   ['opens a partition only after the commit', 'commit 1', 'open 2'],
   ['opens the coordinator last', 'open 2', 'open 1'],
