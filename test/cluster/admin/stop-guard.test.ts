@@ -30,9 +30,15 @@ function replicas(group: PartitionDescriptor, hosts: readonly NodeId[], leader?:
   });
 }
 
-/** Asks `first` in a dry run. The metadata group is healthy, and the nodes in `down` do not respond. */
-function ask(inPartition: readonly ReplicaStatus[], down: readonly NodeId[] = []): Promise<unknown> {
-  const all = [...replicas(map.metadata, hostsOf(map.metadata), hostsOf(map.metadata)[0]), ...inPartition];
+const healthy = (group: PartitionDescriptor): ReplicaStatus[] => replicas(group, hostsOf(group), hostsOf(group)[0]);
+
+/** Asks `first` in a dry run. The nodes in `down` do not respond. */
+function ask(
+  inPartition: readonly ReplicaStatus[],
+  down: readonly NodeId[] = [],
+  inMetadata = healthy(map.metadata),
+): Promise<unknown> {
+  const all = [...inMetadata, ...inPartition];
   const guard = new StopGuard({
     nodeId: first,
     map,
@@ -49,6 +55,18 @@ function ask(inPartition: readonly ReplicaStatus[], down: readonly NodeId[] = []
 
 test('it waits while the group of its replica has no leader', async () => {
   expect(await ask(replicas(partition, [first, second, unlisted]))).toEqual(waiting);
+});
+
+test('it also waits if that is the metadata group', async () => {
+  const leaderless = replicas(map.metadata, [...hostsOf(map.metadata), unlisted]);
+  expect(await ask(healthy(partition), [], leaderless)).toMatchObject({
+    reason: expect.stringContaining(`metadata group may need ${unlisted}`) as string,
+  });
+});
+
+test('it also waits if its replica is receiving a snapshot', async () => {
+  const receiving = replicas(partition, [unlisted]).map((one) => ({ ...one, state: 'snapshot' as const }));
+  expect(await ask([...replicas(partition, [first, second]), ...receiving])).toEqual(waiting);
 });
 
 test('it does not rely on the configuration of a leader that has lost its quorum', async () => {

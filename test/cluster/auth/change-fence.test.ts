@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { ChangeFence, type PolicyPosition } from '../../../src/cluster/auth/change-fence.ts';
 import type { PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
+import { idOf, type RoleRecord, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 
 const deleting = (name: string): PolicyChange => ({ type: 'delete_role', name });
@@ -13,6 +14,19 @@ test('an attempt is outdated only by a later change of its own target', () => {
   expect(fence.isOutdated(deleting('a'), 10, at(1, 12))).toBe(true);
   expect(fence.isOutdated(deleting('a'), 11, at(1, 12))).toBe(false);
   expect(fence.isOutdated(deleting('c'), 10, at(1, 12))).toBe(false);
+});
+
+const token = { hash: 'a'.repeat(64) } as TokenRecord;
+const revoking: PolicyChange = { type: 'revoke_token', id: idOf(token), force: false };
+
+test.each<[string, PolicyChange, PolicyChange]>([
+  ['put of a role is outdated by its deletion', { type: 'put_role', role: { name: 'a' } as RoleRecord }, deleting('a')],
+  ['creation of a token is outdated by its revocation', { type: 'create_token', token }, revoking],
+])('a late %s', (_, late, undoing) => {
+  const fence = new ChangeFence();
+  fence.writing(deleting('other'), at(1, 10));
+  fence.writing(undoing, at(1, 11));
+  expect(fence.isOutdated(late, 10, at(1, 12))).toBe(true);
 });
 
 test('a write that failed does not hold up the next attempt', () => {

@@ -1,17 +1,18 @@
 /** The waits of a parent's leader: each ends with the leadership, and the one for the child's voters follows their progress. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { sleep } from '../../../src/base/clock.ts';
 import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
 import { giveUp } from '../../../src/cluster/split/give-up.ts';
 import { Leaderships, type Leadership, type LeadershipPorts } from '../../../src/cluster/split/leadership.ts';
+import { OldRows } from '../../../src/cluster/split/old-rows.ts';
 import { Parent, type ParentPorts } from '../../../src/cluster/split/parent.ts';
 import { awaitVoters } from '../../../src/cluster/split/prune.ts';
 import { firstRow, readRows } from '../../../src/cluster/split/rows.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
-import { upper, whole } from '../../core/kv/split-partition.ts';
+import { upper, valueRow, whole } from '../../core/kv/split-partition.ts';
 import { receiving } from '../controller/controller-world.ts';
 import { viewOf } from '../controller/move-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
@@ -26,7 +27,10 @@ class Leader {
   replica = {
     leads: true,
     term: 1,
-    range: () => ({ children: this.children }),
+    range: () => ({ children: this.children, revisionBase: 0 }),
+    machineState: () => ({ appliedIndex: 1, logTime: 1, keys: 1, remembered: 0 }),
+    logClock: { now: () => 1 },
+    configuration: () => ({ configuration: { incarnation: 1 } }),
     committedConfiguration: () => ({ incarnation: 1 }),
   };
   children: { partition: number }[] = [];
@@ -40,7 +44,7 @@ class Leader {
       execute: () => this.#later({ type: 'done', result: { type: 'split', accepted: true, revision: 9 } }),
     },
     storage: {
-      values: () => this.#later({ values: [{}] }),
+      values: () => this.#later({ values: [valueRow('k', 'v')] }),
       rememberedResults: () => this.#later([{ at: 1, name: Buffer.from('request') }]),
       state: () => ({ remembered: () => undefined }),
     },
@@ -60,7 +64,9 @@ class Leader {
     return {
       clock: this.clock,
       logger: silentLogger,
-      limits: { stepTimeoutMs: 1000, entryBytesMax: 1000 },
+      limits: { stepTimeoutMs: 1000, entryBytesMax: 1000, pageBytes: 1000, pagesPerRead: 1 },
+      farthestMs: () => 0,
+      rate: { take: () => ({ granted: Promise.resolve() }) },
       levels: { active: () => 5 },
       map: { created: () => whole, partition: () => ({ replicas: [{ nodeId: 'n1' }] }) },
       space: { measure: () => this.#later(0), shortNode: () => (this.isDiskShort ? 'n1' : undefined) },
@@ -100,6 +106,22 @@ describe('work ends at its next wait', () => {
     await leader.clock.advance(10);
     expect(leader.ending).toBe('deposed');
   });
+});
+
+test('a read of old rows returns nothing to a copy that is no longer wanted', async () => {
+  const leader = new Leader();
+  let isUnwanted = false;
+  const copy = vi.fn();
+  leader.start((parent) =>
+    parent.unless(
+      () => isUnwanted,
+      () => new OldRows(parent).read().then(copy),
+    ),
+  );
+  isUnwanted = true;
+  await leader.clock.advance(10);
+  expect(leader.ending).toBe('done');
+  expect(copy).not.toHaveBeenCalled();
 });
 
 describe('the wait for the voters of a child that has its rows at index 1000', () => {

@@ -1,5 +1,5 @@
 /** A split between real replicas, with writes and elections between its steps. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { sleep } from '../../../src/base/clock.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { sessionName, sessionRequestName } from '../../../src/core/kv/sessions.ts';
@@ -174,6 +174,35 @@ test.each(['begin', 'reset', 'read', 'load 1', 'load 3', 'open', 'release'])(
     expect([scene.actions.slice(scene.actions.indexOf(action)), scene.failures]).toEqual([[action], []]);
   },
 );
+
+describe('a node that loses the parent takes no further step', () => {
+  test('after the pause of the writes', async () => {
+    const scene = await withOldValue();
+    const { writeHold } = scene.parent.node('n1');
+    const begin = writeHold.begin.bind(writeHold);
+    vi.spyOn(writeHold, 'begin').mockImplementation((onHeld) => {
+      scene.hosted.delete(parentId);
+      return begin(onHeld);
+    });
+    scene.begin();
+    await scene.until('load 2');
+    await scene.ticks(5);
+    expect([scene.actions.at(-1), scene.failures]).toEqual(['load 2', []]);
+  });
+
+  test('after the entry that narrows it', async () => {
+    const scene = await withOldValue();
+    const { split } = scene.parent.node('n1');
+    const proposeFirst = split.proposeFirst.bind(split);
+    vi.spyOn(split, 'proposeFirst').mockImplementation((body, deadlineAt) =>
+      proposeFirst(body, deadlineAt).finally(() => scene.hosted.delete(parentId)),
+    );
+    scene.begin();
+    await scene.until('load 3');
+    await scene.ticks(5);
+    expect([scene.actions.at(-1), scene.failures]).toEqual(['load 3', []]);
+  });
+});
 
 describe('the leader of a child', () => {
   const reset = encodeCommand({ type: 'split', step: 'reset', attempt: 1, range: upper });

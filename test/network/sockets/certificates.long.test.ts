@@ -157,6 +157,19 @@ it('lets the client and the doctor trust an intermediate without its root', asyn
   agent.destroy();
 });
 
+it('makes the doctor refuse a trusted certificate for another host', async () => {
+  const { cert, key } = await signed({ issuer: middle, dnsNames: ['db'] });
+  const server = createServer({ cert, key }, (_, response) => response.end());
+  const port = await listen(server, { host: '127.0.0.1', port: 0 });
+  const agent = createHttpsAgent([middle.cert]);
+  onTestFinished(() => {
+    agent.destroy();
+    server.close();
+  });
+  const responded = once(get({ host: '127.0.0.1', port, servername: 'other', agent }), 'response');
+  await expect(responded).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' });
+});
+
 describe('while a node runs', () => {
   /** `check` advances the clock, runs the periodic check and waits for its end. */
   async function open(paths = writePem(good)) {

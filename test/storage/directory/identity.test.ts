@@ -2,9 +2,10 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { spawnSync } from 'node:child_process';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { crc32 } from 'node:zlib';
 import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { canSyncDirectories } from '../../../src/base/platform.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';
 import { readChecked } from '../../../src/storage/directory/checked-file.ts';
@@ -103,6 +104,17 @@ describe('identity', () => {
     expect(promised.levels()).toEqual({ promised: 2, active: 1 });
     promised.saveLevels({ promised: 2, active: 2 });
     expect((await start()).levels()).toEqual({ promised: 2, active: 2 });
+  });
+
+  test.runIf(canSyncDirectories)('a promised level is synced before and after it replaces the old one', async () => {
+    const started = await start();
+    const levelsAtSyncs: unknown[] = [];
+    const sync = vi.spyOn(fs, 'fsyncSync').mockImplementation(() => {
+      levelsAtSyncs.push((JSON.parse(stored()) as { content: { featureLevel: number } }).content.featureLevel);
+    });
+    onTestFinished(() => sync.mockRestore());
+    started.saveLevels({ promised: 2, active: 1 });
+    expect(levelsAtSyncs).toEqual([1, 2]);
   });
 
   test('the promise to require tokens is stored only once it is made, and survives restarts', async () => {

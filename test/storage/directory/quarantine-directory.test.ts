@@ -51,6 +51,19 @@ test.runIf(canSyncDirectories)('the rename is durable before a new directory tak
   expect(durable).toEqual([[moved], ['data', moved]]);
 });
 
+test.runIf(canSyncDirectories)('a database on a volume of its own is moved durably on that volume', async () => {
+  const volume = path.join(fs.realpathSync(root), 'volume');
+  fs.mkdirSync(volume);
+  fs.writeFileSync(path.join(volume, 'CURRENT'), '');
+  fs.symlinkSync(volume, path.join(data, 'state'));
+  const syncedAfterMove: string[] = [];
+  onSync((synced) => {
+    if (!fs.existsSync(path.join(volume, 'CURRENT'))) syncedAfterMove.push(fs.realpathSync(synced));
+  });
+  const { movedTo } = await quarantineDirectory(data, when);
+  expect(syncedAfterMove.slice(0, 2)).toEqual([path.join(volume, path.basename(movedTo)), volume]);
+});
+
 test('the directory is renamed intact with a timestamp, and its replacement records the reason', async () => {
   const note = await quarantineDirectory(data, when);
   expect(note).toEqual({

@@ -1,7 +1,12 @@
 /** A replica never underestimates the age of its state. */
 import { describe, expect, test } from 'vitest';
+import { LogClock } from '../../../../src/cluster/replica/expiry/log-clock.ts';
+import { Freshness } from '../../../../src/cluster/replica/read/freshness.ts';
+import type { MachineState } from '../../../../src/core/kv/types.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
+import type { Configuration, LogIndex, ReplicaId, Term } from '../../../../src/core/raft/types.ts';
 import { put } from '../../../core/kv/partition.ts';
+import { VirtualClock } from '../../virtual-clock.ts';
 import { lagBehindRestartedVoters, staleUnderUnknowingLeader } from '../stories.ts';
 import { World } from '../world.ts';
 
@@ -221,5 +226,62 @@ describe('a stale read', () => {
     expect(staleOf(world, 'n3')).toMatchObject({ value: 'one', estimated: true });
     const empty = await World.start();
     expect(empty.node('n1').staleRead(Buffer.from('a'))).toBeUndefined();
+  });
+});
+
+describe('after the log clock has moved to a term whose time is lower', () => {
+  const [oldTerm, newTerm] = [1, 2] as [Term, Term];
+  const point = (index: number, freshTime: number) => ({ freshIndex: index as LogIndex, freshTime });
+
+  /** A follower at log time 9000 that has applied index 1. The new term continues from 2000. */
+  function follower() {
+    const clock = new VirtualClock();
+    const state = {
+      appliedIndex: 1,
+      appliedTerm: oldTerm,
+      logTime: 1000,
+      keys: 0,
+      bytes: 0,
+      expiring: 0,
+      remembered: 0,
+    };
+    const logClock = new LogClock(clock, { timeTerm: oldTerm, logTime: 1000 });
+    const freshness = new Freshness({ self: 1 as ReplicaId, state: () => state as MachineState, logClock, clock });
+    logClock.follow({ timeTerm: oldTerm, logTime: 9000 });
+    freshness.heard(oldTerm, point(1, 1000));
+    return { freshness, state, enterNewTerm: () => logClock.follow({ timeTerm: newTerm, logTime: 2000 }) };
+  }
+
+  test('a late heartbeat of the old term does not lower the age', () => {
+    const { freshness, enterNewTerm } = follower();
+    enterNewTerm();
+    freshness.heard(oldTerm, point(1, 1900));
+    expect(freshness.ageMs()).toBe(8000);
+  });
+
+  test('nor does a point of the old term whose index is applied only now', () => {
+    const { freshness, state, enterNewTerm } = follower();
+    freshness.heard(oldTerm, point(2, 1900));
+    enterNewTerm();
+    state.appliedIndex = 2;
+    expect(freshness.ageMs()).toBe(8000);
+  });
+
+  test('an entry of the new term counts only once its leader has told the time', () => {
+    const { freshness, state, enterNewTerm } = follower();
+    enterNewTerm();
+    Object.assign(state, { appliedIndex: 2, appliedTerm: newTerm, logTime: 2000 });
+    expect(freshness.ageMs()).toBe(8000);
+    freshness.heard(newTerm, point(0, 0));
+    expect(freshness.ageMs()).toBe(0);
+  });
+
+  test('a late acknowledgement of a heartbeat that it sent as the old leader does not count', () => {
+    const { freshness, enterNewTerm } = follower();
+    const configuration = { voters: [1, 2, 3], votersOutgoing: [] } as unknown as Configuration;
+    freshness.heartbeat(9000, 1 as LogIndex, configuration);
+    enterNewTerm();
+    freshness.heartbeatAcknowledged(2 as ReplicaId, 9000, configuration);
+    expect(freshness.ageMs()).toBe(8000);
   });
 });
