@@ -2,7 +2,6 @@
 import { describe, expect, test } from 'vitest';
 import { LogClock } from '../../../../src/cluster/replica/expiry/log-clock.ts';
 import { Freshness } from '../../../../src/cluster/replica/read/freshness.ts';
-import type { MachineState } from '../../../../src/core/kv/types.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../../src/core/raft/types.ts';
 import { put } from '../../../core/kv/partition.ts';
@@ -246,7 +245,7 @@ describe('after the log clock has moved to a term whose time is lower', () => {
       remembered: 0,
     };
     const logClock = new LogClock(clock, { timeTerm: oldTerm, logTime: 1000 });
-    const freshness = new Freshness({ self: 1 as ReplicaId, state: () => state as MachineState, logClock, clock });
+    const freshness = new Freshness({ self: 1 as ReplicaId, state: () => state, logClock, clock });
     logClock.follow({ timeTerm: oldTerm, logTime: 9000 });
     freshness.heard(oldTerm, point(1, 1000));
     return { freshness, state, enterNewTerm: () => logClock.follow({ timeTerm: newTerm, logTime: 2000 }) };
