@@ -7,8 +7,12 @@ import { get } from '../../../core/kv/partition.ts';
 import { done, p1 } from '../scripted-ports.ts';
 
 test('an attempt with one branch locks the keys of both', async () => {
-  const transaction = { type: 'transaction', compare: [], then: [get('a')], otherwise: [get('b')] } as const;
-  const shares = [{ partition: p1, transaction, positions: { then: [0], otherwise: [0] } }];
+  const [then, otherwise] = [
+    [get('a'), get('b')],
+    [get('c'), get('d')],
+  ];
+  const transaction = { type: 'transaction', compare: [], then, otherwise } as const;
+  const shares = [{ partition: p1, transaction, positions: { then: [0, 1], otherwise: [0, 1] } }];
   const whole = { shares, localRanges: {} as LocalRanges, dedup: undefined, deadlineAt: Infinity };
   const attempts: string[] = [];
   await runEitherBranch(whole, ({ shares: [share], onlyBranch = 'both' }) => {
@@ -16,5 +20,5 @@ test('an attempt with one branch locks the keys of both', async () => {
     attempts.push(`${onlyBranch}: ${keys.toSorted().join()}`);
     return Promise.resolve(done({ type: 'result_too_large' }));
   });
-  expect(attempts).toEqual(['both: a,b', 'then: a,b', 'otherwise: a,b']);
+  expect(attempts).toEqual(['both: a,b,c,d', 'then: a,b,c,d', 'otherwise: a,b,c,d']);
 });

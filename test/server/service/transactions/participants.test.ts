@@ -7,6 +7,8 @@ import type { Share } from '../../../../src/server/service/transactions/shares.t
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { applyTo, noLeader, p1, p2, scriptedPorts, stepOf, unknown } from '../scripted-ports.ts';
 
+const p3 = 3 as PartitionId;
+
 /** Receives a step such as `prepare 2`, and the function that applies it. */
 type Intercept = (step: string, apply: () => KvOutcome) => KvOutcome;
 
@@ -15,31 +17,37 @@ function shareOf(partition: PartitionId, position: number): Share {
   return { partition, transaction, positions: { then: [position], otherwise: [] } };
 }
 
-/** Runs a transaction that writes `k` in its home and in one participant. */
+/** Runs a transaction that writes `k` in its home and in two participants. */
 async function commit(rounds: 2 | 3, intercept: Intercept) {
-  const [home, participant] = [new Partition(), new Partition()];
+  const partitions = [new Partition(), new Partition(), new Partition()] as const;
+  const [home, , last] = partitions;
   const network = { intercept };
   const execute = (request: KvRequest): KvOutcome => {
     const partition = 'partition' in request ? request.partition : p1;
-    const apply = () => applyTo(partition === p1 ? home : participant, request);
+    const apply = () => applyTo(partitions[partition - 1]!, request);
     return network.intercept(`${stepOf(request)} ${partition}`, apply);
   };
   home.apply(put('other', ''));
+  // The participants prepare at different revisions.
+  last.apply(put('other', ''));
   const id = { home: p1, revision: home.records.get('other')!.revision, serial: 1 };
   const ports = scriptedPorts(execute, {
     issueTransactionId: () => (rounds === 2 ? { id, logTime: 1000 } : undefined),
   });
   const coordinator = new Coordinator(ports);
-  const shares = [shareOf(p1, 0), shareOf(p2, 1)];
+  const shares = [shareOf(p1, 0), shareOf(p2, 1), shareOf(p3, 2)];
   const outcome = await coordinator.run({ shares, dedup: undefined, deadlineAt: ports.clock.monotonicMs() + 5000 });
   await ports.clock.advance(1000);
   return {
     outcome,
     network,
-    values: () => [home.value('k'), participant.value('k')],
-    /** As the participant's leader does once its intent is overdue. */
+    values: () => partitions.map((partition) => partition.value('k')),
+    /** As a participant's leader does once its intent is overdue. */
     resolveIntents: async (): Promise<void> => {
-      for (const record of participant.transactions.records()) await coordinator.resolver.resolve(p2, record);
+      for (const partition of [p2, p3]) {
+        for (const record of partitions[partition - 1]!.transactions.records())
+          await coordinator.resolver.resolve(partition, record);
+      }
     },
   };
 }
@@ -62,31 +70,43 @@ describe.each([
     expect(outcome).toEqual(unknown);
     network.intercept = applyAll;
     await resolveIntents();
-    expect(values()).toEqual(['v', 'v']);
+    expect(values()).toEqual(['v', 'v', 'v']);
   });
 
   test('a participant keeps its overdue intent while the home does not respond', async () => {
     const { network, values, resolveIntents } = await commit(rounds, loseHome);
     await resolveIntents();
-    expect(values()).toEqual(['v', undefined]);
+    expect(values()).toEqual(['v', undefined, undefined]);
     network.intercept = applyAll;
     await resolveIntents();
-    expect(values()).toEqual(['v', 'v']);
+    expect(values()).toEqual(['v', 'v', 'v']);
   });
 
-  test('a decision whose second delivery responds is finished in the participant', async () => {
+  test('a decision whose second delivery responds is finished in the participants', async () => {
     const { values } = await commit(rounds, (step, apply) => {
       if (step === decision) apply();
       return apply();
     });
-    expect(values()).toEqual(['v', 'v']);
+    expect(values()).toEqual(['v', 'v', 'v']);
   });
 
-  test('the home remembers its decision until the participant has confirmed its finish', async () => {
-    const loseFinish: Intercept = (step, apply) => (step === 'finish 2' ? unknown : apply());
+  test('a decision that is still in progress releases no participant', async () => {
+    const { values } = await commit(rounds, (step, apply) => {
+      const outcome = apply();
+      return step === decision ? { type: 'in_progress', partition: p1, detail: 'it is not committed yet' } : outcome;
+    });
+    expect(values()).toEqual(['v', 'v', 'v']);
+  });
+
+  test.each([
+    ['finish 2', unknown],
+    ['finish 3', unknown],
+    ['finish 3', noLeader],
+  ])('the home remembers its decision until every participant has confirmed: %s fails (%#)', async (lost, failure) => {
+    const loseFinish: Intercept = (step, apply) => (step === lost ? failure : apply());
     const { network, values, resolveIntents } = await commit(rounds, loseFinish);
     network.intercept = applyAll;
     await resolveIntents();
-    expect(values()).toEqual(['v', 'v']);
+    expect(values()).toEqual(['v', 'v', 'v']);
   });
 });

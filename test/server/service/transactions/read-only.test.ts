@@ -2,8 +2,10 @@
 import { expect, test } from 'vitest';
 import type { Collected, Observation } from '../../../../src/cluster/replica/read/collections.ts';
 import { readWithoutLocks } from '../../../../src/server/service/transactions/read-only.ts';
+import { Transactions } from '../../../../src/server/service/transactions/transactions.ts';
+import { clientContext } from '../../../../src/testing/sim/workload/context.ts';
 import { get } from '../../../core/kv/partition.ts';
-import { done, p1, p2, scriptedPorts } from '../scripted-ports.ts';
+import { done, noLeader, p1, p2, scriptedPorts } from '../scripted-ports.ts';
 
 const transaction = { type: 'transaction', compare: [], then: [get('count')], otherwise: [] } as const;
 const trial = { type: 'transaction', succeeded: true, results: [] } as const;
@@ -25,4 +27,19 @@ test.each([
     failOnStall: undefined,
   });
   expect(outcome).toMatchObject({ result: { type: 'transaction', succeeded: false } });
+});
+
+test.each([
+  ['one partition', p1],
+  ['two partitions', p2],
+])('in %s, a read with an idempotency key goes through the log', async (_, partition) => {
+  const types = new Set<string>();
+  const ports = scriptedPorts(({ type }) => {
+    types.add(type);
+    return noLeader;
+  });
+  const layout = { ...ports.backend.layout(), ownerOf: (key: Uint8Array) => (key.length === 1 ? p1 : partition) };
+  const reads = { ...transaction, then: [get('a'), get('other')] };
+  await new Transactions(ports).run(reads, clientContext(5000, 'once'), [], layout);
+  expect([...types]).toEqual(['write']);
 });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { EntryChanges } from '../../../../src/cluster/replica/change-log.ts';
 import { defaults } from '../../../../src/config/config.ts';
+import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { WatchBuffers } from '../../../../src/server/service/watch/buffers.ts';
 import { CatchUpReads } from '../../../../src/server/service/watch/catch-up-reads.ts';
 import type { Polled } from '../../../../src/server/service/watch/change-source.ts';
@@ -20,13 +21,17 @@ const log = [entry(9, 'a9'), entry(11, 'b11'), entry(12, 'a12')];
 /** The response to a poll for the prefix `a` after index 10. */
 const page = { type: 'changes', entries: [log[2]!], through: at(12) } as const;
 
+const child = { partition: p2, from: 5, to: 9, index: 11, revision: 11, start: at(3) };
+const earlierChild = { ...child, partition: 3 as PartitionId, from: 10, to: 19, index: 4, revision: 4 };
+const lineage = { revisionBase: 0, children: [earlierChild, child] };
+
 /** The feed is at index 10, and polls for `crowd` watchers of the prefix `a`. */
-async function start(crowd: number, onTurn = (): undefined => undefined) {
+async function start(crowd: number, onTurn = (): undefined => undefined, caughtUp: Polled = { ...page, entries: log }) {
   const clock = new VirtualClock();
   const polls: ((found: Polled) => void)[] = [];
   const reads: (() => void)[] = [];
   const catchUp = new CatchUpReads(
-    { read: () => new Promise((resolve) => reads.push(() => resolve({ ...page, entries: log }))) },
+    { read: () => new Promise((resolve) => reads.push(() => resolve(caughtUp))) },
     clock,
   );
   const feed = new Feed(
@@ -61,18 +66,28 @@ async function start(crowd: number, onTurn = (): undefined => undefined) {
     for (const read of reads) read();
     await settle();
   };
-  return { feed, watch, respond };
+  return { feed, watch, respond, polls };
 }
 
 describe.each([
   ['at once', 1],
   ['in turns', 128],
 ])('a page that is delivered %s', (_, crowd) => {
-  test('does not count for a watcher of more keys that joined during its poll', async () => {
+  test('does not count for watchers of more keys that joined during its poll', async () => {
     const { watch, respond } = await start(crowd);
-    const { keys } = watch('', 10);
+    const readers = [watch('', 10), watch('', 10)];
     await respond(page);
-    expect(keys).toEqual(['b11', 'a12']);
+    for (const { keys } of readers) expect(keys).toEqual(['b11', 'a12']);
+  });
+
+  test('is ignored once a poll for more keys has returned', async () => {
+    const { watch, respond, polls } = await start(crowd);
+    const { keys } = watch('', 10);
+    await settle();
+    polls[1]!({ type: 'changes', entries: [], through: at(10) });
+    await settle();
+    await respond(page);
+    expect(keys).toEqual([]);
   });
 
   test('does not count for a watcher that is still catching up', async () => {
@@ -96,8 +111,14 @@ test('between two turns, no watcher has passed a split without following the chi
   const { feed, respond } = await start(128, () => {
     for (const watcher of feed.watchers) if (watcher.at(p1).index >= 11 && !watcher.has(p2)) lacking.add(watcher);
   });
-  const child = { partition: p2, from: 5, to: 9, index: 11, revision: 11, start: at(3) };
-  await respond({ ...page, lineage: { revisionBase: 0, children: [child] } });
+  await respond({ ...page, lineage });
   expect(lacking.size).toBe(0);
   expect([...feed.watchers].every((watcher) => watcher.has(p2))).toBe(true);
+});
+
+test('a watcher that passes a split while it catches up follows the child', async () => {
+  const { feed, watch, respond } = await start(1, undefined, { ...page, entries: log, lineage });
+  watch('a', 8);
+  await respond({ ...page, lineage });
+  expect([...feed.watchers].map((watcher) => watcher.has(p2))).toEqual([true, true]);
 });

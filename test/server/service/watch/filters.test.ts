@@ -68,11 +68,15 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
   function respond(next: Partial<Poll> & Pick<Poll, 'filter'>): ChangesResponse | undefined {
     let appliedIndex = 10;
     const change = { type: 'delete', key: Buffer.from('b'), incarnation: 1, revision: 11 } as const;
+    const log = [
+      { index: 10, changes: [{ ...change, key: Buffer.from('a'), revision: 10 }] },
+      { index: 11, changes: [change] },
+    ];
     const subscriptions = new Subscriptions({ appliedIndex: () => appliedIndex, limits: defaults.raft });
     const local: LocalChanges = {
       subscribe: (_, ranges, afterIndex) => subscriptions.add(ranges, afterIndex),
       changes: (_, { index }) => {
-        const entries = index < appliedIndex ? [{ index: 11, changes: [change] }] : [];
+        const entries = log.filter((entry) => entry.index > index && entry.index <= appliedIndex);
         return { type: 'changes', entries, through: { ...after, index: appliedIndex } };
       },
     };
@@ -92,6 +96,10 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
     ['a filter whose predecessor never arrived', { version: 3, previous: 2, differsAfter: 11 }],
   ])('a poll with %s gets it', (_, filter) => {
     expect(respond({ filter: { ...filter, ranges: both } })).toMatchObject({ entries: [{ index: 11 }] });
+  });
+
+  test('a poll with the same filter from an earlier position gets the changes since then', () => {
+    expect(respond({ filter: 1, after: { ...after, index: 9 } })).toMatchObject({ entries: [{ index: 10 }] });
   });
 
   test('a poll that names only an unknown filter is refused', () => {

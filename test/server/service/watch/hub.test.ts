@@ -11,6 +11,7 @@ import {
 } from '../../../../src/server/service/watch/cursor.ts';
 import { WatchHub, type WatchOutcome } from '../../../../src/server/service/watch/hub.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
+import type { Lineage } from '../../../../src/cluster/replica/lineage.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
@@ -23,6 +24,7 @@ const head = { incarnation: 2, index: 50 };
 async function watch(
   from: WatchCursor | undefined,
   letIn = true,
+  children: Lineage['children'] = [],
 ): Promise<{ outcome: WatchOutcome; bookmarks: readonly string[] }> {
   const bookmarks: string[] = [];
   const sink: WatchSink = {
@@ -47,7 +49,7 @@ async function watch(
     point: () => {
       asked = true;
       const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
-      return Promise.resolve({ type: 'point', origin, point: head });
+      return Promise.resolve({ type: 'point', origin, point: head, lineage: { revisionBase: 0, children } });
     },
   });
   const outcome = await hub.watch({ target, from, deadlineAt: 1000, begin: () => sink });
@@ -77,6 +79,11 @@ test.each<[string, WatchCursor, WatchOutcome['type']]>([
   // An earlier cluster at the same addresses, with a shorter log.
   ['one of another cluster', at({ index: 3 }, { cluster: cluster + 1 }), 'bad_cursor'],
   ['one of other partitions', at({}, { positions: new Map([[2 as PartitionId, { ...head, done: 0 }]]) }), 'bad_cursor'],
+  [
+    'one that also names the metadata group',
+    at({}, { positions: new Map([0 as PartitionId, partition].map((id) => [id, { ...head, done: 0 }])) }),
+    'bad_cursor',
+  ],
   ['one of no partition', at({}, { positions: new Map() }), 'bad_cursor'],
   ['one that is ahead', at({ index: 51 }), 'bad_cursor'],
   ['one that is ahead by a change', at({ index: 50, done: 1 }), 'bad_cursor'],
@@ -97,4 +104,11 @@ test('a node that has not been admitted yet refuses only temporarily, because th
 
 test('a node that is admitted while it fetches the positions accepts the cursor', async () => {
   expect((await watch(at({}))).outcome.type).toBe('watching');
+});
+
+test('a cursor that has passed a split and lacks the child continues at the start of the child', async () => {
+  const child = { partition: 2, from: 5, to: 9, index: 11, revision: 11, start: { ...head, index: 3 } };
+  const { bookmarks } = await watch(at({}), true, [child]);
+  const { positions } = parseCursor(target, bookmarks[0]!) as WatchCursor;
+  expect(positions.get(2 as PartitionId)).toEqual({ ...child.start, done: 0 });
 });

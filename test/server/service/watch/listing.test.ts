@@ -1,5 +1,5 @@
 /** One step of a listing, with a log that changes between the read of the page and the leader's position. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import type { Change } from '../../../../src/core/kv/changes.ts';
@@ -102,4 +102,55 @@ test('a page without entries sends a bookmark, which shows the reader that the l
   expect(cursors).toEqual([]);
   watcher.finishPage(Buffer.from('m'));
   expect(cursors).toEqual([watcher.cursor()]);
+});
+
+describe('a first page that has read two partitions from index 12 to index 14', () => {
+  const other = 2 as PartitionId;
+  const at = (index: number) => ({ incarnation: 1, index });
+
+  /** The page holds `c` and `d`, each of which was written again at index 13. A split is at index 11. */
+  async function listFrom(partitions: readonly PartitionId[]): Promise<string[]> {
+    const seen: string[] = [];
+    const sink = {
+      event: ({ key, revision }) => void seen.push(`${Buffer.from(key).toString()} ${revision}`),
+      synced: () => undefined,
+      drained: () => Promise.resolve(),
+      queuedBytes: () => 0,
+    } satisfies Partial<WatchSink> as unknown as WatchSink;
+    const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
+    const positions = new Map(partitions.map((id) => [id, { ...at(10), done: 0 }]));
+    const watcher = new Watcher({ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.alloc(0), target, positions });
+    const spans = new Map([partition, other].map((id) => [id, { first: at(12), last: at(14) }]));
+    const page = new ListingPage(
+      { from: target.bytes, to: undefined, more: false, spans },
+      new MemoryBudget(defaults.limits),
+    );
+    for (const entry of [put('c', 5), put('d', 5)]) page.apply(entry);
+    const child = { partition: other, from: 5, to: 9, index: 11, revision: 11, start: at(11) };
+    const read = (id: PartitionId, after: { readonly index: number }): Promise<Polled> => {
+      const entries = after.index < 13 ? [{ index: 13, changes: [put(id === other ? 'd' : 'c', 13)] }] : [];
+      const lineage = { revisionBase: 0, children: id === other ? [] : [child] };
+      return Promise.resolve({ type: 'changes', entries, through: at(14), lineage });
+    };
+    const clock = new VirtualClock();
+    await new Listing(watcher, {
+      clock,
+      limits: defaults.watch,
+      read: () => Promise.resolve(page),
+      catchUp: new CatchUpReads({ read }, clock),
+      point: () => expect.unreachable(),
+      partitionOf: () => partition,
+      buffers: new WatchBuffers(clock, defaults.watch),
+      slots: undefined,
+    }).run();
+    return seen;
+  }
+
+  test('gets the changes between its reads in both', async () => {
+    expect(await listFrom([partition, other])).toEqual(['c 13', 'd 13']);
+  });
+
+  test('also if the watcher must first find one of them in the log of its parent', async () => {
+    expect(await listFrom([partition])).toEqual(['c 13', 'd 13']);
+  });
 });
