@@ -5,7 +5,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { NodeId } from '../../src/core/ports/ids.ts';
 import { freeBytesOf } from '../../src/storage/directory/disk-space.ts';
 import { openIdentity, ownerOf } from '../../src/storage/directory/identity.ts';
-import { openFailure } from '../../src/storage/leveldb/level-errors.ts';
+import { asCorruption, openFailure } from '../../src/storage/leveldb/level-errors.ts';
 import { openQuarantineStore } from '../../src/storage/directory/quarantine-store.ts';
 import { readQuarantineMarker, rebuildNote } from '../../src/storage/directory/quarantine-directory.ts';
 import { open, temporaryDirectory } from './directories.ts';
@@ -27,6 +27,7 @@ test.each([
   ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: Input/output error', 'DataDirectoryError'],
   ['LEVEL_LOCKED', 'IO error: lock state/LOCK: No locks available', 'DataDirectoryError'],
   ['LEVEL_IO_ERROR', 'IO error: state/LOCK: No such file or directory', 'DataDirectoryError'],
+  ['LEVEL_IO_ERROR', 'IO error: state/000005.ldb: Permission denied', 'DataDirectoryError'],
   [undefined, 'anything unknown', 'DataDirectoryError'],
   ['LEVEL_IO_ERROR', 'IO error: state/MANIFEST-000004: No such file or directory', 'StorageCorruption'],
   ['LEVEL_CORRUPTION', 'Corruption: checksum mismatch', 'StorageCorruption'],
@@ -34,6 +35,11 @@ test.each([
   const failure = openFailure('state', new Error('not open', { cause: Object.assign(new Error(message), { code }) }));
   expect(failure.name).toBe(name);
   expect(failure.message).toContain(message);
+});
+
+test('an I/O error of an open database is not corruption either', () => {
+  const error = Object.assign(new Error('IO error: state/000005.ldb: Too many open files'), { code: 'LEVEL_IO_ERROR' });
+  expect(asCorruption(error)).toBe(error);
 });
 
 test('a file that cannot be looked up is not taken for absent', () => {

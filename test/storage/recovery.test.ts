@@ -105,7 +105,7 @@ describe('the batch sequence', () => {
   });
 
   test('a lost batch is reported at every start, however many follow it', async () => {
-    for (let round = 1; round <= 500; round += 1)
+    for (let round = 1; round <= 1200; round += 1)
       await append(storage, logWrite(p1, { hardState: hardState(2 + round) }));
     drop('log', sequenceKey(20));
     const lost = 'log batches 20 to 20 are missing';

@@ -178,6 +178,20 @@ describe('a directory that cannot be renamed, such as a mount point', () => {
     expect(fs.readdirSync(movedTo).toSorted()).toEqual(['identity.json', 'in-doubt.json', 'log', 'state']);
   });
 
+  test.each([0, 1, 2, 3])('resumes after %i renames without touching an earlier quarantine', async (renames) => {
+    // It holds only an identity, so the databases would fit in.
+    for (const name of ['log', 'state']) fs.rmSync(path.join(data, name), { recursive: true });
+    const earlier = await quarantineDirectory(data, when);
+    for (const name of ['log', 'state']) fs.mkdirSync(path.join(data, name));
+    fs.writeFileSync(path.join(data, 'identity.json'), 'new');
+    renamesLeft = renames;
+    await expect(quarantineDirectory(data, damaged)).rejects.toThrow('EIO');
+    renamesLeft = Infinity;
+    const { movedTo } = await quarantineDirectory(data, damaged);
+    expect(fs.readdirSync(earlier.movedTo).toSorted()).toEqual(['identity.json', 'in-doubt.json']);
+    expect(fs.readdirSync(movedTo)).toEqual(expect.arrayContaining(['identity.json', 'in-doubt.json', 'log', 'state']));
+  });
+
   test('stays marked until the move is complete, wherever it is interrupted', async () => {
     for (renamesLeft = 0; ;) {
       const some = renamesLeft;

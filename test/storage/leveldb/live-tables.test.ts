@@ -8,6 +8,7 @@ import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { openLevelDatabase, type LevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { LiveTables } from '../../../src/storage/leveldb/live-tables.ts';
 import { liveTables, type LiveTable } from '../../../src/storage/leveldb/manifest.ts';
+import { flipBits } from '../bit-rot.ts';
 import { present } from '../building.ts';
 import { testConfig } from '../config.ts';
 import { temporaryDirectory } from '../directories.ts';
@@ -129,6 +130,55 @@ test('closing verifies the input of the last compaction, and keeps the link of a
   tables.close();
   expect(String(found)).toMatch(/table file \d+\.ldb is corrupt/);
   expect(links.release).not.toHaveBeenCalledWith(input.number);
+});
+
+describe.each([0, 1, 2])('bit rot in table %i of three that overlap', (rotten) => {
+  /** LevelDB writes its log out as a level-0 table when it opens. */
+  beforeEach(async () => {
+    for (const table of [0, 1, 2]) {
+      await write([table, table + 3, table + 6], Buffer.alloc(50, 'v'));
+      await database.close();
+      await open(3_600_000);
+    }
+    const tables = liveTables(directory).toSorted((one, other) => one.number - other.number);
+    flipBits(present(tables[rotten]).file, 100, 1);
+  });
+
+  test('fails a get', () => {
+    expect(() => get(keyOf(rotten + 3))).toThrow(StorageCorruption);
+  });
+
+  test('fails a scan', async () => {
+    await expect(all(database.scan({ from: first, to: last }))).rejects.toThrow(StorageCorruption);
+  });
+
+  test('is found after their compaction', async () => {
+    await database.compactRange(first, last).catch(() => undefined);
+    await expect.poll(() => found).toEqual([expect.any(StorageCorruption)]);
+  });
+});
+
+describe('the links that a crash has left', () => {
+  async function leaveLinks(): Promise<string[]> {
+    const table = await oneTable();
+    await database.close();
+    fs.mkdirSync(path.join(directory, 'links'), { recursive: true });
+    const links = [900, 901, 902].map((number) => path.join(directory, 'links', `000${number}.link`));
+    for (const link of links) fs.copyFileSync(table, link);
+    return links;
+  }
+
+  test.each([0, 1, 2])('are all verified: link %i is corrupt', async (rotten) => {
+    corruptFirstBlock(present((await leaveLinks())[rotten]));
+    await expect(open(3_600_000)).rejects.toThrow(StorageCorruption);
+  });
+
+  test('stay if they cannot be read', async () => {
+    const links = await leaveLinks();
+    vi.spyOn(fs.promises, 'open').mockRejectedValueOnce(Object.assign(new Error('EMFILE'), { code: 'EMFILE' }));
+    await expect(open(3_600_000)).rejects.toThrow('EMFILE');
+    expect(links.filter((link) => fs.existsSync(link))).toEqual(links);
+  });
 });
 
 describe('a table truncated within its last page', () => {

@@ -7,8 +7,10 @@ import { readChecked, writeChecked } from '../../../src/storage/directory/checke
 import { StorageCorruption } from '../../../src/storage/corruption.ts';
 import { liveTables } from '../../../src/storage/leveldb/manifest.ts';
 import { checkLater } from '../../../src/storage/leveldb/table-check.ts';
+import { TableTrust } from '../../../src/storage/leveldb/table-trust.ts';
 import { append, entries, hardState, logWrite, machineState, p1, present, put, settled, value } from '../building.ts';
 import { open } from '../directories.ts';
+import { skipWithout } from '../../system.ts';
 
 let directory: string;
 
@@ -82,6 +84,39 @@ test('tables that cannot be opened for lack of descriptors count as neither corr
   // Compacted away meanwhile.
   for (const { file } of tables) fs.rmSync(file);
   expect(await checkLater(tables, always)).toBe(true);
+});
+
+function newTrust(onFailure: (error: unknown) => void): TableTrust {
+  const after = (_ms: number, callback: () => void) => {
+    const timer = setImmediate(callback);
+    return () => clearImmediate(timer);
+  };
+  return new TableTrust({
+    directory,
+    highWaterFile: path.join(directory, 'HIGHWATER'),
+    tableCheckMs: 1,
+    after,
+    onFailure,
+  });
+}
+
+test("the margin is a whole round of the previous run's check, and an allowance for a stall", () => {
+  skipWithout('Linux');
+  writeChecked(bootFile(), { ...(readChecked(bootFile()) as object), tableCheckMs: 1000 });
+  const { mtimeMs } = fs.statSync(path.join(directory, 'HIGHWATER'));
+  // Each check visits 16 tables.
+  expect(mtimeMs - newTrust(() => undefined).before(160)).toBeCloseTo(10 * 1000 + 10_000);
+});
+
+test('the background verification covers every trusted table before it vouches for them', async () => {
+  const table = present(liveTables(path.join(directory, 'state'))[0]);
+  const intact = { ...table, file: path.join(directory, 'intact.ldb') };
+  fs.copyFileSync(table.file, intact.file);
+  damageTable();
+  const told: unknown[] = [];
+  newTrust((error) => told.push(error)).check([intact, table, intact]);
+  await expect.poll(() => told).toEqual([expect.any(StorageCorruption)]);
+  expect(fs.existsSync(bootFile())).toBe(false);
 });
 
 const reasons: readonly (readonly [why: string, prepare: () => void | Promise<void>])[] = [

@@ -75,6 +75,8 @@ test('only a leveldb directory has a new format', async () => {
   fs.rmSync(directory, { recursive: true });
   await run('leveldb');
   expect(readChecked(identityFile())).toMatchObject({ formatVersion: 5, logStore: 'leveldb' });
+  await run('wal');
+  expect(readChecked(identityFile()), 'after a start with the other setting').toMatchObject({ formatVersion: 5 });
 });
 
 test.each([

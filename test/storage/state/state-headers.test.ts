@@ -26,3 +26,17 @@ test("a corrupt record is attributed to the group that reads it, and repaired by
   expect(snapshot.machineState).toEqual(machineState(3));
   snapshot.close();
 });
+
+test("after a restart, a group's write keeps the other headers of its record", async () => {
+  const storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, stateFlushDelayMs: 0 } });
+  for (const partition of [p1, p2]) {
+    await append(storage, logWrite(partition, { hardState: hardState(1), entries: entries(1, 4, 1) }));
+    storage.stageState(partition, [put('a', 'one')], machineState(3));
+  }
+  await settled(storage);
+  const restarted = await storage.crash();
+  restarted.stageState(p2, [put('a', 'two')], machineState(4));
+  await settled(restarted);
+  const last = await restarted.crash();
+  expect([p1, p2].map((partition) => last.group(partition).machineState.appliedIndex)).toEqual([3, 4]);
+});

@@ -90,3 +90,13 @@ test('keeps nearly all of the keys that fit, also while one of them is rewritten
   const kept = keys.slice(0, 500).filter((one) => cache.has(1, one, headerOf(first)));
   expect(kept.length).toBeGreaterThan(460);
 });
+
+test('keys that share their slots stay apart, and so do revisions that differ only in their high bits', () => {
+  const cache = new ValueCache(256);
+  const one = record(7, 'seven');
+  cache.put(1, key, one);
+  expect(
+    ['xey', 'kxy', 'kex', 'ke', 'keys'].filter((other) => cache.has(1, Buffer.from(other), headerOf(one))),
+  ).toEqual([]);
+  expect([7, 7 + 2 ** 32].map((revision) => cache.has(1, key, { ...headerOf(one), revision }))).toEqual([true, false]);
+});

@@ -358,6 +358,30 @@ describe('after a crash', () => {
     }
   });
 
+  test.each([
+    ['a torn one', [8, 11]],
+    ['a lost one and a complete one', [7, 8]],
+  ])('a lost batch that is followed by %s is reported', async (_, blocks) => {
+    const files = await tenBatches();
+    const lost = withFile(files, written(files), (content) => {
+      for (const block of blocks) content.fill(0, block * blockBytes, (block + 1) * blockBytes);
+      return content;
+    });
+    expect(await found(lost)).toMatch(/is missing or corrupt, but batch 10 is present/);
+  });
+
+  test('obsolete segments are ignored, even if a later one was deleted first', async () => {
+    const fillsSegment = Buffer.alloc(40 * KiB);
+    await write(new Map(), [[entryKey(1, 2), fillsSegment]]);
+    const early = readFiles(directory);
+    await write(new Map(), [[entryKey(1, 2), undefined]]);
+    for (let round = 0; round < 5; round += 1) await write(new Map(), [[entryKey(1, 1), fillsSegment]]);
+    await log.close();
+    const files = new Map(readFiles(directory)).set(written(early), present(early.get(written(early))));
+    log = await open();
+    expect(await found(files)).toBe(1);
+  });
+
   test('a missing segment is reported', async () => {
     for (let index = 1; index <= 40; index += 1)
       await write(new Map(), [[entryKey(1, index), Buffer.alloc(9000, index)]]);
