@@ -265,7 +265,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     onFailure,
   });
   const freshness = new Freshness({ self: replicaId, state: () => applier.state, logClock, clock });
-  const staleSources = { reader, applier, leadership, freshness, logClock, clock };
+  const staleSources = { raft, reader, applier, leadership, freshness, logClock, clock };
   const writeHold = new WriteHold({
     proposals,
     leads: () => leadership.leads,

@@ -77,6 +77,16 @@ export class Freshness {
     return this.#known.at(-1) ?? this.#applied;
   }
 
+  /**
+   * Call it on a leader before `ageMs`. A sole voter sends no heartbeats, and is its own quorum, so it confirms a point
+   * whenever it needs one.
+   */
+  confirmIfAlone(committedBound: LogIndex, configuration: Configuration): void {
+    const { self, logClock } = this.#options;
+    const isAlone = [...configuration.voters, ...configuration.votersOutgoing].every((voter) => voter === self);
+    if (isAlone) this.#add({ freshIndex: committedBound, freshTime: logClock.now() });
+  }
+
   /** A voter has acknowledged, in this leader's term, the heartbeat that was sent at `logTime`. */
   heartbeatAcknowledged(by: ReplicaId, logTime: number, configuration: Configuration): void {
     if (logTime <= (this.#acknowledgedAt.get(by) ?? 0)) return;

@@ -1,5 +1,6 @@
 /** Reads a key from the local state without contacting the leader, and reports how old that state may be. */
 import { isExpired, type MachineState, type StateReader } from '../../../core/kv/types.ts';
+import type { Raft } from '../../../core/raft/raft.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { LogClock } from '../expiry/log-clock.ts';
 import type { ReplicaLeadership } from '../leadership.ts';
@@ -10,16 +11,19 @@ export interface StaleReadSources {
   readonly reader: Pick<StateReader, 'get'>;
   readonly applier: { readonly state: MachineState };
   readonly leadership: Pick<ReplicaLeadership, 'term'>;
-  readonly freshness: Pick<Freshness, 'ageMs'>;
+  readonly raft: Pick<Raft, 'committedBound' | 'configuration'>;
+  readonly freshness: Pick<Freshness, 'ageMs' | 'confirmIfAlone'>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
 export function readStale(sources: StaleReadSources, key: Uint8Array): StaleRead {
-  const { reader, applier, leadership, freshness, logClock, clock } = sources;
+  const { raft, reader, applier, leadership, freshness, logClock, clock } = sources;
   const appliedAt = applier.state.logTime;
   const logTime = logClock.now();
   const record = reader.get(key);
+  const committedBound = raft.committedBound();
+  if (committedBound !== undefined) freshness.confirmIfAlone(committedBound, raft.configuration.configuration);
   const boundMs = freshness.ageMs();
   const estimated = boundMs === Infinity;
   // Without a bound, wall time gives an estimate: log time starts as wall time and pauses only in outages.

@@ -37,6 +37,14 @@ describe('a stale read', () => {
     }
   });
 
+  test('is fresh on a sole voter, which sends no heartbeats', async () => {
+    const world = await World.start(['n1'], {});
+    await world.ticks(30);
+    world.put('n1', 'a', 'one');
+    await world.ticks(100);
+    expect(staleOf(world, 'n1')).toEqual({ value: 'one', stalenessMs: 0, estimated: false });
+  });
+
   test('is fresh while entries replace heartbeats', async () => {
     const world = await ledByN1();
     const writeFor = async (ticks: number): Promise<void> => {
