@@ -170,13 +170,13 @@ function addSim(program: Command): void {
     .option('--bug <name>', 'inject a known bug that the simulator should detect (see flotilla mutants)')
     .option(
       '--seconds <seconds>',
-      'simulated seconds of fault injection per run (default: 60, or 15 in the short ones)',
+      'simulated seconds of fault injection per run (default: 5 to 60, chosen by the seed)',
       countNumber,
     )
     .option('--clients <count>', 'number of clients (default: 10)', countNumber)
     .option(
       '--nodes <count>',
-      'number of nodes, with up to 3 replicas per partition (default: chosen by the seed)',
+      'number of nodes, with 3 replicas per partition, or 1 below three nodes (default: chosen by the seed)',
       countNumber,
     )
     .option('--partitions <count>', 'number of partitions (default: chosen by the seed)', countNumber)
@@ -192,7 +192,7 @@ function addSim(program: Command): void {
       '--neighbours [load]',
       'in every seed, give work a cost, and require that a heavy load does not hurt a light client',
     )
-    .option('--workers <count>', 'worker threads (default: one per core)', countNumber)
+    .option('--workers <count>', 'worker threads (default: one per core, or 1 with --neighbours)', countNumber)
     .action(async (options: SimOptions, command: Command) => {
       if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
       else warnOfNoEffect(command, ['--seeds', '--from', '--minutes'], 'with --seed');

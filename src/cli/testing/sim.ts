@@ -249,7 +249,7 @@ function swarmOf(flags: SimFlags): Partial<Swarm> {
   return {
     ...(flags.seconds === undefined ? {} : { seconds: flags.seconds }),
     ...(flags.clients === undefined ? {} : { clients: flags.clients }),
-    ...(flags.nodes === undefined ? {} : { nodes: flags.nodes, replicationFactor: Math.min(3, flags.nodes) }),
+    ...(flags.nodes === undefined ? {} : { nodes: flags.nodes, replicationFactor: flags.nodes < 3 ? 1 : 3 }),
     ...(flags.partitions === undefined ? {} : { partitions: flags.partitions }),
     ...(flags.faults === undefined ? {} : { faults: flags.faults }),
     ...(flags.transactions === true ? { transactional: true } : {}),
@@ -307,7 +307,7 @@ function printReport(report: SimulationReport, realMs: number): void {
 function neighboursLine({ seed, swarm, neighbours }: Pick<SimulationReport, 'seed' | 'swarm' | 'neighbours'>): string {
   const { loadMs, succeeded, failed, slowestMs } = neighbours;
   return (
-    `seed ${seed}: ${swarm.load?.name} by ${swarm.load?.callers}, ${swarm.partitions} partitions, ${roundTripMs(swarm)} ms apart; ` +
+    `seed ${seed}: ${swarm.load?.name} by ${swarm.load?.callers}, ${swarm.partitions} partitions, ${Number(roundTripMs(swarm).toFixed(1))} ms apart; ` +
     `${succeeded} calls and ${failed} retries in ${loadMs} ms; the neighbour waited up to ${slowestMs} ms`
   );
 }

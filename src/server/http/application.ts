@@ -99,7 +99,7 @@ function hasRest({ path }: Route): boolean {
 }
 
 /**
- * Safety: `GET /set/` must not write, because the cross-site check treats only `GET /set` as a write.
+ * Safety: `GET /set/` must not write. Only the exact path `/set` is documented as a GET that does.
  *
  * `/v1/kv/` is the path of an empty key and must not scan or delete a prefix. The key routes ensure that too, because
  * they are registered first.

@@ -87,13 +87,16 @@ export function describeChoices(swarm: Swarm): string {
   );
   const chosen = [
     `${swarm.seconds} s of faults`,
-    swarm.sockets && 'real transport',
-    swarm.timed && 'costs and queues',
-    swarm.aim && 'held steps',
+    swarm.sockets && 'production transport',
+    swarm.timed && 'work takes time',
+    swarm.aim && 'faults aim',
     swarm.load && `load ${swarm.load.name}`,
     swarm.neighbours && 'a neighbour',
     swarm.splits && 'splits',
     swarm.zoned && 'zones',
+    swarm.coldReads && 'prefetches',
+    swarm.archived && 'increments',
+    swarm.transactional && 'transactions',
     ...swarm.protocols,
     ...limits,
   ];

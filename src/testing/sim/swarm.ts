@@ -222,6 +222,8 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
       overrides.requestTimeoutMs ?? swarm.requestTimeoutMs + tripsPerRequestMax * longestRoundTripMs(swarm),
     // Always with one partition: only a node that leads all partitions could finish a backup cut while isolated.
     backedUp: overrides.backedUp ?? (swarm.backedUp || swarm.partitions === 1),
+    // A single copy has no other to be compared with.
+    rot: swarm.rot && swarm.replicationFactor > 1,
     // A rotten value changes without a log entry.
     archived: swarm.archived && !swarm.rot,
     // A session takes minutes to expire, which only a small and otherwise idle cluster simulates quickly.

@@ -31,6 +31,14 @@ describe('no invariant is violated', () => {
     });
   });
 
+  test.each([4, 5])('by a single node: seed %i', async (seed) => {
+    const { violation } = await simulate({
+      seed,
+      swarm: { nodes: 1, replicationFactor: 1, partitions: 2, seconds: 8 },
+    });
+    expect(violation).toBeUndefined();
+  });
+
   test('by a cluster with 64 partitions', async () => {
     const { violation } = await simulate({ seed: 2, swarm: { ...basic, partitions: 64, seconds: 15 } });
     expect(violation).toBeUndefined();

@@ -19,7 +19,7 @@ export const factorChanges: Fault = {
     const attempt = (): void => {
       const [contact] = random.shuffle(nodes.filter((node) => node.admin() !== undefined));
       const admin = contact?.admin();
-      if (contact === undefined || admin === undefined) return;
+      if (contact === undefined || admin === undefined || factors.length === 0) return;
       const change = { type: 'set_replicas', factor: random.pick(factors) } as const;
       contact.run(() => {
         const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };

@@ -15,7 +15,7 @@ export function isolateLeaderOf(context: FaultContext, partitions: readonly Part
   if (partitions.length === 0) return;
   const partition = random.pick(partitions);
   const leader = nodes.find((node) => node.leads(partition));
-  if (leader === undefined) return;
+  if (leader === undefined || nodes.length === 1) return;
   const others = nodes.filter((node) => node !== leader);
   const sides: Sides = [[leader], others];
   const durationMs = context.drawDurationMs(isolatedMsMin);
