@@ -5,11 +5,13 @@ import { expect, test } from 'vitest';
 import { decisionLines } from '../../../src/cli/recover/lines.ts';
 import type { SplitRecord } from '../../../src/cluster/map/split-records.ts';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
+import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { EntryKind, type Entry } from '../../../src/core/raft/types.ts';
 import { splitOutcomesIn } from '../../../src/server/recovery/split-survey.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
 import { batch, put, transaction } from '../../core/kv/partition.ts';
 import { actionsFor, decided, splitSurvey, type SplitState } from './split-surveys.ts';
+import { members } from './surveys.ts';
 
 test.each<[string, SplitState, string[]]>([
   ['during the copy', { phase: 'copy', child: 'filling' }, ['continues', 'continues']],
@@ -86,4 +88,24 @@ test.each([transaction, batch])('the outcome of a split is found in an entry of 
     return splitOutcomesIn({ kind: EntryKind.command, body } as unknown as Entry);
   });
   expect(found.map(({ phase }) => phase)).toEqual(['prune', 'abandoned']);
+});
+
+test.each<[string, SplitState]>([
+  ['the end of its metadata log', { unapplied: 'prune' }],
+  ['its narrowed parent', { rows: 'kept' }],
+  ['its open child', { child: 'open' }],
+])('a split narrows the parent if only one of two survivors shows it, by %s', (_, evidence) => {
+  // The survivors are no majority, because n2 does not vote.
+  const configuration = members({ voters: { 1: 'n1', 3: 'n3' }, learners: { 2: 'n2' } });
+  for (const witness of ['n1', 'n2']) {
+    const surveys = ['n1', 'n2'].map((nodeId) => {
+      const survey = splitSurvey(nodeId, { phase: 'copy', child: 'filling', ...(nodeId === witness && evidence) });
+      return {
+        ...survey,
+        replicas: survey.replicas.map((replica) => ({ ...replica, configuration, votes: nodeId === 'n1' })),
+      };
+    });
+    const body = decided(surveys).entries.get(1 as PartitionId)?.body;
+    expect(body && decodeCommand(Buffer.from(body)).command, witness).toMatchObject({ children: [{ partition: 2 }] });
+  }
 });

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { decodeMapChange, givenUpNonce, incarnationOf } from '../../../src/cluster/map/records.ts';
+import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -21,9 +22,11 @@ import {
   unfinishedRecovery,
 } from '../../../src/storage/directory/recovery-audit.ts';
 import { writeQuarantineMarker } from '../../../src/storage/directory/quarantine-directory.ts';
+import { put as putCommand, transaction } from '../../core/kv/partition.ts';
 import { append, entries, hardState, logWrite, put, settled, stateOf } from '../../storage/building.ts';
 import { testConfig } from '../../storage/config.ts';
 import { logStoreIn, temporaryDirectory } from '../../storage/directories.ts';
+import { splitSurvey } from './split-surveys.ts';
 import { founded, founding, members, names } from './surveys.ts';
 import { systemHas } from '../../system.ts';
 
@@ -133,6 +136,19 @@ test('a survey has the log ends, the members and what the node knows of its peer
     founded.partition(first)!.replicas.map(({ nodeId }) => nodeId),
   );
   expect(other).toMatchObject({ lastIndex: 6, configuration: changed });
+});
+
+test('a survey has the outcomes of all splits at the end of the metadata log', async () => {
+  const { record } = splitSurvey('n1', { phase: 'prune' }).map.splits![0]!;
+  const outcomes = [7, 8].map((child, at): Entry => {
+    const body = encodeCommand(transaction(putCommand(`split/${child}`, JSON.stringify({ ...record, child }))));
+    return { index: (6 + at) as LogIndex, term: 3 as Term, kind: EntryKind.command, body };
+  });
+  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
+  await append(storage, logWrite(founded.metadata.id, { entries: outcomes }));
+  await storage.close();
+  const [metadata] = (await open()).survey.replicas;
+  expect(metadata?.splitOutcomes).toMatchObject([{ child: 7 }, { child: 8 }]);
 });
 
 test('a directory with its log in LevelDB is recovered, and keeps that store', async () => {

@@ -4,7 +4,9 @@ import path from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { unquarantine, type UnquarantineOptions } from '../../../src/server/recovery/unquarantine.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { writeChecked } from '../../../src/storage/directory/checked-file.ts';
 import { isLiveCopy, openIdentity, ownerOf } from '../../../src/storage/directory/identity.ts';
+import { journalName, supersededName } from '../../../src/storage/directory/layout.ts';
 import {
   readQuarantineMarker,
   writeQuarantineMarker,
@@ -168,6 +170,29 @@ describe('even with --unsafe, a restore refuses', () => {
     expect(await restore(force)).toContain('was restored before');
   });
 
+  test('a directory that was restored before, also after an interrupted restore of another one', async () => {
+    const stale = await quarantine();
+    await restore();
+    writeChecked(path.join(data, journalName), { source: await quarantine() });
+    expect(await restore({ ...force, from: stale })).toContain('was restored before');
+  });
+
+  test('a log in LevelDB that has lost its CURRENT file, which would be repaired in the state', async () => {
+    fs.rmSync(data, { recursive: true });
+    const opened = await openIdentity({
+      directory: data,
+      nodeId: 'n1' as NodeId,
+      clusterName: 'demo',
+      logStore: 'leveldb',
+    });
+    opened.saveFormation({ phase: 'formed', clusterId: 'c', founding: '{}' });
+    await opened.close();
+    await (await open(data, { logStore: 'leveldb' })).close();
+    fs.rmSync(path.join(data, 'log', 'CURRENT'));
+    await quarantine();
+    expect(await restore(force)).toContain('is corrupt');
+  });
+
   test("another node's directory", async () => {
     await quarantine();
     await (await identity('n2')).close();
@@ -183,6 +208,11 @@ test.each<QuarantineMarker>([
   await quarantine();
   expect(await restore()).toContain('add --unsafe');
   expect(await restore({ unsafe: true })).toBe('restored');
+});
+
+test('a directory whose node has rejoined since needs --unsafe, even if the newer data is lost', async () => {
+  writeChecked(path.join(await quarantine(), supersededName), {});
+  expect(await restore()).toContain('may be a stale copy');
 });
 
 test("another cluster's data needs --replace, and is kept", async () => {
