@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { BackupHeader } from '../../../../src/api/backup/format.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { anonymous } from '../../../../src/server/service/access.ts';
+import { refusal } from '../../../../src/server/service/refusal.ts';
 import type { RestoreBackend } from '../../../../src/server/service/restore/backend.ts';
 import {
   RestoreService,
@@ -20,25 +21,32 @@ class Target {
   readonly steps: string[] = [];
   readonly partitions = [p1, p2];
   readonly #states = new Map<PartitionId, Partition>();
-  readonly #generations = new Map<PartitionId, number>();
+  readonly generations = new Map<PartitionId, number>();
   readonly #held = new Map<string, Promise<void>>();
   readonly service = new RestoreService({
     backend: this.#backend(),
     kv: scriptedPorts(() => noLeader, { partitions: () => [...this.partitions] }),
+    auth: {
+      planRestore: () => Promise.resolve({}),
+      restoreCredentials: () => {
+        this.steps.push('credentials');
+        return Promise.resolve({ ended: [], merged: { tokens: [] } });
+      },
+    },
     access: { check: () => undefined, actorOf: () => ({}) },
     audit: { change: () => undefined },
   } as unknown as RestoreServicePorts);
 
-  /** Starts to restore a file with one key, and lets it run until `step` is sent. It goes on when `resume` is called. */
+  /** Starts to restore a file with two keys, and lets it run until `step` is sent. It goes on when `resume` is called. */
   async restoreUntil(step: string) {
     let release!: () => void;
     this.#held.set(step, new Promise((resolve) => (release = resolve)));
     const read: RestoreRequest['read'] = async ({ onHeader, onRecords }) => {
       this.steps.push('read');
       await onHeader?.(header);
-      await onRecords?.([put('restored', 'v')]);
+      await onRecords?.([put('a', 'v'), put('b', 'v')]);
       const largest = { keyBytes: 0, valueBytes: 0, contentTypeBytes: 0 };
-      return { header, keys: 1, bytes: 0, leasedKeys: 0, sha256: '', largest };
+      return { header, keys: 2, bytes: 0, leasedKeys: 0, sha256: '', largest };
     };
     const request = { read, generation: undefined, credentials: false, isWanted: () => true };
     const restoring = this.service.restore(anonymous, request);
@@ -71,20 +79,21 @@ class Target {
         const step = `${command.step} ${partition}`;
         await this.#held.get(step);
         this.steps.push(step);
-        const { result } = this.state(partition).apply(command, { incarnation: this.#generations.get(partition) ?? 1 });
+        const { result } = this.state(partition).apply(command, { incarnation: this.generations.get(partition) ?? 1 });
         return result as Awaited<ReturnType<RestoreBackend['step']>>;
       },
       raiseGeneration: (generation, { partition }) => {
-        this.#generations.set(partition, generation);
+        this.generations.set(partition, generation);
         return Promise.resolve({ type: 'done' });
       },
       recordGeneration: async () => {
         await this.#held.get('record the generation');
         return { type: 'done' };
       },
-      leftovers: (_from, { partition }) => {
-        const keys = Array.from(this.state(partition).records.keys(), (key) => Buffer.from(key));
-        return Promise.resolve({ type: 'keys', keys, more: false });
+      leftovers: (from, { partition }) => {
+        const all = Array.from(this.state(partition).records.keys(), (key) => Buffer.from(key));
+        const keys = all.filter((key) => key.compare(from) >= 0);
+        return Promise.resolve({ type: 'keys', keys: keys.slice(0, 1), more: keys.length > 1 });
       },
     };
   }
@@ -95,6 +104,7 @@ test.each([
   ['closes the coordinator first', 'close 1', 'close 2'],
   ['loads only after all partitions are closed', 'close 2', 'load 1'],
   ['loads only after the map has its generation', 'record the generation', 'load 1'],
+  ['seals only after the last import is acknowledged', 'import 1', 'seal 1'],
   ['commits only after all partitions are sealed', 'seal 2', 'commit 1'],
   ['opens a partition only after the commit', 'commit 1', 'open 2'],
   ['opens the coordinator last', 'open 2', 'open 1'],
@@ -104,7 +114,7 @@ test.each([
   expect(target.steps).not.toContain(later);
   expect(await resume()).toMatchObject({ backupId: header.id, generation: 4 });
   expect(target.steps).toContain(later);
-  expect(target.keys()).toEqual(['restored']);
+  expect(target.keys()).toEqual(['a', 'b']);
 });
 
 test.each(['close 1', 'close 2', 'load 2', 'seal 2', 'commit 1'])(
@@ -141,4 +151,53 @@ test('a restore gives up if a partition is split before it is closed, because th
     detail: expect.stringContaining('was split') as string,
   });
   expect(target.phases()).toEqual(['open', 'open', 'open']);
+});
+
+test.each([
+  ['close 3', 'load 1'],
+  ['seal 3', 'commit 1'],
+  ['open 3', 'open 1'],
+])('with three partitions, a restore waits for "%s" before "%s"', async (earlier, later) => {
+  const target = new Target();
+  target.partitions.push(3 as PartitionId);
+  const { resume } = await target.restoreUntil(earlier);
+  expect(target.steps).not.toContain(later);
+  await resume();
+  expect(target.phases()).toEqual(['open', 'open', 'open']);
+});
+
+test.each([p1, p2])('a restore continues above the generation of partition %i', async (partition) => {
+  const target = new Target();
+  target.generations.set(partition, 8);
+  const { resume } = await target.restoreUntil('commit 1');
+  expect(await resume()).toMatchObject({ generation: 9 });
+});
+
+test('a restore continues above a generation that a partition reaches just before it is closed', async () => {
+  const target = new Target();
+  const { resume } = await target.restoreUntil('close 2');
+  target.generations.set(p2, 8);
+  expect(await resume()).toMatchObject({ generation: 9 });
+});
+
+test('the roles and tokens of a file that is not intact are not restored, with or without its keys', async () => {
+  const { service, steps } = new Target();
+  const corrupt = refusal('invalid_backup', 'The checksum is wrong.');
+  const read: RestoreRequest['read'] = async ({ onHeader }) => {
+    await onHeader?.({ ...header, credentials: { roles: [], tokens: [] } });
+    return corrupt;
+  };
+  const request = { read, generation: undefined, credentials: true, isWanted: () => true };
+  expect(await service.restore(anonymous, request)).toMatchObject({ code: 'invalid_backup' });
+  expect(await service.restoreCredentials(anonymous, read)).toEqual(corrupt);
+  expect(steps).not.toContain('credentials');
+});
+
+test('an abort takes its number only after an earlier restore at that node has one', async () => {
+  const target = new Target();
+  const { resume } = await target.restoreUntil('inspect 1');
+  const aborting = target.service.abort(anonymous);
+  await settle();
+  expect(target.steps).toEqual([]);
+  await Promise.all([resume(), aborting]);
 });
