@@ -1,13 +1,15 @@
 /** A lease with a key in another partition than its home, while one of the two is unavailable or outdated. */
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
-import { cleanUp } from '../../../../src/server/service/leases/cleanup.ts';
+import { formatLeaseId } from '../../../../src/core/kv/leases.ts';
+import { cleanUp, endLeases } from '../../../../src/server/service/leases/cleanup.ts';
 import { LeasePartitions } from '../../../../src/server/service/leases/partitions.ts';
 import { LeaseReaper } from '../../../../src/server/service/leases/reaper.ts';
 import { Stubs } from '../../../../src/server/service/leases/stubs.ts';
+import { refusal } from '../../../../src/server/service/refusal.ts';
 import { settle } from '../../../cluster/virtual-clock.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
-import { grant, noLeader, p1, p2, scriptedPorts, serve, stepOf } from '../scripted-ports.ts';
+import { done, grant, noLeader, p1, p2, scriptedPorts, serve, stepOf } from '../scripted-ports.ts';
 
 class TwoPartitions {
   readonly home = new Partition();
@@ -101,4 +103,46 @@ describe('the check of a stub', () => {
     });
     expect(key).toBe('v');
   });
+});
+
+test('one check of several stubs closes only that of the lease which is gone', async () => {
+  const world = new TwoPartitions();
+  world.instead = (request, partition) => {
+    if (request.type !== 'leases' || request.query.type !== 'records') return undefined;
+    const { leases } = partition === p1 ? world.home : world.other;
+    return done({ type: 'leases', records: request.query.ids.flatMap((id) => leases.get(formatLeaseId(id)) ?? []) });
+  };
+  const ids = [world.id, grant(world.home), grant(world.home)];
+  for (const [at, id] of ids.entries()) {
+    await new Stubs(world.ports.clock).prepare(world.partitions, { id, partition: p2 }, () => undefined);
+    world.other.apply(put(`k${at}`, 'v', { lease: id }));
+  }
+  world.home.leases.delete(formatLeaseId(ids[1]!));
+  await new LeaseReaper(world.ports).reap(p2, [...world.other.leases.values()]);
+  expect([...world.other.records.keys()]).toEqual(['k0', 'k2']);
+});
+
+test('a cleanup that has not ended the lease itself does not believe a deposed leader, which lacks the key', async () => {
+  const world = new TwoPartitions();
+  world.home.apply(put('k', 'v', { lease: world.id }));
+  world.instead = (request) => ('isTentative' in request ? serve(new Partition(), request) : undefined);
+  await world.revoke();
+  expect(world.home.value('k')).toBeUndefined();
+});
+
+test("an ended lease keeps its record until the home's own keys are deleted", async () => {
+  const world = new TwoPartitions();
+  await world.attach();
+  world.home.apply(put('own', 'v', { lease: world.id }));
+  world.instead = (request, partition) => (partition === p1 && request.type === 'leases' ? noLeader : undefined);
+  await world.revoke();
+  expect(world.home.leases.size).toBe(1);
+});
+
+test('a revocation that a leader began before it shut down stays unknown if its repeat fails', async () => {
+  const interrupted = { records: [], failure: refusal('shutting_down', 'This node is shutting down.') };
+  const ports = scriptedPorts(() => noLeader, { delegate: () => Promise.resolve(interrupted as never) });
+  const leases = { ids: [{ home: p1, revision: 7 }], owner: undefined };
+  const ended = await endLeases(new LeasePartitions(ports, Infinity), p1, leases);
+  expect(ended).toMatchObject({ failure: { code: 'outcome_unknown' }, isRepeated: true });
 });

@@ -5,8 +5,11 @@ import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
 import type { ValueRecord } from '../../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { allowAll } from '../../../../src/server/service/access.ts';
-import { Leases } from '../../../../src/server/service/leases/leases.ts';
+import { closeStubs } from '../../../../src/server/service/leases/cleanup.ts';
+import { Leases, unknownLease } from '../../../../src/server/service/leases/leases.ts';
+import { LeasePartitions } from '../../../../src/server/service/leases/partitions.ts';
 import { clientContext } from '../../../../src/testing/sim/workload/context.ts';
+import { put } from '../../../core/kv/partition.ts';
 import { noLeader, origin, scriptedPorts } from '../scripted-ports.ts';
 
 const child = 3 as PartitionId;
@@ -24,6 +27,7 @@ function recorded(...phases: SplitPhase[]): KvOutcome {
 
 test.each([
   ['has recorded the split', 'no_leader', recorded('prune')],
+  ['has only begun the split', 'no_leader', recorded('copy')],
   ['does not respond', 'no_leader', noLeader],
   ['has abandoned the split', 'lease_not_found', recorded('abandoned')],
   ['knows no such split', 'lease_not_found', recorded()],
@@ -32,7 +36,23 @@ test.each([
   const leases = new Leases(ports, allowAll);
   const id = { home: child, revision: 7 };
   const context = clientContext(5000);
-  expect(await leases.keepAlive([id], context)).toMatchObject([{ code }]);
+  expect(await leases.keepAlive([id, { ...id, revision: 8 }], context)).toMatchObject([{ code }, { code }]);
   expect(await leases.get(id, context)).toMatchObject({ code });
   expect(await leases.revoke(id, context)).toMatchObject({ code });
+});
+
+test.each([
+  ['waits for a child that the metadata group knows', recorded('prune'), 'no_leader'],
+  ['names no lease that a later child could grant', recorded(), unknownLease],
+])('a put %s', async (_, response, expected) => {
+  const ports = scriptedPorts(() => response, { maySplit: () => true });
+  const leased = put('k', 'v', { lease: { home: child, revision: 7 } });
+  const prepared = await new Leases(ports, allowAll).prepare([leased], clientContext(5000));
+  expect(prepared.type === 'prepared' ? prepared.checked(leased).lease : prepared.code).toEqual(expected);
+});
+
+test('a stub in an unknown child does not count as closed while the metadata group does not respond', async () => {
+  const ports = scriptedPorts(() => noLeader, { maySplit: () => true });
+  const failure = await closeStubs(new LeasePartitions(ports, Infinity), child, [{ id: { home: 1, revision: 7 } }]);
+  expect(failure).toMatchObject({ code: 'no_leader' });
 });

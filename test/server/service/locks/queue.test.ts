@@ -1,5 +1,6 @@
 /** A node's copy of a lock's queue, which may lag behind the partition. */
 import { describe, expect, test } from 'vitest';
+import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import { formatLeaseId } from '../../../../src/core/kv/leases.ts';
 import { allowAll } from '../../../../src/server/service/access.ts';
 import { Leases } from '../../../../src/server/service/leases/leases.ts';
@@ -10,15 +11,17 @@ import { MemoryBudget } from '../../../../src/server/service/memory-budget.ts';
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { clientContext } from '../../../../src/testing/sim/workload/context.ts';
 import { del, Partition, put } from '../../../core/kv/partition.ts';
-import { grant, p1, scriptedPorts, serve } from '../scripted-ports.ts';
+import { grant, noLeader, p1, scriptedPorts, serve } from '../scripted-ports.ts';
 
 const holder = contenderKey('l', 'holder');
 
 /** The lock is held, and the copy shows that. It gets no later change unless `copy` is called. */
-function start() {
+function start(unreadable?: (key: Uint8Array) => boolean) {
   const partition = new Partition();
   let sink!: WatchSink;
-  const ports = scriptedPorts((request) => serve(partition, request), {
+  const execute = (request: KvRequest): KvOutcome =>
+    request.type === 'read' && unreadable?.(request.key) === true ? noLeader : serve(partition, request);
+  const ports = scriptedPorts(execute, {
     watch: ({ begin }) => {
       sink = begin();
       return Promise.resolve({ type: 'watching', close: () => undefined });
@@ -63,4 +66,22 @@ describe('a try', () => {
     enqueue(contenderKey('l', formatLeaseId(lease)));
     expect(await tryLock()).toBeUndefined();
   });
+});
+
+test("a try is not told that the lock is held if the holder's key or its own cannot be read", async () => {
+  expect(await start((key) => holder.equals(key)).tryLock()).toMatchObject({ code: 'no_leader' });
+  expect(await start((key) => !holder.equals(key)).tryLock()).toBeUndefined();
+});
+
+test('a new place of the first key is not first while the copy shows the old one', () => {
+  const { queue, enqueue } = start();
+  expect(queue.standing(enqueue(holder))).toBe('unseen');
+});
+
+test('all earlier places are ahead of a waiter, and no later one', () => {
+  const { queue, enqueue, copy } = start();
+  const places = ['a', 'b', 'c', 'd'].map((id) => enqueue(contenderKey('l', id)));
+  for (const place of places) copy(place);
+  const ahead = Array.from(queue.ahead(places[2]!), ({ key }) => key);
+  expect(ahead).toEqual([places[1]!.key, holder, places[0]!.key]);
 });
