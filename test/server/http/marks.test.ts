@@ -117,7 +117,7 @@ it('a mark names only keys of its scan, and needs read access to its whole range
   front.node.seen.length = 0;
   const widened = [{ to: Buffer.from('a0\0') }, { to: undefined }, { from: Buffer.from('a') }];
   for (const mark of [foreign, ...widened.map((bounds) => formatMark({ ...own, ...bounds }))]) {
-    expectProblem(await call('POST /v1/txn', { ranges: [formatMark(own), mark] }), 'forbidden');
+    expectProblem(await call('POST /v1/txn', { ranges: [formatMark(own), mark, formatMark(own)] }), 'forbidden');
   }
   expectProblem(await call('GET /v1/kv?prefix=b/&consistency=snapshot'), 'forbidden');
   expect(front.node.seen).toEqual([]);

@@ -7,6 +7,9 @@ import { origin, p1, p2 } from './scripted-ports.ts';
 
 const child = { partition: p2, from: 0, to: 0xffff_ffff, index: 50, revision: 50, start: { incarnation: 1, index: 3 } };
 
+/** It was split off earlier, and its log begins later. */
+const sibling = { ...child, partition: 3, start: { incarnation: 1, index: 9 } };
+
 test.each<[string, number, SearchPage['end'], number, number[]]>([
   ['reaches back to the split', 1, 'start', 0, [p2, p1]],
   ['is compacted after the split', 1, 'compacted', 4, [p2]],
@@ -18,7 +21,7 @@ test.each<[string, number, SearchPage['end'], number, number[]]>([
     map: map as unknown as ClusterSearchPorts['map'],
     clock: new VirtualClock(),
     point: (partition) => {
-      const lineage = partition === p1 && { lineage: { revisionBase: 0, children: [child] } };
+      const lineage = partition === p1 && { lineage: { revisionBase: 0, children: [sibling, child] } };
       return Promise.resolve({ type: 'point', origin, point: { incarnation, index: 100 }, ...lineage });
     },
     search: ({ partition }) => {

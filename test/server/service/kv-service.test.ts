@@ -1,20 +1,23 @@
 /** What the service enforces by itself, whatever protocol calls it. `test/server/http/` covers the operations in depth. */
 import { describe, expect, test } from 'vitest';
 import { operationsMax } from '../../../src/api/limits.ts';
+import type { Lineage } from '../../../src/cluster/replica/lineage.ts';
+import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
-import { anonymous, type Authorize } from '../../../src/server/service/access.ts';
+import { allowAll, anonymous, type Authorize } from '../../../src/server/service/access.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';
-import type { KeyOutcome, KvService } from '../../../src/server/service/kv-service.ts';
+import { KvService, type KeyOutcome } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';
 import { linearizable, type Consistency } from '../../../src/server/service/stale-reads.ts';
 import type { WatchTarget } from '../../../src/server/service/watch/cursor.ts';
 import { FakeNode } from '../http/fake-node.ts';
+import { done, noLeader, p1, scriptedPorts, unknown } from './scripted-ports.ts';
 
 type Call = (kv: KvService) => Promise<{ readonly type: string }> | { readonly type: string };
 
@@ -96,6 +99,7 @@ describe.each<[string, Call, string[]]>([
     write({ ...remove('a'), conditions: { match: 'any', noneMatch: undefined } }),
     ['write a', 'read a'],
   ],
+  ['a put that keeps the TTL', write({ ...put('a'), keepTtl: true }), ['write a', 'read a']],
   ['a touch', batch([{ ...remove('a'), type: 'touch', ttlMs: 1000 }]), ['write a', 'read a']],
   ['an increment', batch([{ ...remove('a'), type: 'increment', by: 1n, ttlMs: 0 }]), ['write a', 'read a']],
   ['a batch', batch([put('a'), get('b'), remove('far')]), ['write a', 'read b', 'write far']],
@@ -103,6 +107,11 @@ describe.each<[string, Call, string[]]>([
     'a transaction',
     transaction({ compare: [exists('a')], then: [put('b')], otherwise: [get('c'), remove('d')] }),
     ['read a', 'write b', 'read c', 'write d'],
+  ],
+  [
+    'a transaction with longer lists',
+    transaction({ compare: [exists('a'), exists('b')], then: [put('c'), get('d')], otherwise: [put('e'), put('f')] }),
+    ['read a', 'read b', 'write c', 'read d', 'write e', 'write f'],
   ],
   ['a scan page', scan('scanPage'), ['read a..c']],
   ['a scan stream', scan('scanStream'), ['read a..c']],
@@ -163,4 +172,30 @@ test.each<[string, string, Call]>([
 
 test('a key and a value at their limits are accepted', async () => {
   expect(await run(write(put('1234', '1234')))).toMatchObject({ outcome: { type: 'done' }, sent: 1 });
+});
+
+describe.each<[string, Operation, number]>([
+  ['a touch', { ...remove('a'), type: 'touch', ttlMs: 1000 }, 1],
+  ['a put that keeps the TTL', { ...put('a'), keepTtl: true }, 1],
+  ['a put that keeps the TTL and the lease', { ...put('a'), keepTtl: true, keepLease: true }, 2],
+  ['an increment that keeps the lease', { ...remove('a'), type: 'increment', by: 1n, ttlMs: 0, keepLease: true }, 3],
+])('%s', (_, operation, level) => {
+  test.each([
+    ['a batch', batch([put('b'), operation])],
+    ['the first branch', transaction({ then: [put('b'), operation] })],
+    ['the second branch', transaction({ otherwise: [put('b'), operation] })],
+  ])(`is refused in %s at feature level ${level}`, async (_where, call) => {
+    const ports = scriptedPorts(() => noLeader, { activeLevel: () => level });
+    expect(await call(new KvService(ports, allowAll))).toMatchObject({ code: 'feature_not_enabled' });
+  });
+});
+
+test.each<[string, KvOutcome, string]>([
+  ['again if a split has overtaken it', { type: 'no_leader', partition: p1, detail: '', moved: {} as Lineage }, 'done'],
+  ['only once if it may have been applied', unknown, 'unknown'],
+])('a put with a lease is sent %s', async (_, first, type) => {
+  const outcomes = [first];
+  const ports = scriptedPorts(() => outcomes.shift() ?? done({ type: 'not_found' }));
+  const call = write({ ...put('a'), lease: { home: p1, revision: 7 } });
+  expect(await call(new KvService(ports, allowAll))).toMatchObject({ type });
 });

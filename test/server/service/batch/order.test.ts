@@ -6,9 +6,9 @@ import type { Operation } from '../../../../src/core/kv/commands/table.ts';
 import { runBatch } from '../../../../src/server/service/batch/run.ts';
 import { dedupFor } from '../../../../src/server/service/idempotency.ts';
 import { del, get, Partition, put } from '../../../core/kv/partition.ts';
-import { applyTo, p1, serve, stepOf } from '../scripted-ports.ts';
+import { applyTo, noLeader, p1, serve, stepOf, unknown } from '../scripted-ports.ts';
 
-function run(operations: readonly Operation[], execute: (request: KvRequest) => KvOutcome) {
+function run(operations: readonly Operation[], execute: (request: KvRequest) => KvOutcome, readBytesMax = 2 ** 20) {
   return runBatch(operations, {
     partitionOf: () => p1,
     execute: (request) => Promise.resolve(execute(request)),
@@ -16,7 +16,7 @@ function run(operations: readonly Operation[], execute: (request: KvRequest) => 
     maybeReserve: () => true,
     dedupOf: dedupFor('key'),
     commandBytesMax: 2 ** 20,
-    readBytesMax: 2 ** 20,
+    readBytesMax,
     readSlots: { max: 4, used: 0 },
     failOnStall: false,
   });
@@ -44,4 +44,35 @@ test('on a full disk, a get does not see the delete that another attempt sends a
     return placed;
   });
   expect(read).toMatchObject({ result: { type: 'value' } });
+});
+
+test.each<[string, Operation[]]>([
+  ['the next write of any of its keys', [put('a', '1'), put('b', '1'), del('a'), del('b')]],
+  ['a get that would be recorded', [put('k', '1'), get('k'), del('k')]],
+  ['the write after its get', [get('k'), del('k')]],
+])('an entry that was not recorded is not followed by %s', async (_, operations) => {
+  let sent = 0;
+  await run(operations, () => {
+    sent += 1;
+    return noLeader;
+  });
+  expect(sent).toBe(1);
+});
+
+test('on a full disk, a get whose placeholder may be missing fails, and its key is not deleted', async () => {
+  const partition = new Partition();
+  partition.apply(put('k', 'v'));
+  const refusals: KvOutcome[] = [{ type: 'disk_full', partition: p1, detail: 'the disk is full' }, unknown];
+  const results = await run([get('k'), del('k')], (request) =>
+    request.type === 'read' ? serve(partition, request) : (refusals.shift() ?? applyTo(partition, request)),
+  );
+  expect([results, partition.value('k')]).toMatchObject([[{ cause: unknown }, { blockedBy: 0 }], 'v']);
+});
+
+test('beyond the read limit, the key of a get whose placeholder may be missing is not deleted', async () => {
+  const partition = new Partition();
+  partition.apply(put('{t}large', 'value'));
+  const operations = [get('{t}large'), put('{t}k', 'v'), get('{t}k'), del('{t}k')];
+  await run(operations, (request) => (stepOf(request) === 'delete' ? unknown : serve(partition, request)), 1);
+  expect(partition.value('{t}k')).toBe('v');
 });

@@ -18,3 +18,8 @@ test('the reads and writes of one key or tag stay in order', () => {
   expect(stepsOf(put('a', '1'), get('b'), get('a'), del('b'), del('c'), get('b'))).toEqual([[0, 4], [1, 2], [3], [5]]);
   expect(stepsOf(get('{t}a'), del('{t}b'), get('{t}c'))).toEqual([[0], [1], [2]]);
 });
+
+test('no entry has two writes of one key, however the keys alternate', () => {
+  const writes = [put('a', '1'), put('b', '1'), del('a'), del('b'), put('a', '2'), del('a')];
+  expect(stepsOf(...writes)).toEqual([[0, 1], [2, 3], [4], [5]]);
+});

@@ -1,11 +1,12 @@
 /** A page that a leader deletes for a peer, which may have given up on it and completed a retry by then. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { LogEnd } from '../../../../src/cluster/replica/options.ts';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import type { PeerStamp } from '../../../../src/cluster/stamps/confirmers.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { provesNoEffect } from '../../../../src/server/service/prefix-delete/lost-page.ts';
-import { deletePageForPeer } from '../../../../src/server/service/prefix-delete/page.ts';
+import { deletePage, deletePageForPeer } from '../../../../src/server/service/prefix-delete/page.ts';
+import { deleteRewritten } from '../../../../src/server/service/prefix-delete/rewritten-keys.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { applyTo, noLeader, origin, p1, scriptedPorts, serve } from '../scripted-ports.ts';
 
@@ -13,10 +14,10 @@ const { term } = origin;
 const nextTerm = (term + 1) as Term;
 
 describe('a delegated page', () => {
-  /** The leader has the keys `a` and `b`. Returns the writes that it proposes, which are not applied yet. */
+  /** The leader has the keys `a`, `b` and `c`, of which `b` is the newest. Returns the writes that it proposes, which are not applied yet. */
   async function delegate(fenceOf: (newest: number) => LogEnd | undefined) {
     const partition = new Partition();
-    for (const key of ['a', 'b']) partition.apply(put(key, 'old'));
+    for (const key of ['a', 'b', 'c', 'b']) partition.apply(put(key, 'old'));
     const writes: KvRequest[] = [];
     const ports = scriptedPorts((request) => {
       if (request.type === 'range') return serve(partition, request);
@@ -34,11 +35,11 @@ describe('a delegated page', () => {
     expect(writes).toMatchObject([{ term }]);
   });
 
-  test('spares a key that was written again after its listing', async () => {
+  test.each(['a', 'b', 'c'])('spares %s if it was written again after its listing', async (key) => {
     const { partition, writes } = await delegate((revision) => ({ term, revision }));
-    partition.apply(put('b', 'new'));
+    partition.apply(put(key, 'new'));
     applyTo(partition, writes[0]!);
-    expect([partition.value('a'), partition.value('b')]).toEqual([undefined, 'new']);
+    expect([...partition.records.keys()]).toEqual([key]);
   });
 
   test.each<[string, (newest: number) => LogEnd | undefined]>([
@@ -80,4 +81,43 @@ describe('a page whose response is lost', () => {
   ])('may have been applied if %s', async (_, found, termAfterFence) => {
     expect(await isHarmless(found, termAfterFence)).toBe(false);
   });
+});
+
+describe('the listing of a deposed leader', () => {
+  const page = { from: Buffer.alloc(0), to: undefined, limit: 10, stopsAtLock: false };
+
+  test('is not believed if it is empty, also when it is for a peer', async () => {
+    const ports = scriptedPorts((request) =>
+      request.type === 'range' && request.isTentative === true ? serve(new Partition(), request) : noLeader,
+    );
+    const scope = { partition: p1, deadlineAt: Infinity, account: undefined };
+    expect(await deletePageForPeer(ports, { ...page, fence: undefined }, scope, {} as PeerStamp)).toBe('declined');
+  });
+
+  test.each(['itself', 'the sender'])(
+    'is repeated if %s has it deleted in a later term of that node',
+    async (sender) => {
+      const partition = new Partition();
+      partition.apply(put('a', 'old'));
+      const execute = (request: KvRequest): Promise<KvOutcome> =>
+        Promise.resolve(
+          request.type === 'range'
+            ? serve(partition, request)
+            : { ...applyTo(partition, request), origin: { ...origin, term: nextTerm } },
+        );
+      const range = { ...page, reverse: false, keysOnly: true, bytesMax: 100 };
+      const delegated =
+        sender === 'itself' ? undefined : { listing: await execute({ type: 'range', partition: p1, range }) };
+      const deleted = await deletePage(scriptedPorts(execute), { partition: p1, execute }, page, delegated);
+      expect(deleted).toEqual({ deleted: 1, page: undefined, rewritten: [] });
+    },
+  );
+});
+
+test('rewritten keys are kept in a cluster that cannot lock them yet', async () => {
+  const run = vi.fn<() => Promise<KvOutcome>>(() => Promise.resolve(noLeader));
+  const ports = scriptedPorts(run, { activeLevel: () => 1 });
+  const rewritten = { partition: p1, keys: [Buffer.from('a')], deadlineAt: Infinity, account: undefined };
+  expect(await deleteRewritten(ports, { run }, rewritten)).toBe(0);
+  expect(run).not.toHaveBeenCalled();
 });

@@ -1,9 +1,12 @@
-/** The text form of marks. */
+/** The text form of marks, and the positions that they get. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangesMax } from '../../../../src/api/limits.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { formatMark, parseMark, type Mark } from '../../../../src/server/service/scan/mark.ts';
+import type { ScanPorts } from '../../../../src/server/service/scan/merge.ts';
+import { PageMarker } from '../../../../src/server/service/scan/page-marks.ts';
+import { noLeader, p1, p2, scriptedPorts } from '../scripted-ports.ts';
 
 const options = { numRuns: 500 };
 const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
@@ -60,4 +63,21 @@ test('the most marks fit into a request with the most partitions, the longest ke
   };
   expect(lengthOf(120) - lengthOf(0)).toBeLessThan(1200);
   expect(rangesMax * lengthOf(4096, Date.UTC(2036, 0))).toBeLessThan(defaults.limits.jsonBytesMax);
+});
+
+test('a mark has the position of the first read of each partition, even if that is unknown', () => {
+  const marker = new PageMarker();
+  const { onPage } = marker.observing({} as ScanPorts);
+  const empty = { values: [], moreAfter: undefined };
+  onPage!(p2, empty);
+  for (const index of [5, 6, 7]) {
+    for (const partition of [p1, p2]) onPage!(partition, { ...empty, point: { incarnation: 1, index } });
+  }
+  const ports = scriptedPorts(() => noLeader);
+  const query = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: true };
+  const { positions } = marker.markOf(ports, ports.backend.layout(), query, { items: [], more: false });
+  expect(positions).toMatchObject([
+    { incarnation: 1, index: 5 },
+    { incarnation: 0, index: 0 },
+  ]);
 });
