@@ -7,9 +7,10 @@ import { readBackup } from '../../src/api/backup/reader.ts';
 import { ArchiveError } from '../../src/archive/archive-error.ts';
 import { Catalog } from '../../src/archive/catalog.ts';
 import { isoTime, markerName, nameFile, parseName, type ArchiveFile } from '../../src/archive/names.ts';
+import { systemPorts } from '../../src/archive/ports.ts';
 import { listPoints } from '../../src/archive/read/list.ts';
 import { ArchiveContents } from '../../src/archive/read/contents.ts';
-import { horizonOf } from '../../src/archive/write/retention.ts';
+import { ArchiveRetention, horizonOf } from '../../src/archive/write/retention.ts';
 import { dayMs, TestArchive } from './fake-cluster.ts';
 
 /** A base with a=0, and increments with a=1 to a=3. */
@@ -80,6 +81,27 @@ describe('a restore', () => {
     expect((await archive.restore(timeMs + 1_800_000)).state).toEqual({ a: 'v/60000' });
   });
 
+  test('shortens the TTLs of each partition by the idle time since its point, and by no more', async () => {
+    const archive = new TestArchive();
+    const { cluster } = archive;
+    for (const key of 'abcdefgh') cluster.put(key, 'v', 60_000);
+    await archive.point();
+    const { timeMs } = parseName(archive.names()[0]!)!;
+    cluster.pass(50_000);
+    cluster.wallMs -= 30_000;
+    await archive.point();
+    expect(Object.values((await archive.restore(timeMs + 10_000)).state)).toEqual(Array(8).fill('v/50000'));
+  });
+
+  test('takes no older point in the place of a lost base that began a new chain', async () => {
+    const { archive } = await fourPoints();
+    archive.cluster.compact();
+    for (const a of '45') await archive.pointWith({ a });
+    const base = parseName(archive.names('base')[1]!)!;
+    rmSync(archive.path(base.name));
+    await expect(archive.restore(base.timeMs)).rejects.toMatchObject({ code: 'corrupt', file: base.name });
+  });
+
   test('follows the chain after the clock was set back, and an exact time still selects its point', async () => {
     const { archive, times } = await fourPoints();
     archive.cluster.wallMs = times[0]! - 500;
@@ -129,6 +151,15 @@ describe('a restore', () => {
     expect((await archive.restore(first, archive.cluster.clusterId)).header.generation).toBe(4);
   });
 
+  test.each([0, 1])('has the highest generation if it is that of cluster %i of two', async (at) => {
+    const one = new TestArchive();
+    const archives = [one, new TestArchive({ directory: one.directory })];
+    archives.sort((a, b) => a.cluster.clusterId.localeCompare(b.cluster.clusterId));
+    archives[at]!.cluster.generation = 4;
+    for (const archive of archives) await archive.point();
+    expect((await one.restore(undefined, one.cluster.clusterId)).header.generation).toBe(4);
+  });
+
   test('has a generation whose only base has failed', async () => {
     const archive = new TestArchive();
     const first = await archive.pointWith({ a: '0' });
@@ -151,14 +182,15 @@ describe('a restore', () => {
     expect((await archive.restore(first)).header.generation).toBe(3);
   });
 
-  test('warns if a file that may have revoked a token is corrupt', async () => {
+  test.each(['content', 'end'])('warns if a file that may have revoked a token has lost its %s', async (part) => {
     const archive = new TestArchive();
     archive.cluster.credentials = withToken('revoked');
     const first = await archive.pointWith({ a: '0' });
     archive.cluster.credentials = withToken('new');
     await archive.pointWith({});
     rmSync(archive.path(markerName));
-    truncateSync(archive.path(archive.names().at(-1)));
+    const path = archive.path(archive.names().at(-1));
+    writeFileSync(path, part === 'end' ? gunzipSync(readFileSync(path)).subarray(0, -10) : '');
     expect((await archive.restore(first)).warnings.join()).toContain('It may have revoked tokens.');
   });
 
@@ -396,6 +428,28 @@ describe('retention', () => {
     expect((await archive.restore(timeMs)).state).toEqual({ a: '1' });
   });
 
+  test.each([
+    ['intact', 'full', true],
+    ['corrupt', 'full', false],
+    ['corrupt', 'stalled', false],
+    ['unavailable', 'stalled', false],
+    ['refused', 'stalled', false],
+  ] as const)('if the next base is %s and the store is %s, deletes a chain: %s', async (finding, store, deletes) => {
+    const { archive, names } = await fourPoints();
+    const { cluster, folder } = archive;
+    cluster.compact();
+    for (const a of '456') await archive.pointWith({ a });
+    vi.spyOn(folder, 'check').mockImplementation(async ({ name }) => {
+      if (finding !== 'intact') throw new ArchiveError(finding, 'It cannot be read.', { file: name });
+    });
+    const { signal } = new AbortController();
+    const retention = new ArchiveRetention({ folder, clock: systemPorts.clock, keepMs: 1, signal, onError: vi.fn() });
+    if (store === 'full') retention.noteFull();
+    retention.maybeStart({ marker: await folder.readMarker(), nodeMs: cluster.wallMs, isStalled: store === 'stalled' });
+    await retention.task.running;
+    expect(existsSync(archive.path(names[0]))).toBe(!deletes);
+  });
+
   test("keeps the base of another process's branch", () => {
     const file = (kind: 'base' | 'increment', order: number, previous?: number) => {
       const idOf = (number: number): string => String(number).repeat(16);
@@ -408,15 +462,22 @@ describe('retention', () => {
         base: undefined,
       });
     };
+    /** The last base is the one that has expired. */
     const horizon = (...files: ArchiveFile[]): number => {
       const catalog = Catalog.of(
         files.map(({ name }) => name),
         undefined,
       );
-      return horizonOf(catalog, catalog.files[1]!).order;
+      return horizonOf(
+        catalog,
+        catalog.files.findLast(({ kind }) => kind === 'base')!,
+      ).order;
     };
     expect(horizon(file('base', 1), file('base', 2), file('increment', 5, 2))).toBe(2);
     expect(horizon(file('base', 1), file('base', 2), file('increment', 4, 1), file('increment', 5, 2))).toBe(1);
+    // The second base stays for the last point, and so does the point after it, which needs the first.
+    const branches = [file('increment', 3, 1), file('base', 4), file('increment', 5, 2)];
+    expect(horizon(file('base', 1), file('base', 2), ...branches)).toBe(1);
   });
 
   test('keeps the only chain, however old it is', async () => {

@@ -73,6 +73,18 @@ test('if no clock tells which of two points precedes a time, the warning names t
   expect((await world.restore(Date.parse(named))).state).toEqual({ a: 'good' });
 });
 
+test('an undo ends on none of several points that follow a step back of all clocks', async () => {
+  const world = await afterDailyRuns(1);
+  const atMs = world.nowMs + 60_000;
+  await world.time.advance(120_000);
+  world.setClocks(allClocks, -hourMs);
+  for (const value of ['mistake', 'another mistake']) {
+    await world.runScript(value);
+    await world.time.advance(5000);
+  }
+  expect((await world.restore(atMs)).state).toEqual({ a: 'day 1' });
+});
+
 describe("the store's clock", () => {
   test.each([-1, 1])('places the points of a node that was %i h ahead', async (hours) => {
     const world = await afterDailyRuns(1);

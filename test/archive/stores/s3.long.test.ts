@@ -123,6 +123,15 @@ describe('a download that breaks', () => {
     await expect(buffer(chunks!)).rejects.toMatchObject({ code: 'unavailable' });
   });
 
+  it('does not continue if the server gives no ETag by which to tell the versions apart', async () => {
+    bucket.intercept = (_, serve) => {
+      const response = serve();
+      const { ETag: _tag, ...headers } = response.headers!;
+      return { ...response, headers, cutAt: 400_000 };
+    };
+    await expect(buffer((await store.read('c/file'))!)).rejects.toMatchObject({ code: 'unavailable' });
+  });
+
   it('does not continue if the server ignores the range', async () => {
     const chunks = await store.read('c/file');
     bucket.intercept = (_, serve) => ({ headers: { ETag: serve().headers!['ETag']! }, body: content });
