@@ -123,6 +123,16 @@ describe('sessions', () => {
     }
   });
 
+  it('are not revived by an object from a listing, even after the tombstone has expired', async () => {
+    const sessions = newSessions();
+    await sessions.set('a', data('ada'));
+    const listed = await promisify(sessions.store.all.bind(sessions.store))();
+    await sessions.destroy('a');
+    simulated.pass(30 * 3_600_000);
+    await sessions.set('a', Object.assign(listed!['a']!, data('ada')));
+    expect(await sessions.get('a')).toBeNull();
+  });
+
   it('are not revived by a copy that was refused once, even after the tombstone has expired', async () => {
     const sessions = newSessions();
     const copy = data('ada');

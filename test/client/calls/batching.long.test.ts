@@ -136,6 +136,7 @@ describe('a write that a shared request leaves open', () => {
     ['a response without its line', lines(() => undefined)],
     ['an unknown outcome', lines(() => failed('outcome_unknown'))],
     ['a timeout of the whole request', () => refusal('outcome_unknown')],
+    ['a timeout in a proxy', () => ({ status: 504 })],
   ])('is retried with the same idempotency key after %s', async (_, script) => {
     const { scripts, sent, setAll } = await started();
     scripts['/v1/batches'] = script;
@@ -144,6 +145,17 @@ describe('a write that a shared request leaves open', () => {
     const retries = sent('/v1/batch').slice(1);
     expect(retries.map((one) => [keyOf(one), JSON.parse(one.body) as unknown]).toSorted()).toEqual(
       batch!.ops.map((op, position) => [`${batch!.idempotencyKey}:${position}`, { ops: [op] }]),
+    );
+  });
+
+  it('is retried with the same idempotency key after the node has stayed silent', async () => {
+    useFakeTimersInSteps();
+    const { scripts, sent, setAll } = await started();
+    scripts['/v1/batches'] = () => 'never';
+    await Promise.all(setAll(keysIn(1, 2), { timeoutMs: 5000 }));
+    const { idempotencyKey } = batchesOf(sent('/v1/batches')[0]!)[0]!;
+    expect(new Set(sent('/v1/batch').slice(1).map(keyOf))).toEqual(
+      new Set([`${idempotencyKey}:0`, `${idempotencyKey}:1`]),
     );
   });
 
@@ -381,9 +393,10 @@ describe('a slot', () => {
 
   it("is not reused if one operation of the application's batch has failed", async () => {
     const { store, scripts, sent } = await started();
-    scripts['/v1/batch'] = () => ok({ results: [failed('outcome_unknown')] });
-    await store.batch([{ op: 'delete', key: 'k' }]);
-    await store.batch([{ op: 'delete', key: 'k' }]);
+    scripts['/v1/batch'] = () => ok({ results: [stored, failed('outcome_unknown'), stored] });
+    const deletes = keysIn(1, 3).map((key) => ({ op: 'delete', key }) as const);
+    await store.batch(deletes);
+    await store.batch(deletes);
     const [first, second] = sent('/v1/batch').map(keyOf);
     expect(slotOf(second!)).not.toBe(slotOf(first!));
   });

@@ -143,6 +143,8 @@ describe('store.deletePrefix', () => {
     ['a refusal after progress', [ok({ deleted: 5, cursor: '0' }), refusal('cross_site_refused')], 'unknown'],
     ['a refusal after a timeout', [timedOut(0), refusal('cross_site_refused')], 'unknown'],
     ['a lost response', [undefined, ok({ deleted: 0 })], 'unknown'],
+    ['a timeout in a proxy', [{ status: 504 }, ok({ deleted: 0 })], 'unknown'],
+    ['a response that a proxy has lost', [{ status: 502 }, ok({ deleted: 0 })], 'unknown'],
   ])('reports the outcome of %s', async (_what, answers, outcome) => {
     const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
     toClose.push(stub);

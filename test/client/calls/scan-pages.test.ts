@@ -214,6 +214,12 @@ describe('reading ahead', () => {
   });
 });
 
+it('a snapshot scan with a limit fails if the node ends its page early', async () => {
+  const items = [{ key: 'a', value: 'v', revision: 7, etag: '"1-7"' }];
+  const { store } = await stubbed(() => ok({ items, cursor: 'next' }));
+  await expect(all(store, { consistency: 'snapshot', limit: 2 })).rejects.toThrow(/snapshot/i);
+});
+
 describe('one page', () => {
   it.each([
     { reverse: false, key: 'a' },
@@ -223,6 +229,12 @@ describe('one page', () => {
     const range = { start: 'c', end: 'e', reverse };
     await store.page({ ...range, cursor: formatCursor(range, Buffer.from(key)) });
     expect(Object.fromEntries(node.requests[0]!.url.searchParams)).toMatchObject({ start: 'c', end: 'e' });
+  });
+
+  it('stays after the key that the application gave if a forged cursor names an earlier one', async () => {
+    const { node, store } = await stubbed(() => ok({ items: [] }));
+    await store.page({ after: 'c', cursor: formatCursor({}, Buffer.from('a')) });
+    expect(node.requests[0]!.url.searchParams.get('start')).toBe('c\0');
   });
 
   it('of a snapshot is not filled up from a later moment if the node ends it early', async () => {

@@ -136,10 +136,11 @@ describe('after a build, entries and records agree', () => {
 
   it('although a writer gives a record a longer TTL between the reads of the build', async () => {
     await plain.insert('ada', { email: 'a', team: 'red' }, { ttl: '1h' });
+    await plain.insert('bob', { email: 'b', team: 'red' });
     let written: Promise<unknown> | undefined;
     const getMany = (send: () => unknown) => (written ??= teamsOf(store).update('ada', {}, { ttl: '9h' })).then(send);
     await teamsOf(intercepted(store, { getMany })).buildIndexes();
-    expect(await hoursLeft()).toEqual({ 'users/records/ada': 9, 'users/index/team/s:red!ada': 9 });
+    expect(await hoursLeft()).toMatchObject({ 'users/records/ada': 9, 'users/index/team/s:red!ada': 9 });
   });
 });
 
@@ -158,22 +159,37 @@ it('an entry that a build adds for a value that was just replaced is never read,
   expect(await entries()).toEqual(['index/team/s:blue!ada ada']);
 });
 
-it('a build does not take a unique entry that a writer has taken since the build read it', async () => {
-  await plain.insert('ada', { email: 'same' });
-  let written: Promise<unknown> | undefined;
-  const txn = (send: () => unknown, { then = [] }: Transaction) => {
-    if (!then.some(({ key }) => String(key).startsWith('users/unique/'))) return send();
-    return (written ??= users.insert('bob', { email: 'same' })).then(send);
-  };
-  await expect(usersOf(intercepted(store, { txn })).buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
-  expect(await entries()).toEqual(['unique/email/s:same! bob']);
-});
+it.each(['absent', 'outdated'])(
+  'a build leaves an %s unique entry that a writer takes after its read',
+  async (kind) => {
+    if (kind === 'outdated') await users.insert('gone', { email: 'same' }).then(() => plain.delete('gone'));
+    for (const [id, email] of Object.entries({ abe: 'a', ada: 'same', zoe: 'z' })) await plain.insert(id, { email });
+    let written: Promise<unknown> | undefined;
+    const txn = (send: () => unknown, { then = [] }: Transaction) => {
+      if (!then.some(({ key }) => String(key).startsWith('users/unique/'))) return send();
+      return (written ??= users.insert('bob', { email: 'same' })).then(send);
+    };
+    await expect(usersOf(intercepted(store, { txn })).buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
+    expect(await entries()).toEqual(['unique/email/s:a! abe', 'unique/email/s:same! bob', 'unique/email/s:z! zoe']);
+  },
+);
 
 it('an index is not left marked as built if it was built while it was being dropped', async () => {
   await plain.insert('ada', { email: 'a', team: 'red' });
   const deletePrefix = (send: () => unknown) => teamsOf(store).buildIndexes().then(send);
   await teamsOf(intercepted(store, { deletePrefix })).dropIndex(indexes.team);
   await expect(teamsOf(store).by('team').count()).rejects.toMatchObject({ code: 'index_not_built' });
+});
+
+it('a build starts again if its index is dropped between its passes', async () => {
+  await plain.insert('ada', { email: 'a', team: 'red' });
+  let dropped: Promise<unknown> | undefined;
+  async function* scan(send: () => AsyncIterable<unknown>) {
+    await (dropped ??= store.delete('users/builds/index/team').then(() => store.deletePrefix('users/index/')));
+    yield* send();
+  }
+  await teamsOf(intercepted(store, { scan })).buildIndexes();
+  expect(await entries()).toEqual(['index/team/s:red!ada ada']);
 });
 
 it('a build deletes outdated entries beyond its first step', async () => {

@@ -265,16 +265,19 @@ describe('many records with TTLs', () => {
     expect([scans < 10, codes]).toEqual([true, []]);
   });
 
-  it('do not give an entry the TTL of an earlier version of its record', async () => {
+  it.each(['read', 'written'])('do not give an entry the TTL of an earlier version of a %s record', async (use) => {
     await insertAll(range(3), () => '1h');
     const ttlsRead = gate();
     const extended = gate();
-    void ttlsRead.opened.then(() => users.set('u2', member(2), { ttl: '9h' })).finally(extended.open);
+    void ttlsRead.opened
+      .then(() => users.set('u2', { ...member(2), joined: new Date() }, { ttl: '9h' }))
+      .finally(extended.open);
     await store.transaction(async (tx) => {
       // The second update also reads the TTLs of its neighbours.
       for (const id of ['u0', 'u1']) await users.in(tx).update(id, { age: 2 });
       ttlsRead.open();
       await extended.opened;
+      if (use === 'written') await users.in(tx).update('u2', () => member(2));
       await users.in(tx).update('u2', { age: 2 });
     });
     const indexed = await all(store.scan('users/index/team,age/', { metadata: true }));
@@ -515,6 +518,8 @@ describe('a transaction', () => {
     await users.buildIndexes();
     await users.insert('ada', { email: 'a', team: 'red', age: 1 }, { ttl: '1m' });
     for (const key of await entries()) await store.touch(key, '2m');
+    await users.insert('abe', { email: 'expired', team: 'red', age: 1 }, { ttl: '1ms' });
+    await expect.poll(() => users.get('abe')).toBeUndefined();
     expect(await store.transaction((tx) => idsOf(users.in(tx).by('teamAge').list()))).toEqual(['ada']);
   });
 });

@@ -7,6 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { HttpAttempt } from '../../../src/client/http/attempt.ts';
 import type { HttpRequest } from '../../../src/client/http/exchange.ts';
 import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
+import { openLines } from '../../../src/client/http/stream-exchange.ts';
 import { createTransport } from '../../../src/client/http/tls.ts';
 import { createCa, issueNodeCertificate } from '../../../src/network/pki/certificates.ts';
 
@@ -105,10 +106,22 @@ it.each([
   { headers: { 'If-Match': 'a\r\nX: y' } },
   { headers: { 'If-Match': 'a\u010aX: y' } },
   { headers: { 'If-Match': 'a\0' } },
+  { headers: { Accept: '*/*', 'If-Match': 'a\nX: y' } },
+  { headers: { 'If-Match': 'a\rX: y', Accept: '*/*' } },
+  { path: '/a\nb' },
 ])('sends nothing for %j', async (request) => {
   const { send, sockets } = await started((socket, path) => socket.write(echo(path)));
   expect(await send('/a', request)).toMatchObject({ type: 'failure', neverSent: true });
   expect(sockets).toEqual([]);
+});
+
+it('opens no stream for a header with a line break', async () => {
+  const dial = () => expect.unreachable('A connection was opened.');
+  const request = { method: 'GET', node: 'http://127.0.0.1:1', path: '/a', headers: { 'Last-Event-ID': 'a\r\nX: y' } };
+  const limits = { body: undefined, timeoutMs: 30_000, connectTimeoutMs: 30_000 };
+  expect(await openLines({ ...request, ...limits }, dial, new AbortController().signal)).toMatchObject({
+    neverSent: true,
+  });
 });
 
 it('writes the prefix, the host, Latin-1 headers and the length of an empty value', async () => {

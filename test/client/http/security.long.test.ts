@@ -187,7 +187,10 @@ describe('the token', () => {
 
   it('goes over plain HTTP only to loopback, unless that is allowed', () => {
     const remote = 'http://db.test:7001';
-    expect(() => new TokenGuard([remote], { token })).toThrow(`would be sent unencrypted to ${remote}`);
+    expect(() => new TokenGuard(['http://localhost:7001', remote], { token })).toThrow(
+      `would be sent unencrypted to ${remote}`,
+    );
+    expect(() => new TokenGuard([remote], {}).replace(token)).toThrow('no token to replace');
     for (const allowTokenOverHttp of [false, true]) {
       const guard = new TokenGuard(['http://localhost:7001'], { token, allowTokenOverHttp });
       guard.setMembers([remote, 'http://127.0.0.1:7002']);

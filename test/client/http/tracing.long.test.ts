@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { usableHeaders } from '../../../src/client/calls/trace-headers.ts';
 import { currentTrace } from '../../../src/client/calls/tracing.ts';
 import { connect, type CallStart, type CallTrace, type Store } from '../../../src/client/connect.ts';
 import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
@@ -186,4 +187,6 @@ it('a header that could change or break the request is omitted, with one warning
   expect(warn.mock.calls).toMatchObject([
     [expect.stringContaining('authorization'), { code: 'FLOTILLA_TRACE_HEADER' }],
   ]);
+  const others = ['Idempotency-Key', 'Flotilla-Route', 'Max-Forwards', 'Cookie', 'Host', 'Content-Length', 'Expect'];
+  expect(usableHeaders(Object.fromEntries(others.map((name) => [name, '1'])))).toEqual({});
 });

@@ -165,6 +165,21 @@ it('a lease is revoked, not reused, if a try was refused after a lost request', 
   expect(routes().at(-1)).toBe('DELETE /v1/leases/L1');
 });
 
+it('a lease is revoked, not reused, after a lost request, however many others followed it', async () => {
+  const responses = [undefined, refusal('lock_held'), refusal('lock_held'), granted];
+  const { store, routes } = await cluster({ 'POST /v1/locks/a': (_, count) => responses[count - 1] });
+  await store.withLock('a', () => undefined);
+  expect(routes().at(-1)).toBe('DELETE /v1/leases/L1');
+});
+
+it('a spare lease is no longer spare once a lock has taken it', async () => {
+  const { store, of } = await cluster();
+  await store.withLock('a', () => undefined);
+  await store.lock('a');
+  await store.lock('a');
+  expect(of('POST /v1/leases')).toHaveLength(2);
+});
+
 it('the lease of a waiter that fails while it has a place in the queue is not reused', async () => {
   const responses = [refusal('lock_held'), refusal('forbidden'), granted];
   const { store, of } = await cluster({ 'POST /v1/locks/a': (_, count) => responses[count - 1] });

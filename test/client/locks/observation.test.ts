@@ -52,14 +52,14 @@ it('keeps its mirror while neither shows a leader, if the copy is from before th
   expect(await nextToken()).toBe(5);
 });
 
-it('takes no earlier leader from a copy that has taken over', async () => {
+it.each([3, 5])('does not take the earlier leader %i from a copy that has taken over', async (earlier) => {
   const { election, nextToken } = observe({ leader: 5, copy: 'ask' });
   expect(await nextToken()).toBe(5);
   // The copy has not seen the leaders 3 and 5 yet, and so agrees that there is none.
   election.copy = copyWith(undefined);
   election.leader = undefined;
   expect(await nextToken()).toBeUndefined();
-  election.copy = copyWith(3);
+  election.copy = copyWith(earlier);
   election.leader = 7;
   expect(await nextToken()).toBe(7);
 });

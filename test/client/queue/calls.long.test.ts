@@ -467,6 +467,7 @@ describe('pause', () => {
     onTestFinished(heard.open);
     await started();
     await jobs.pause();
+    expect(await store.getMany(new QueueKeys('q').shards.map(({ paused }) => paused))).not.toContain(undefined);
     finish.open();
     await expect.poll(() => refused + runs.length).toBe(2);
     expect([runs.length, (await jobs.status()).paused]).toEqual([1, true]);

@@ -1,6 +1,8 @@
 /** An error says `not_applied` only when no attempt of the call can have taken effect. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { problem, type ErrorCode } from '../../../src/api/errors.ts';
+import { errorTable, problem, type ErrorCode } from '../../../src/api/errors.ts';
+import { Caller } from '../../../src/client/calls/caller.ts';
+import { labelledError } from '../../../src/client/calls/outcome.ts';
 import type { Store, Tx } from '../../../src/client/connect.ts';
 import { ok, refusal, startStub, written, type Script } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
@@ -52,10 +54,40 @@ describe.each<[string, ReturnType<Script>]>([
     expect(run).toHaveBeenCalledOnce();
   });
 
+  it('a write that is aborted between two attempts is unknown', async () => {
+    const node = await startStub((_, count) => (count === 1 ? first : refusal('no_leader')));
+    const caller = new Caller({ servers: [node.url], connectionsPerNode: 1, failFast: false });
+    toClose.push(node, { close: async () => caller.close() });
+    const controller = new AbortController();
+    const limits = { timeoutMs: 30_000, signal: controller.signal, onNoLeader: () => controller.abort() };
+    const writing = caller.call({ method: 'DELETE', path: '/v1/kv/k', idempotencyKey: 'key', ...limits });
+    await expect(writing).rejects.toMatchObject({ code: 'aborted', outcome: 'unknown' });
+  });
+
+  it('the write of a batch that was resent for a locked key is unknown when its time is up', async () => {
+    const locked = ok({ results: [applied, failed('txn_conflict', { stalled: true })] });
+    const store = await storeReceiving(locked, first, noLeader);
+    expect(await store.batch([put, put])).toMatchObject([{ type: 'put' }, { error: { outcome: 'unknown' } }]);
+  });
+
   it('a leadership transfer is unknown and safe to repeat', async () => {
     const store = await storeReceiving(first, noLeader);
     await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject({ outcome: 'unknown', retryable: true });
   });
+});
+
+it('only the errors that the log records settle a write that may have been applied', () => {
+  const settling = Object.keys(errorTable).filter((code) => {
+    const last = { code, detail: 'Failed.', outcome: 'not_applied', retryable: false } as const;
+    return labelledError(last, { idempotencyKey: 'key' }, true).outcome === 'not_applied';
+  });
+  expect(settling.toSorted()).toEqual([
+    'idempotency_key_reused',
+    'integer_overflow',
+    'key_not_found',
+    'not_an_integer',
+    'precondition_failed',
+  ]);
 });
 
 it('a write with a supplied idempotency key is unknown until the log decides it', async () => {

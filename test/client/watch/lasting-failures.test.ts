@@ -1,4 +1,5 @@
 /** Watches, mirrors and lease renewals outlast an outage, but report a failure that waiting does not cure. */
+import { once } from 'node:events';
 import type { RequestListener, ServerResponse } from 'node:http';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { ErrorCode } from '../../../src/api/errors.ts';
@@ -118,28 +119,30 @@ it.each([
   expect(mirror.closed).toBe(false);
 });
 
-/** A lease of an hour whose first renewal goes to `listener`. */
-async function leaseRenewedAt(listener: RequestListener) {
+/** The signals of two leases of an hour whose first renewal goes to `listener`. */
+async function leasesRenewedAt(listener: RequestListener) {
   const { store, replace } = await start(1);
   const timers = vi.spyOn(globalThis, 'setTimeout');
-  const lease = await store.lease({ ttl: '1h' });
+  const first = await store.lease({ ttl: '1h' });
+  const second = await store.lease({ ttl: '1h' });
   const [renew] = timers.mock.calls.find(([, ms = 0]) => ms > 600_000)!;
   replace(listener);
   skipTime(1_200_000);
   renew();
-  return lease;
+  return [first.signal, second.signal] as const;
 }
 
-it('a long lease is lost at its first renewal in another cluster', async () => {
-  const { signal } = await leaseRenewedAt(other);
-  await expect.poll((): unknown => signal.reason).toMatchObject({ code: 'lease_lost', cause: replaced });
+it('long leases are lost at their first renewal in another cluster', async () => {
+  const signals = await leasesRenewedAt(other);
+  await Promise.race(signals.map((signal) => once(signal, 'abort')));
+  for (const signal of signals) expect(signal.reason).toMatchObject({ code: 'lease_lost', cause: replaced });
 });
 
 it.each([
   ['unauthenticated', memberOf(ourId, 'unauthenticated')],
   ['requires TLS', responding(refusal('tls_required'))],
 ])('a lease warns of "%s" while there is time to correct it', async (reason, listener) => {
-  const { signal } = await leaseRenewedAt(listener);
+  const [signal] = await leasesRenewedAt(listener);
   await expect.poll(() => warnings.join()).toContain(reason);
   expect(signal.aborted).toBe(false);
 });
