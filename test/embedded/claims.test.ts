@@ -33,6 +33,17 @@ describe('a claim within the process', () => {
     expect(await isClaimed(directory)).toBe(true);
   });
 
+  it('makes a store with a lower descriptor wait until it is released', async () => {
+    const directory = scratchDirectory();
+    const lower = fs.openSync(import.meta.filename, 'r');
+    const release = await claimInProcess(directory, []);
+    fs.closeSync(lower);
+    const second = isClaimed(directory);
+    expect(await Promise.race([second, new Promise(setImmediate).then(() => 'waiting')])).toBe('waiting');
+    release?.();
+    expect(await second).toBe(true);
+  });
+
   it('excludes a thread that starts right after this one has listed the descriptors', async () => {
     const directory = scratchDirectory();
     const { readdirSync } = fs;
@@ -100,10 +111,10 @@ describe('a takeover', () => {
   });
 });
 
-it('a host closes its folder of sockets to other users, even if the mode was widened', () => {
+it.each(['777', '750', '705'])('a host closes its folder of sockets to other users, even if it had mode %s', (mode) => {
   const directory = scratchDirectory();
   fs.mkdirSync(runPath(directory), { recursive: true });
-  fs.chmodSync(runPath(directory), 0o777);
+  fs.chmodSync(runPath(directory), mode);
   announceHost(directory);
   expect(fs.statSync(runPath(directory)).mode & 0o777).toBe(0o700);
 });

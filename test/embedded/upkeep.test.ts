@@ -115,8 +115,9 @@ describe('the leases of a store', () => {
   });
 
   it('do not end with it if a living store has resumed them', async () => {
-    journalWith('1-1', '1-2').close();
+    journalWith('1-1', '1-2', '1-3').close();
     journalWith('1-2');
+    journalWith('1-3');
     expect(await endedByHost()).toEqual([parseLeaseId('1-1')]);
   });
 
@@ -129,6 +130,20 @@ describe('the leases of a store', () => {
     });
     journalWith('1-1');
     expect(socketsAtCreation).toEqual([1]);
+  });
+
+  it('do not end with it if they were abandoned after its journal could not be rewritten', async () => {
+    const journal = journalWith('1-1', '1-2');
+    const replace = vi.spyOn(fs, 'renameSync').mockImplementation(() => {
+      throw new Error('the disk is full');
+    });
+    for (let revision = 3; replace.mock.calls.length === 0; revision += 1) {
+      journal.keep(`1-${revision}`);
+      journal.ended(`1-${revision}`);
+    }
+    journal.abandon('1-1');
+    journal.close();
+    expect(await endedByHost()).toEqual([]);
   });
 
   it('do not end with it if its journal could not record that they were abandoned', async () => {

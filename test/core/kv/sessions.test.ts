@@ -64,6 +64,15 @@ test('a session stays expired when an older one expires after it', () => {
   expect(send(partition, [request(session(5), 1)])).toEqual(['session_expired']);
 });
 
+test('all the sessions that one sweep removes stay expired', () => {
+  const partition = new Partition();
+  const names = [session(4), session(6), session(5)];
+  const requests = names.map((name) => request(name, 1));
+  send(partition, requests);
+  partition.apply({ type: 'sweep', expire: [], forget: names.map((name) => ({ name, at: 121_000 })) });
+  expect(send(partition, requests)).toEqual(names.map(() => 'session_expired'));
+});
+
 test('a record is dated at least a minute after its last use, so a sweep proposed before that use misses it', () => {
   const partition = new Partition();
   const dates = [1000, 61_000, 61_001].map((logTime, sequence) => {

@@ -47,7 +47,7 @@ function listen() {
   return { server, accepted };
 }
 
-/** The listener closes, and another process takes the name of its pipe. That one responds with a wrong secret. */
+/** The listener closes, and another process takes the name of its pipe. That one echoes the caller's secret. */
 function replaceByImpostor() {
   listen().server.close();
   const received: Buffer[] = [];
@@ -55,7 +55,7 @@ function replaceByImpostor() {
   const impostor = createServer((socket) => {
     closed.push(new Promise((resolve) => socket.on('close', resolve)));
     socket.on('error', () => undefined).on('data', (bytes: Buffer) => received.push(bytes));
-    socket.once('data', () => socket.write(Buffer.alloc(fieldBytes)));
+    socket.once('data', (secret: Buffer) => socket.write(secret));
   }).listen(pipeName());
   onTestFinished(() => void impostor.close());
   return { received, closed };
@@ -94,6 +94,16 @@ it("sends no data to an impostor, which lacks the listener's secret", async () =
   expect(await outcomeOf(caller)).toBe('ECONNREFUSED');
   await Promise.all(closed);
   expect(Buffer.concat(received)).toHaveLength(fieldBytes);
+});
+
+it('keeps the file open until the listener closes', () => {
+  const open = vi.spyOn(fs, 'openSync');
+  const { server } = listen();
+  const file = open.mock.results[0]?.value as number;
+  open.mockRestore();
+  expect(fs.fstatSync(file).ino).toBe(fs.statSync(path).ino);
+  server.close();
+  expect(() => fs.fstatSync(file)).toThrow('EBADF');
 });
 
 it('does not dial the pipe of a file that no listener has open', async () => {

@@ -128,6 +128,12 @@ describe('a bulk connection', () => {
   });
 });
 
+it('tells the handler the lane of a request, and so whether its buffer will be reused', async () => {
+  const [a] = await bed.startPair();
+  for (const lane of ['main', 'bulk'] as const) await a.request(nodeB, 'echo', 1, 5000, lane);
+  expect(bed.witnessB.requests.map(({ lane }) => lane)).toEqual(['main', 'bulk']);
+});
+
 it('reuses only the buffers of large requests that have been answered', async () => {
   const [a] = await bed.startPair();
   const memory: unknown[] = [];

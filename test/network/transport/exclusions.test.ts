@@ -100,6 +100,14 @@ it('takes no removal notice from a node that names no cluster', async () => {
   expect(bed.witnessB.notices).toEqual([]);
 });
 
+it('takes no removal notice while it names no cluster itself', async () => {
+  const b = await bed.start(nodeB, { config, self: { clusterId: undefined } });
+  const member = await RawPeer.shakeHands(b.port, helloFrom(nodeA, nodeB));
+  member.send(FrameType.refusal, Buffer.from(notice));
+  await until('it is closed', () => member.closed);
+  expect(bed.witnessB.notices).toEqual([]);
+});
+
 it('does not blame a certificate for a reset, and warns only if resets continue', async () => {
   const { logger, warnings } = warningLog();
   const warningsAtAttempt: number[] = [];

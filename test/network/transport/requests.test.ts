@@ -22,6 +22,14 @@ test('a request that times out while it is queued counts as sent: it still leave
   await expect(answer).rejects.toMatchObject({ type: 'request_failure', sent: true });
 });
 
+test('every request of a flush counts as sent when its connection is lost', async () => {
+  const table = new RequestTable(handClock().clock);
+  const answers = [1, 2, 3].map((id) => table.add(id, 5).catch((failure: unknown) => failure));
+  table.markSent();
+  table.failAll('connection lost');
+  expect(await Promise.all(answers)).toMatchObject([{ sent: true }, { sent: true }, { sent: true }]);
+});
+
 test('a request that is queued when its connection is lost was not sent: the queue is lost with it', async () => {
   const table = new RequestTable(handClock().clock);
   const answer = table.add(1, 5);

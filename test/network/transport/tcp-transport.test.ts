@@ -65,6 +65,12 @@ describe('bootstrap', () => {
     expect(b.connected(nodeA)).toBe(true);
   });
 
+  it('a member sends no Raft to a node without a cluster id', async () => {
+    const [a] = await bed.startPair({}, unformed);
+    a.send(nodeB, group, heartbeat(1));
+    expect(a.statistics()).toMatchObject([{ connected: true, droppedMessages: 1 }]);
+  });
+
   it('Raft that comes on a connection without a cluster id is dropped by the receiver too', async () => {
     const b = await bed.start(nodeB);
     const raw = await RawPeer.shakeHands(b.port, helloFrom(nodeA, nodeB, { clusterId: undefined }));

@@ -1,10 +1,10 @@
-/** Which lost connections a node records as outages. */
-import { expect, test } from 'vitest';
+/** Which lost connections a node records as outages, and who learns of a peer's restart. */
+import { expect, test, vi } from 'vitest';
 import { EventLog } from '../../../src/cluster/admin/event-log.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { transportBinding } from '../../../src/server/node/wiring/peers.ts';
+import { transportBinding, type PeerListeners } from '../../../src/server/node/wiring/peers.ts';
 import type { NodeBase } from '../../../src/server/node/wiring/subsystems.ts';
 import { bootstrap } from '../../cluster/bootstrap/initial-members.ts';
 
@@ -35,4 +35,18 @@ test('a node that reopens its port after its admission is not down, but one that
   };
   expect(connectAndClose(undefined)).toEqual([]);
   expect(connectAndClose('c')).toEqual(['node_down']);
+});
+
+test("the node's replicas learn of a peer's restart from its hello", () => {
+  const identity = {
+    identity: () => ({ nodeId, formation: { phase: 'formed', clusterId: 'c' } }),
+    peer: () => ({ incarnation: 1, nonce: 'a' }),
+    savePeer: () => undefined,
+  };
+  const base = { events: { peerHello: () => undefined }, levels: { refusalOf: () => undefined }, parts: { identity } };
+  const peerRestarted = vi.fn();
+  const listeners = { host: { peerRestarted } } as unknown as PeerListeners;
+  const { verifyHello } = transportBinding(base as unknown as NodeBase, () => listeners);
+  verifyHello({ lane: 'main', featureLevel: 6, clusterId: 'c', nodeId: peer, to: nodeId, incarnation: 2, nonce: 'b' });
+  expect(peerRestarted.mock.calls).toEqual([[peer]]);
 });

@@ -81,17 +81,28 @@ describe('a step from a peer', () => {
 describe('a step in a partition that has split', () => {
   const child = { partition: 2, ...upper, index: 5, revision: 5, start: { incarnation: 1, index: 1 } };
 
+  function recordCopy(map: LiveMap): void {
+    const { replicas, preferredLeader } = map.partition(p1)!;
+    const created = { child: 2 as PartitionId, parent: p1, ...upper, incarnation: 1, replicas, preferredLeader };
+    const record: SplitRecord = { ...created, phase: 'copy', sinceMs: 0 };
+    map.merge({ nodes: [], partitions: [], splits: [{ record, revision: 5 }] });
+  }
+
   test('is blocked while the map lacks the child', async () => {
     const { host } = startLeader({ children: [child] });
     expect(await host.step(p1, close, deadlineAt)).toMatchObject({ type: 'blocked' });
   });
 
+  test('is blocked while the map has only the first of two children', async () => {
+    const second = { ...child, partition: 3, from: 0x4000_0000, to: 0x7fff_ffff };
+    const { host, map } = startLeader({ children: [child, second] });
+    recordCopy(map);
+    expect(await host.step(p1, close, deadlineAt)).toMatchObject({ type: 'blocked' });
+  });
+
   test('adds the child to the partitions of a map in which it is still being copied', async () => {
     const { host, map } = startLeader({ children: [child] });
-    const { replicas, preferredLeader } = map.partition(p1)!;
-    const created = { child: 2 as PartitionId, parent: p1, ...upper, incarnation: 1, replicas, preferredLeader };
-    const record: SplitRecord = { ...created, phase: 'copy', sinceMs: 0 };
-    map.merge({ nodes: [], partitions: [], splits: [{ record, revision: 5 }] });
+    recordCopy(map);
     expect(await host.step(p1, close, deadlineAt)).toMatchObject({ type: 'restore' });
     expect(map.partitions.map(({ id }) => id)).toEqual([1, 2]);
   });
@@ -113,6 +124,7 @@ describe('the generation', () => {
   test.each<[string, ReplicaState]>([
     ['an entry is not applied, which may open the partition', { unappliedEntries: 1 }],
     ['the partition is open again', { record: { attempt, phase: 'open' } }],
+    ['the partition is being loaded', { record: { attempt, phase: 'loading' } }],
     ['only an earlier attempt has closed the partition', { record: { attempt: attempt - 1, phase: 'closed' } }],
     ['a later attempt has taken over', { record: { attempt: attempt + 1, phase: 'closed' } }],
   ])('is not raised if %s', async (_, state) => {

@@ -51,6 +51,15 @@ describe('required surveys', () => {
     expect(problems(left('n1', 'n2'), ['n3', 'n4', 'n5'])).toEqual([]);
   });
 
+  test('a draining member counts, because it still has replicas', () => {
+    const map: MapChange = {
+      nodes: [{ record: nodeRecord('n5', { standing: 'draining' }), revision: 3 }],
+      partitions: [],
+    };
+    const surveys = left('n1', 'n2').map((one) => ({ ...one, map }));
+    expect(problems(surveys, ['n3', 'n4'])).toEqual([expect.stringContaining('n5 is a member')]);
+  });
+
   test('membership comes from the newest map: added nodes count, removed and joining ones do not', () => {
     const map: MapChange = {
       nodes: [

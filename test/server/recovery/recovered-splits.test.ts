@@ -9,6 +9,7 @@ import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { EntryKind, type Entry } from '../../../src/core/raft/types.ts';
 import { splitOutcomesIn } from '../../../src/server/recovery/split-survey.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
+import type { Survey } from '../../../src/server/recovery/survey.ts';
 import { batch, put, transaction } from '../../core/kv/partition.ts';
 import { actionsFor, decided, splitSurvey, type SplitState } from './split-surveys.ts';
 import { members } from './surveys.ts';
@@ -71,6 +72,19 @@ test('a split that no map has is recorded in the recovered metadata group', () =
 test('a child is left alone if a survivor that has not heard of it completes its majority', () => {
   const { verdicts } = decided([splitSurvey('n1', { phase: 'copy', child: 'filling' }), splitSurvey('n2', {})]);
   expect(verdicts.map(({ type }) => type)).toEqual(['alive', 'alive', 'alive']);
+});
+
+test('so is the child of a second split, if that survivor has heard only of the first', () => {
+  const [n1, n2] = ['n1', 'n2'].map((nodeId) => splitSurvey(nodeId, { phase: 'done', child: 'open' })) as [
+    Survey,
+    Survey,
+  ];
+  const first = n1.map.splits![0]!;
+  const record = { ...first.record, child: 3, from: 0x4000_0000, to: 0x7fff_ffff, phase: 'copy' } as SplitRecord;
+  const map = { ...n1.map, splits: [first, { record, revision: 6 }] };
+  const replicas = [...n1.replicas, { ...n1.replicas[2]!, partition: record.child }];
+  const { verdicts } = decided([{ ...n1, map, replicas }, n2]);
+  expect(verdicts.map(({ type }) => type)).toEqual(['alive', 'alive', 'alive', 'alive']);
 });
 
 test('the plan says which children lose their keys', () => {

@@ -26,6 +26,10 @@ const packed = (text: string): string => text.replaceAll(' ', '');
 const run = (partition: Partition, step: TwoPhaseStep, logTime = 1000) =>
   partition.apply({ type: 'two_phase', ...step }, { logTime });
 
+function exists(key: string) {
+  return { key: Buffer.from(key), exists: true, revision: undefined, version: undefined, value: undefined };
+}
+
 function prepare(then: readonly Operation[], more: Partial<Prepare> = {}): Prepare {
   const share = { type: 'transaction', compare: [], then, otherwise: [] } as const;
   return {
@@ -88,6 +92,30 @@ test('a finish writes what the prepare reported, and watchers get it with the ve
   expect(hex(kept!.subarray(0, 13))).toBe(packed('03 00000001 0000000000000002'));
 });
 
+test('an intent also locks the keys that it only compares, and those of its other branch', () => {
+  const partition = new Partition();
+  const share = { ...prepare([]).share, compare: [exists('compared')], otherwise: [put('other', 'v')] };
+  run(partition, prepare([], { share }));
+  for (const key of ['compared', 'other']) expect(partition.apply(put(key, 'v')).result).toEqual({ type: 'locked' });
+});
+
+test.each([
+  ['then', ['a']],
+  ['otherwise', ['b']],
+  ['neither', []],
+] as const)('a decision or finish for the branch %s writes the keys %j', (branch, keys) => {
+  const share = { ...prepare([put('a', 'v')]).share, otherwise: [put('b', 'v')] };
+  for (const step of [
+    { step: 'decide', id, decision: { ...decision, branch }, result: succeeded },
+    { step: 'finish', id, revision: 1, branch },
+  ] as const) {
+    const partition = new Partition();
+    run(partition, prepare([], { share }));
+    run(partition, step);
+    expect([...partition.records.keys()]).toEqual(keys);
+  }
+});
+
 test('a finish in a later generation writes with the generation of the prepare', () => {
   const partition = new Partition();
   run(partition, prepare([put('a', 'v')]));
@@ -98,7 +126,8 @@ test('a finish in a later generation writes with the generation of the prepare',
 test('a prepare removes its expired keys, and the others do not expire until they are unlocked', () => {
   const partition = new Partition();
   partition.apply(batch(put('expired', 'v', { ttlMs: 100 }), put('seen', 'v', { ttlMs: 500 })));
-  run(partition, prepare([get('expired'), get('seen')]), 1200);
+  partition.apply(put('also expired', 'v', { ttlMs: 100 }));
+  run(partition, prepare([get('expired'), get('seen'), get('also expired')]), 1200);
   expect([...partition.records.keys()]).toEqual(['seen']);
 
   const expire = [{ key: Buffer.from('seen'), version: { incarnation: 1, revision: 1 } }];
@@ -113,7 +142,7 @@ test('a prepare removes its expired keys, and the others do not expire until the
 test('a delayed attempt of a request that failed early fails too, although its comparison holds by then', () => {
   const partition = new Partition();
   const { share } = prepare([put('a', 'new')]);
-  const compare = [{ key: Buffer.from('a'), exists: true, revision: undefined, version: undefined, value: undefined }];
+  const compare = [exists('a')];
   const attempt = prepare([], { share: { ...share, compare }, failsEarly: true, request: named('once') });
   expect(run(partition, attempt).result).toMatchObject({ type: 'prepared', holds: false });
   partition.apply(put('a', 'old'));

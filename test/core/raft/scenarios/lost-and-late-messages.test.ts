@@ -72,6 +72,13 @@ describe('at a follower', () => {
     expect(committed).toEqual(entries);
   });
 
+  test('the commit index stops at the last entry of a message whose entries the log has already', () => {
+    const follower = new TestMember({ entries: entriesOfTerms([1, 1, 1]) });
+    const entries = entriesOfTerms([1, 1]);
+    const { committed } = follower.receive(appendEntries({ term: 2, prev: [0, 0], entries, leaderCommit: 3 }));
+    expect(committed).toEqual(entries);
+  });
+
   test('entries below the commit index count as matching', () => {
     const follower = new TestMember({ term: 1 });
     const entries = entriesOfTerms([1, 1, 1, 1]);

@@ -174,6 +174,22 @@ describe('a change is refused', () => {
     expect(reasonFor(leader, addLearner('n6'))).toBe('the last change is not committed yet');
   });
 
+  test.each<ConfigurationChange>([
+    voters(1, 2),
+    { type: 'removeLearner', replicaId: replica(4) },
+    { type: 'raiseIncarnation', incarnation: 2 },
+  ])('in each of these cases, also if it is a $type', (change) => {
+    const elected = new TestMember({ configuration: withLearner });
+    elected.becomeLeader();
+    expect(reasonFor(elected, change)).toBe('no entry of this term is committed yet');
+    const adding = settledLeader(withLearner);
+    adding.raft.changeConfiguration(addLearner('n5'));
+    expect(reasonFor(adding, change)).toBe('the last change is not committed yet');
+    const promoting = settledLeader(withLearner);
+    promoting.raft.changeConfiguration(voters(1, 2, 3, 4));
+    expect(reasonFor(promoting, change)).toBe('a voter change is in progress');
+  });
+
   test('when a new voter is not a learner, lags, or has not responded', () => {
     const leader = settledLeader(withLearner);
     expect(reasonFor(leader, voters(1, 2, 9))).toBe('replica 9 is not a learner');

@@ -278,6 +278,22 @@ test('a quarantined successor is started neither at a restart nor by its leader'
   expect(world.living()).toBeUndefined();
 });
 
+test('none of several quarantined replicas is started', async () => {
+  const quarantineStore = new SimQuarantineStore();
+  const partitions = [p, 2 as PartitionId];
+  for (const id of partitions)
+    quarantineStore.put({ partition: id, replicaId: founder, reason: 'corrupt', isGone: false });
+  const { host } = await World.start(undefined, { ...bootstrap, partitions: 2 }, quarantineStore);
+  expect(partitions.filter((id) => host.replicas.hosts(id))).toEqual([]);
+});
+
+test('every replica learns that a peer has restarted', async () => {
+  const { host } = await World.start(undefined, { ...bootstrap, partitions: 2 });
+  const told = [...host.replicas.all()].map((replica) => vi.spyOn(replica, 'peerRestarted'));
+  host.peerRestarted(n2);
+  expect(told.map(({ mock }) => mock.calls.flat())).toEqual([[n2], [n2], [n2]]);
+});
+
 describe("the initial replica of a split's child", () => {
   const child = 2 as PartitionId;
 

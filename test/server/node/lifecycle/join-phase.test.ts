@@ -126,6 +126,13 @@ describe('once admitted', () => {
     expect([buried, world.dead()]).toEqual([[p2], [7, 3]]);
   });
 
+  test('it raises a tombstone that covers fewer ids', async () => {
+    const world = await JoinWorld.start();
+    await world.storage.destroyGroup(p1, { replicaId: 4 as ReplicaId, configuration: Buffer.from('fewer') });
+    await world.admit();
+    expect(world.dead()).toEqual([5, 3]);
+  });
+
   test('it gives the same response to a retry, at once or later, and does nothing twice', async () => {
     const world = await JoinWorld.start();
     const answers = await Promise.all([world.admit(), world.admit(), world.admit()]);

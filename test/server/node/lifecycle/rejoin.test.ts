@@ -8,7 +8,11 @@ import { defaults, type Config } from '../../../../src/config/config.ts';
 import type { FormationState } from '../../../../src/core/ports/identity.ts';
 import { planJoin } from '../../../../src/server/node/lifecycle/rejoin.ts';
 import { checkStandalone, NotStandalone } from '../../../../src/server/node/lifecycle/standalone.ts';
-import { noteEmpty, quarantineDirectory } from '../../../../src/storage/directory/quarantine-directory.ts';
+import {
+  noteEmpty,
+  quarantineDirectory,
+  type QuarantineKind,
+} from '../../../../src/storage/directory/quarantine-directory.ts';
 import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
 import { config, identityOf, n1 } from '../quarantine/identities.ts';
@@ -29,23 +33,34 @@ function identityIn(formation: FormationState): SimIdentity {
 }
 
 const unformed = identityIn({ phase: 'unformed' });
+const prepared = identityIn({
+  phase: 'prepared',
+  clusterId: 'c'.repeat(32),
+  founding: encodeBootstrapList(bootstrap(3)),
+});
+
+async function quarantineAndDelete(directory: string, kind: QuarantineKind): Promise<void> {
+  const { movedTo } = await quarantineDirectory(directory, {
+    marker: { kind, reason: kind },
+    wallMs: 0,
+    setAsideMax: 1,
+  });
+  fs.rmSync(movedTo, { recursive: true });
+}
 
 const traces: Record<string, (directory: string) => unknown> = {
   'a quarantined directory without its note': (directory) =>
     fs.mkdirSync(`${directory}.damaged-2030-01-01T00-00-00.000Z`),
-  'the note of a quarantined directory that was deleted': async (directory) => {
-    const marker = { kind: 'damaged', reason: 'a record is corrupt' } as const;
-    const { movedTo } = await quarantineDirectory(directory, { marker, wallMs: 0, setAsideMax: 1 });
-    fs.rmSync(movedTo, { recursive: true });
-  },
+  'the note of a quarantined directory that was deleted': (directory) => quarantineAndDelete(directory, 'damaged'),
+  'the note of a stale copy that was deleted': (directory) => quarantineAndDelete(directory, 'old copy'),
   'the note that it has found its cluster running': (directory) => noteEmpty(directory, 0, [memberUrl]),
 };
 
 describe('an initial member without a cluster', () => {
   const waiting = { advice: expect.stringContaining('will not bootstrap') as string };
 
-  function plan(dataDir: string, joinAt?: readonly string[]) {
-    return planJoin({ config: { ...defaults, ...config, dataDir } as Config, identity: unformed, joinAt });
+  function plan(dataDir: string, joinAt?: readonly string[], identity = unformed) {
+    return planJoin({ config: { ...defaults, ...config, dataDir } as Config, identity, joinAt });
   }
 
   test('may bootstrap in an empty directory', () => {
@@ -56,6 +71,7 @@ describe('an initial member without a cluster', () => {
     const directory = emptyDirectory();
     await leaveTrace(directory);
     expect(plan(directory)).toMatchObject(waiting);
+    expect(plan(directory, undefined, prepared)).toMatchObject(waiting);
   });
 
   test('waits to rejoin once it has met its cluster', () => {

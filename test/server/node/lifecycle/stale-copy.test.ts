@@ -7,6 +7,7 @@ import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { TransportBinding } from '../../../../src/server/node/composition.ts';
 import {
+  canRebuild,
   findStaleCopy,
   otherMembers,
   type StaleCopyOptions,
@@ -14,7 +15,7 @@ import {
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity } from '../../../../src/testing/sim/world/disk-identity.ts';
 import { bootstrap } from '../../../cluster/bootstrap/initial-members.ts';
-import { nodeRecord, ofNodes } from '../../../cluster/metadata/samples.ts';
+import { nodeRecord, ofNodes, ofPartitions, partitionRecord } from '../../../cluster/metadata/samples.ts';
 import { overTheWire } from '../../../cluster/routing/router-world.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 
@@ -169,6 +170,24 @@ describe('a live copy', () => {
 
   test('is kept if the members cannot rebuild the node', async () => {
     const world = await new World().start(bothRespond, { ...liveCopy, canRebuild: false });
+    expect(world.found).toBeUndefined();
+  });
+
+  test('can be rebuilt only if every group keeps a majority without it', () => {
+    const withReplicasOn = (...hosts: string[]): SimIdentity =>
+      identityOf({ map: JSON.stringify(encodeMapChange(ofPartitions([partitionRecord(1, 2, hosts), 9]))) });
+    expect(canRebuild(withReplicasOn('n1', 'n2', 'n3'))).toBe(true);
+    expect(canRebuild(withReplicasOn('n1', 'n2'))).toBe(false);
+  });
+
+  test("is accepted if one peer's directory was copied too, although the next peer's was not", async () => {
+    const world = await new World().start(
+      [
+        [n2, () => ({ seen: own, copied: true })],
+        [n3, thisStart],
+      ],
+      liveCopy,
+    );
     expect(world.found).toBeUndefined();
   });
 

@@ -39,6 +39,11 @@ describe('a quarantined node rejoins through', () => {
     expect(addressesOfOthers({ config, identity, joinAt: undefined })).toEqual([second, third]);
   });
 
+  test('no member if its map is corrupt and the cluster began with single replicas', () => {
+    const identity = { identity: () => identityOf(1).identity(), map: () => throwDamage() };
+    expect(rebuildSources({ config, identity, joinAt: undefined })).toEqual([]);
+  });
+
   test('no member if each partition has a single replica, because it holds the only copy', () => {
     expect(rebuildSources({ config, identity: identityOf(1), joinAt: undefined })).toEqual([]);
     expect(irreplaceable('/data/n1', { kind: 'damaged', reason: 'a table is corrupt' })).toMatch(
@@ -59,6 +64,12 @@ describe('after the replication factor has changed, a corrupt directory', () => 
   test('is rebuilt once the other copies exist, and not before', () => {
     expect(sources(1, 3, ['n1', 'n2', 'n3'])).toEqual([second, third]);
     expect(sources(1, 3, ['n1'])).toEqual([]);
+  });
+
+  test.each([0, 1])('stays in place while only group %i has no other copy', (id) => {
+    const identity = identityOf();
+    identity.saveMap(encodeMapChange(ofPartitions([partitionRecord(id, 2, ['n1']), 6])));
+    expect(rebuildSources({ config, identity, joinAt: undefined })).toEqual([]);
   });
 
   test('stays in place as soon as the target is 1, because the stored map may lag', () => {
