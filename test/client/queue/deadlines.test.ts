@@ -90,6 +90,17 @@ describe('an add that waits for others of its key', () => {
     expect(await jobs.add(1, { key: 'k', signal: controller.signal })).toMatchObject({ added: true });
   });
 
+  it('reports a shared commit, although the signal of its calls aborts before the response arrives', async () => {
+    const controller = new AbortController();
+    const transaction = vi
+      .fn((send: () => Promise<unknown>) => send().finally(() => controller.abort()))
+      .mockImplementationOnce((send) => send());
+    const jobs = through({ transaction });
+    const first = jobs.add(0, { key: 'k' });
+    const sharing = [1, 2, 3].map((n) => jobs.add(n, { key: 'k', signal: controller.signal }));
+    expect(await Promise.all([first, ...sharing])).toMatchObject(range(4).map(() => ({ added: true })));
+  });
+
   it('is not sent again if the outcome of a shared transaction is unknown', async () => {
     const transaction = vi.fn(() => Promise.reject(lostResponse));
     const jobs = through({ transaction });

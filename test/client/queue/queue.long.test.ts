@@ -282,6 +282,29 @@ describe('a claim', () => {
     expect(await store.getJson('done')).toBe(2);
   });
 
+  it.each([{}, { key: 'k' }])('that has passed on is not made a dead letter by its old handler: %j', async (line) => {
+    const late = new Error('late');
+    const own = queue<number>(store, 'q', { backoff: (_, cause) => (cause === late ? null : 0) });
+    await own.add(1, line);
+    const [paused, successor] = [gate(), gate()];
+    const { runs, started } = work(
+      own,
+      ({ id, attempt }) =>
+        id === 'other' || attempt > 1 ? successor.opened : paused.opened.then(() => Promise.reject(late)),
+      { concurrency: 2 },
+    );
+    await started();
+    await revokeHolder();
+    await started(2);
+    await own.add(2, { id: 'other' });
+    const lines = async () => (await all(store.scan('q/lines/'))).map(({ etag }) => etag);
+    const before = await lines();
+    paused.open();
+    await started(3);
+    expect([runs[2]!.id, await own.counts(), await lines()]).toEqual(['other', { ...none, active: 2 }, before]);
+    successor.open();
+  });
+
   it('is refused once the lease of its worker has ended, so that no recovery can miss it', async () => {
     await jobs.add(1);
     let lease: Lease | undefined;

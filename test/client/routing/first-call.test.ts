@@ -56,12 +56,12 @@ it('addresses that are down when they are first asked still outvote a foreign on
 
 describe('a call that waits for a slow address', () => {
   /** The other addresses respond at once, each with the id of its cluster. */
-  function resultBeside(others: string[], clusterId?: string) {
+  function resultBeside(others: string[], clusterId?: string, pin = vi.fn<(clusterId: string) => void>()) {
     const contact = new FirstContact({
       named: ['slow', ...others.keys()].map(String),
       clusterId,
       identify: async (node) => ({ type: 'node', clusterId: others[Number(node)]! }),
-      pin: () => undefined,
+      pin,
     });
     const result = new Promise((resolve) => setTimeout(resolve, 1000, 'checked'));
     return settled(contact.unlessOvertaken('slow', { result, isPending: true }));
@@ -70,14 +70,18 @@ describe('a call that waits for a slow address', () => {
   it.each([{ others: ['a', 'a'] }, { others: ['b', 'a'], given: 'a' }])(
     'is taken over unsent with %j',
     async ({ others, given }) => {
-      expect(await resultBeside(others, given)).toMatchObject({ overtaken: true, neverSent: true });
+      const pin = vi.fn<(clusterId: string) => void>();
+      expect(await resultBeside(others, given, pin)).toMatchObject({ overtaken: true, neverSent: true });
+      expect(pin.mock.calls).toEqual([['a']]);
     },
   );
 
-  it.each([{ others: ['a', 'b'] }, { others: ['a', 'a', 'b'] }, { others: ['b', 'b'], given: 'a' }])(
-    'stays with %j',
-    async ({ others, given }) => {
-      expect(await resultBeside(others, given)).toBe('checked');
-    },
-  );
+  it.each([
+    { others: ['a', 'b'] },
+    { others: ['', ''] },
+    { others: ['a', 'a', 'b'] },
+    { others: ['b', 'b'], given: 'a' },
+  ])('stays with %j', async ({ others, given }) => {
+    expect(await resultBeside(others, given)).toBe('checked');
+  });
 });

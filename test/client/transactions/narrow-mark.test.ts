@@ -74,3 +74,23 @@ test.each([
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [mark] }]);
 });
+
+test.each([
+  ['none', ['first', 'again']],
+  ['b', ['first', 'second']],
+  ['c', ['first', 'second']],
+])('only the last page is read again, and all its passed keys are compared: %s changes', async (changed, marks) => {
+  const items = (...keys: string[]) => keys.map((key) => ({ ...read, key }));
+  const again = items('b', 'c').map((item) => (item.key === changed ? { ...item, etag: '"1-2"' } : item));
+  const fetch = vi
+    .fn()
+    .mockResolvedValueOnce({ items: items('a'), cursor: 'next', mark: 'first' })
+    .mockResolvedValueOnce({ items: [...items('b', 'c'), { key: 'd', expiresAt: new Date(5000) }], mark: 'second' })
+    .mockResolvedValueOnce({ items: again, mark: 'again' });
+  const keys = KeySpace.root;
+  const reads = new TransactionScans({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
+  for await (const { key } of reads.scan({})) if (String(key) === 'c') break;
+  expect(await reads.end()).toMatchObject([{ marks }]);
+  // The new mark begins where the first page ended, and not at the first key of its own.
+  expect(fetch.mock.lastCall?.[1]).toMatchObject({ start: Buffer.from('a\0'), end: Buffer.from('c\0') });
+});

@@ -6,10 +6,11 @@ import type { UpdateOptions } from '../../../src/client/options.ts';
 import { Update } from '../../../src/client/transactions/update.ts';
 
 type Failure = Pick<FlotillaErrorDetails, 'code'> & Partial<FlotillaErrorDetails>;
+type Setup = UpdateOptions & { readonly expiresAt?: Date; readonly deletes?: boolean };
 
 /** The writes fail as listed, and then succeed. */
-function run(failures: readonly Failure[], { expiresAt, ...options }: UpdateOptions & { expiresAt?: Date } = {}) {
-  const writes: { keepTtl?: boolean }[] = [];
+function run(failures: readonly Failure[], { expiresAt, deletes, ...options }: Setup = {}) {
+  const writes: { keepTtl?: boolean; ifMatch?: string }[] = [];
   const operations = {
     get: () => Promise.resolve({ etag: '"1-1"', expiresAt }),
     write(operation: object) {
@@ -19,7 +20,10 @@ function run(failures: readonly Failure[], { expiresAt, ...options }: UpdateOpti
     },
   } as unknown as Operations;
   let runs = 0;
-  const result = new Update(operations, 'k', options, { timeoutMs: 5000 }).run(() => String((runs += 1)));
+  const result = new Update(operations, 'k', options, { timeoutMs: 5000 }).run(() => {
+    runs += 1;
+    return deletes === true ? null : String(runs);
+  });
   return { result, writes, runs: () => runs };
 }
 
@@ -31,9 +35,11 @@ it.each<Failure>([
   { code: 'feature_not_enabled', outcome: 'unknown' },
   { code: 'overloaded', outcome: 'not_applied' },
 ])('runs again after a conflict, but not after %o', async (failure) => {
-  const { result, runs, writes } = run([conflict, failure]);
-  await expect(result).rejects.toMatchObject(failure);
-  expect([runs(), writes.length]).toEqual([2, 2]);
+  for (const deletes of [false, true]) {
+    const { result, runs, writes } = run([conflict, failure], { deletes });
+    await expect(result).rejects.toMatchObject(failure);
+    expect([runs(), writes]).toMatchObject([2, [{ ifMatch: '"1-1"' }, { ifMatch: '"1-1"' }]]);
+  }
 });
 
 it('gives up on conflicts at its deadline, with nothing applied', async () => {
@@ -48,6 +54,7 @@ it.each<Failure>([
   const plain = run([failure]);
   expect((await plain.result)?.text()).toBe('1');
   expect(plain.writes.map(({ keepTtl }) => keepTtl)).toEqual([true, undefined]);
+  expect(plain.writes[1]?.ifMatch).toBe('"1-1"');
   const expiring = run([failure], { expiresAt: new Date() });
   await expect(expiring.result).rejects.toMatchObject({ code: 'feature_not_enabled', outcome: 'not_applied' });
   expect(expiring.writes).toHaveLength(1);

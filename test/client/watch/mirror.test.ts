@@ -71,6 +71,12 @@ describe('a watch with initial', () => {
     expect(error.message).toContain('Upgrade the nodes');
   });
 
+  it('fails if a later stream does not continue the listing', async () => {
+    const streams = [watched([started], breaks), watched([bookmark('c0'), put('k', 'v', 'c1')])];
+    const node = await watchStub((_, count) => streams[count - 1]);
+    expect(await errorOf(storeOf(node.url).watch({ initial: true }))).toMatchObject({ code: 'unexpected_answer' });
+  });
+
   it('fails if the stream starts without a listing', async () => {
     const node = await watchStub(() => watched([bookmark('c0'), put('k', 'v', 'c1')]));
     expect(await errorOf(storeOf(node.url).watch({ initial: true }))).toMatchObject({ code: 'unexpected_answer' });
@@ -121,7 +127,8 @@ describe('a mirror', () => {
     mirror.on('error', onError);
     send(responses[0], ended('cursor_expired'));
     await until(() => responses.length).toBe(2);
-    send(responses[1], entry('gone', 4), pageWith('gone too'), ended('cursor_expired'));
+    const deletion = { ...entry('a', 4), event: 'delete' };
+    send(responses[1], entry('gone', 4), deletion, pageWith('gone too'), ended('cursor_expired'));
     await until(() => responses.length).toBe(3);
     send(responses[2], entry('b', 2), entry('c', 5), ended('no_leader'));
     await until(() => responses.length).toBe(4);
