@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { formatAddress } from '../../../src/base/addresses.ts';
 import { dialList } from '../../../src/cluster/addresses/dial-list.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { transportBinding } from '../../../src/server/node/wiring/peers.ts';
 import { ControllerWorld } from '../controller/controller-world.ts';
 import { founders } from '../../server/node/quarantine/identities.ts';
 import { nodeRecord, ofNodes } from '../metadata/samples.ts';
@@ -20,7 +22,7 @@ test('the newest start of a member moves it at once, without a change of the sto
 test('an earlier start, another copy of the same start, an unverified start and a malformed address are refused', () => {
   const world = new AnnouncementWorld();
   world.meet(5);
-  const answers = [world.announce(4, 'old'), world.announce(5, 'twin', 'other'), world.announce(6, 'later')];
+  const answers = [world.announce(4, 'old', 'start 5'), world.announce(5, 'twin', 'other'), world.announce(6, 'later')];
   expect([...answers, world.announce(5, 'a/b')]).toEqual([false, false, false, false]);
   expect(world.map.node(n2)?.peer).toBe(recorded);
 });
@@ -34,6 +36,35 @@ test('an announcement ends with its start, and when the node rejoins without its
   world.announce(6, 'new');
   world.map.merge(ofNodes([nodeRecord('n2', { stay: 1, standing: 'joining', peer: 'wiped:2' }), 7]));
   expect(world.map.node(n2)?.peer).toBe('wiped:2');
+});
+
+test('the restart of one member ends its announcement, and no other', () => {
+  const world = new AnnouncementWorld();
+  const n3 = 'n3' as NodeId;
+  for (const peer of [n3, n2]) {
+    world.meet(5, peer);
+    world.announce(5, 'new', 'start 5', peer);
+  }
+  world.meet(6);
+  expect([world.map.node(n2)?.peer, world.map.node(n3)?.peer]).toEqual([recorded, 'new:2']);
+});
+
+test('the handshake of a new start ends the announcement of the previous one', () => {
+  const world = new AnnouncementWorld();
+  const { map, identity, announcements } = world;
+  const node = {
+    map,
+    parts: { identity },
+    levels: { refusalOf: () => undefined },
+    events: { peerHello: () => undefined },
+  };
+  const listeners = { announcements, host: { peerRestarted: () => undefined } };
+  const { verifyHello } = transportBinding(node as never, () => listeners as never);
+  world.meet(5);
+  world.announce(5, 'new');
+  const hello = { nodeId: n2, clusterId: 'c'.repeat(32), incarnation: 6, nonce: 'start 6' };
+  expect(verifyHello(hello as never)).toBeUndefined();
+  expect(map.node(n2)?.peer).toBe(recorded);
 });
 
 test('an announcement is repeated until the peer responds', async () => {

@@ -37,14 +37,14 @@ export class AnnouncementWorld {
     this.announcements.register(this.#server);
   }
 
-  /** A handshake verifies this start of n2. */
-  meet(incarnation: number): void {
-    this.identity.savePeer(n2, { incarnation, nonce: `start ${incarnation}` });
+  /** A handshake verifies this start of a peer. */
+  meet(incarnation: number, peer = n2): void {
+    this.identity.savePeer(peer, { incarnation, nonce: `start ${incarnation}` });
     this.announcements.dropOutdated();
   }
 
-  announce(incarnation: number, host: string, nonce = `start ${incarnation}`): unknown {
+  announce(incarnation: number, host: string, nonce = `start ${incarnation}`, from = n2): unknown {
     const announcement = { http: `http://${host}:1`, peer: `${host}:2`, incarnation, nonce };
-    return this.#server.dispatch(n2, announceRpc.name, announcement, 'main');
+    return this.#server.dispatch(from, announceRpc.name, announcement, 'main');
   }
 }

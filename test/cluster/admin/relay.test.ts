@@ -32,8 +32,11 @@ test('a call goes through a node that can relay it, and fails as a direct one if
   await expect(through([old]).request(target, 'status', null, 500)).rejects.toBe(notSent);
 });
 
-test.each(['forward', 'cluster.change', 'leaving', 'status.relay'])('neither end relays %s', async (kind) => {
-  await expect(through([via]).request(target, kind, null, 500)).rejects.toBe(notSent);
-  const request = { to: target, kind, payload: null, timeoutMs: 500 };
-  expect(await direct().request(via, 'status.relay', request, 500)).toEqual({ type: 'malformed' });
-});
+test.each(['forward', 'cluster.change', 'leaving', 'stop.prepare', 'transfer', 'status.relay'])(
+  'neither end relays %s',
+  async (kind) => {
+    await expect(through([via]).request(target, kind, null, 500)).rejects.toBe(notSent);
+    const request = { to: target, kind, payload: null, timeoutMs: 500 };
+    expect(await direct().request(via, 'status.relay', request, 500)).toEqual({ type: 'malformed' });
+  },
+);

@@ -64,6 +64,16 @@ test('it also waits if that is the metadata group', async () => {
   });
 });
 
+test('it waits for either of its two groups, although the other has a leader', async () => {
+  const inPartition = [first, second, unlisted];
+  const inMetadata = [...hostsOf(map.metadata), unlisted];
+  const verdicts = [
+    await ask(replicas(partition, inPartition), [], replicas(map.metadata, inMetadata, inMetadata[0])),
+    await ask(replicas(partition, inPartition, first), [], replicas(map.metadata, inMetadata)),
+  ];
+  expect(verdicts).toMatchObject([{ type: 'waiting' }, { type: 'waiting' }]);
+});
+
 test('it also waits if its replica is receiving a snapshot', async () => {
   const receiving = replicas(partition, [unlisted]).map((one) => ({ ...one, state: 'snapshot' as const }));
   expect(await ask([...replicas(partition, [first, second]), ...receiving])).toEqual(waiting);

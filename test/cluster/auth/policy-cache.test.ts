@@ -100,6 +100,17 @@ describe('the last known tokens', () => {
     expect(knownAtChange).toEqual([false]);
   });
 
+  test('lose a token that another has replaced, although an overtaken response still has it', async () => {
+    const store = openKnownTokens(dataDirectory(), silentLogger);
+    const { ask } = startNode(store);
+    const respondLate = ask();
+    await ask()(withToken);
+    const tokens = [{ ...token, hash: tokenHash('another secret') }];
+    await ask()({ revision: 2, policy: { ...emptyPolicy, state: 'enabled', tokens } });
+    await respondLate(withToken);
+    expect(isKnownAfterRestart(store)).toBe(false);
+  });
+
   test('are forgotten if the new ones cannot be written', async () => {
     const directory = dataDirectory();
     const store = openKnownTokens(directory, silentLogger);

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
 import { restoreSaved } from '../../../src/cluster/auth/policy-changes.ts';
+import { mergeSaved } from '../../../src/cluster/auth/policy-restore.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { AuthWorld } from './world.ts';
@@ -24,6 +25,18 @@ test('a token that either side has revoked stays revoked', () => {
     expect([restore(both, revoking), restore(revoking, both)]).toEqual([['b'], ['b']]);
   }
   expect(restore(both, { tokens: [token('a')], bootstrapped: [id('a')] })).toEqual(['a', 'b']);
+});
+
+test.each(['a', 'a1'])('a rotated token stays revoked if the other side knew it only as %s', (secret) => {
+  const [holding, revoking] = [{ tokens: [rotated('a1', 5)] }, { revoked: [id(secret)] }];
+  expect([restore(holding, revoking), restore(revoking, holding)]).toEqual([[], []]);
+});
+
+test('the revocations of a backup outlast the restore of an older one', () => {
+  for (const revoking of [{ bootstrapped: [id('a')] }, { revoked: [id('a')] }]) {
+    const restored = mergeSaved(emptyPolicy, { ...emptyPolicy, ...revoking }, 100);
+    expect(restore(restored, { tokens: [token('a')] })).toEqual([]);
+  }
 });
 
 test('the later rotation wins, even if it has expired', () => {

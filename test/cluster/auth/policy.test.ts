@@ -56,6 +56,40 @@ test('the setting of a bootstrap token does not undo its revocation', () => {
   expect(bootstrapPolicy(revoked.policy, settings, nowMs).tokens).toEqual([]);
 });
 
+test('no setting undoes a revocation, not even that of a token which existed before it', () => {
+  const tokens = [
+    { hash: tokenHash('a'), role: 'admin' },
+    { hash: tokenHash('j'), role: 'join' },
+  ] as const;
+  const settings = { tokens, promised: false };
+  const started = bootstrapPolicy({ ...emptyPolicy, tokens: [token('a')] }, settings, nowMs);
+  expect(started.tokens).toHaveLength(2);
+  expect(bootstrapPolicy({ ...started, tokens: [] }, settings, nowMs).tokens).toEqual([]);
+});
+
+test.each<PolicyChange>([
+  { type: 'put_role', role: role('r') },
+  { type: 'delete_role', name: 'r' },
+  { type: 'create_token', token: token('new') },
+  { type: 'revoke_token', id: tokenIdOf(tokenHash('monitor')), force: false },
+  { type: 'rotate_token', token: token('admin'), replaces: '' },
+  { type: 'limit_token', id: tokenIdOf(tokenHash('monitor')), rate: 5 },
+  { type: 'restore', saved: emptyPolicy },
+  { type: 'enable' },
+])('$type needs a token that is still an administrator', (wanted) => {
+  const tokens = [token('admin'), token('expired', ['admin'], nowMs), token('monitor', ['monitor'])];
+  const policy: Policy = { ...emptyPolicy, state: 'enabled', roles: [role('r')], tokens };
+  const by = (name: string) =>
+    changePolicy(policy, wanted, { by: tokenIdOf(tokenHash(name)), wallMs: nowMs, bytesMax: 1e6, level: 6 });
+  expect(by('admin').type).toBe('changed');
+  for (const name of ['revoked', 'expired', 'monitor']) expect(by(name), name).toMatchObject({ code: 'forbidden' });
+});
+
+test('the role backup cannot be defined while any token has the built-in one among its roles', () => {
+  const tokens = [token('a'), token('b', ['monitor', 'backup'])];
+  expect(change({ tokens }, { type: 'put_role', role: role('backup') })).toMatchObject({ code: 'change_refused' });
+});
+
 test('a node that is still open changes nothing once enabling has begun', () => {
   expect(change({ state: 'enabling' }, { type: 'put_role', role: role('r') })).toMatchObject({ code: 'forbidden' });
 });

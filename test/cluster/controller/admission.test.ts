@@ -1,5 +1,6 @@
 /** Admission: which nodes may join, and how a wiped node is first removed from its groups. */
 import { beforeEach, describe, expect, test } from 'vitest';
+import { Admission } from '../../../src/cluster/controller/members/admission.ts';
 import { incarnationOf } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition, AdmissionWorld } from './admission-world.ts';
@@ -99,6 +100,12 @@ describe('a new node', () => {
     expect(world.written).toEqual(['put node/n4', 'put node/n4 + put balance/wanted']);
     await world.step();
     expect(joiner.admissions).toHaveLength(1);
+  });
+
+  test('must promise to require tokens if the controller has', async () => {
+    const joiner = await world.asked();
+    await new Admission({ ...world.ports(), identity: { authPromised: () => true } }).step();
+    expect(joiner.admissions).toMatchObject([{ authPromised: true }]);
   });
 
   test('causes no write when it is added again', async () => {
@@ -259,6 +266,22 @@ describe('a wiped member', () => {
       expect(world.known('n3')?.standing).toBe('up');
     },
   );
+
+  test('gets the tombstones of more groups than are read at once', async () => {
+    world = new AdmissionWorld(20);
+    const joiner = await world.asked('n3');
+    await world.purge();
+    await world.step();
+    expect(joiner.admissions[0]?.tombstones).toHaveLength(21);
+  });
+
+  test('is not recorded as up if it returns with the data of its previous membership', async () => {
+    const joiner = await world.asked('n3');
+    await world.purge();
+    joiner.state = { phase: 'member', clusterId, incarnation: incarnationOf(0) + 5, levels };
+    await world.step();
+    expect(world.known('n3')?.standing).toBe('joining');
+  });
 
   test('gets a new stay after removal and readmission', async () => {
     await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed', stay: 3, nonce: '*' }) });

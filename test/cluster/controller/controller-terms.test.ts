@@ -1,10 +1,11 @@
 /** The controller decides only as leader, in a term in which it has read its group, and only on what it read. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import { hint } from '../routing/router-world.ts';
 import type { ControllerWorld } from './controller-world.ts';
 import { fourNodes } from './controller-world.ts';
-import { moveRecord, nodeRecord } from '../metadata/samples.ts';
+import { id, moveRecord, nodeRecord } from '../metadata/samples.ts';
 
 describe('a controller that does not lead', () => {
   /** A drain, a move and an admission are pending, and the controller was deposed before its first pass. */
@@ -61,6 +62,24 @@ describe('a controller that does not lead', () => {
     world.onConfirm = () => undefined;
     world.leader = hint('n1', 7);
     expect(await world.remove('n3')).toMatchObject({ type: 'accepted' });
+  });
+
+  test('it takes no request and no step while that read fails, although it believes that it leads', async () => {
+    const world = await busy();
+    const { controller, replicas } = world;
+    const execute = replicas.execute.bind(replicas);
+    replicas.execute = (partition, request, ...rest) =>
+      request.type === 'read'
+        ? Promise.resolve({ type: 'not_leader', partition, hint: undefined })
+        : execute(partition, request, ...rest);
+    world.leader = hint('n1', 3);
+    const leaving = { partition: id(2), nodeId: 'n1' as NodeId, replicaId: 1 as ReplicaId };
+    expect(await world.remove('n2')).toBeUndefined();
+    expect(await controller.removeReplica(leaving, Infinity)).toBeUndefined();
+    expect(await controller.raiseLevel(2, Infinity)).toBe(false);
+    controller.wake();
+    await world.rest(2000);
+    expect(world.written).toEqual([]);
   });
 
   test('a write that conflicts with a successor’s has an unknown outcome, and leaves the successor’s record', async () => {

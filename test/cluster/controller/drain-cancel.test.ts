@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { fourNodes, receiving, type ControllerWorld } from './controller-world.ts';
+import { partitionRecord } from '../metadata/samples.ts';
 
 const cancel = (world: ControllerWorld, name = 'n3', dryRun = false) =>
   world.ask({ type: 'cancel_drain', nodeId: name as NodeId }, dryRun);
@@ -87,6 +88,20 @@ test('a removal that loses against a cancel leaves the node a member', async () 
   };
   await world.rest(1000);
   expect([world.standing('n3'), world.lost]).toEqual(['up', ['put node/n3']]);
+});
+
+test('a node is not removed if a move lists it while the reports are collected', async () => {
+  const world = await fourNodes();
+  world.clinging.add('n3');
+  await world.remove('n3');
+  await world.rest(5000);
+  world.clinging.clear();
+  world.onReports = () => {
+    world.controller.stop();
+    void world.record({ type: 'partition', record: partitionRecord(1, 9, ['n1', 'n2', 'n3']) });
+  };
+  await world.rest(1000);
+  expect(world.standing('n3')).toBe('draining');
 });
 
 test('a drain whose outcome was unknown cannot take effect after a cancel', async () => {

@@ -141,6 +141,16 @@ describe('a step is not taken', () => {
     expect([world.learners(), world.written]).toEqual([[], []]);
   });
 
+  test('on the voters or the leader of the group, when this node is no longer the leader', async () => {
+    for (const leaving of [0, 2]) {
+      const world = new World();
+      await world.moveTo(...[...world.group(1).voters.values()].toSpliced(leaving, 1));
+      world.confirmed = false;
+      await world.step();
+      expect([world.group(1).voters.size, world.transferred]).toEqual([3, []]);
+    }
+  });
+
   test('when the move was changed or canceled since the group was read', async () => {
     for (const change of ['changed', 'deleted'] as const) {
       const world = await World.start('n1', 'n2', 'n4');

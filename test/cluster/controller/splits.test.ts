@@ -62,6 +62,28 @@ test('a cancel that loses against the hand-over changes nothing, and an unconfir
   expect([lost.map.abandoned, unconfirmed.map.abandoned]).toEqual([[], []]);
 });
 
+test('a cancel pauses the splits before it asks every parent', async () => {
+  const world = await splitting(2);
+  await world.ask({ type: 'split_partition', partition: id(2) });
+  world.controller.stop();
+  const pauses: unknown[] = [];
+  world.splitStatus = () => {
+    pauses.push(world.state.partitioning?.record.pause);
+    return Promise.resolve({ phase: 'abandoned', progress: 0, blockedBy: null });
+  };
+  expect(await world.ask({ type: 'cancel_splits' })).toMatchObject({ type: 'accepted' });
+  expect(pauses).toMatchObject([{ cause: 'cancelled' }, { cause: 'cancelled' }]);
+});
+
+test('a cancel whose write is lost asks no parent', async () => {
+  const world = await splitting(1);
+  world.controller.stop();
+  vi.spyOn(world.writer, 'write').mockResolvedValueOnce('lost');
+  const asked = vi.spyOn(world, 'splitStatus');
+  expect(await world.ask({ type: 'cancel_splits' })).toMatchObject({ type: 'unknown' });
+  expect(asked).not.toHaveBeenCalled();
+});
+
 test('a split that is decided while a cancel commits is not recorded', async () => {
   const world = new ControllerWorld(1);
   vi.spyOn(world.levels, 'active').mockReturnValue(6);
@@ -89,7 +111,10 @@ test('a cancel includes a split that is recorded just before it', async () => {
 });
 
 test.each<[string, MetadataRecord]>([
-  ['one of its nodes is drained', { type: 'node', record: nodeRecord('n3', { standing: 'draining' }) }],
+  ...members.map((name): [string, MetadataRecord] => [
+    `its node ${name} is drained`,
+    { type: 'node', record: nodeRecord(name, { standing: 'draining' }) },
+  ]),
   ['one of its nodes rejoins', { type: 'node', record: nodeRecord('n3', { standing: 'joining', stay: 1 }) }],
   ['its parent starts to move', { type: 'move', record: moveRecord(1, ['n1', 'n2']) }],
   ['its parent has moved', { type: 'partition', record: partitionRecord(1, 2, ['n1', 'n2']) }],

@@ -1,5 +1,5 @@
 /** The races between raising the feature level and adding a node. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
@@ -69,6 +69,19 @@ describe('the level becomes active', () => {
     await world.record(raising);
     await new LevelRaiser({ ...world.ports(), levelExchange: { raiseAll }, confirm }).step(Infinity);
     expect(calls).toEqual(['promises', 'read']);
+  });
+
+  test('only if the records are loaded after that read, because the members may be outdated otherwise', async () => {
+    const world = await AdmissionWorld.start();
+    vi.spyOn(world.state, 'loaded', 'get').mockReturnValue(false);
+    expect(await phaseAfterStep(world, founders)).toBe('raising');
+  });
+
+  test('only if no higher raise was recorded meanwhile', async () => {
+    const world = await AdmissionWorld.start();
+    const higher = { ...raising, record: { ...raising.record, level: 3 } };
+    await phaseAfterStep(world, founders, () => world.record(higher).then(() => true));
+    expect(world.state.level?.record).toEqual(higher.record);
   });
 
   test('only after a linearizable read, which shows a node that another controller added meanwhile', async () => {

@@ -36,6 +36,7 @@ describe('the bootstrap map', () => {
     map.merge(ofPartitions([partitionRecord(3, 2, ['n4']), 6]));
     expect(map.initial).toBe(founding);
     expect(map.initial.node(n1)?.standing).toBe('up');
+    expect(map.created(id(3))).toEqual(founding.partition(id(3)));
   });
 });
 

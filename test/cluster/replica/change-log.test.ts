@@ -30,7 +30,7 @@ describe('a change log', () => {
     await world.ticks(6);
     expect(leader.changes.read(afterNoOp, 1e6).type).toBe('too_old');
     expect(leader.changes.read({ incarnation: 1, index: 2 }, 1e6).type).toBe('changes');
-    expect(leader.changes.read({ incarnation: 2, index: 2 }, 1e6).type).toBe('too_old');
+    for (const incarnation of [0, 2]) expect(leader.changes.read({ incarnation, index: 2 }, 1e6).type).toBe('too_old');
   });
 });
 

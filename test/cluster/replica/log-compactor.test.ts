@@ -7,17 +7,18 @@ import type { LogIndex, RaftStatus } from '../../../src/core/raft/types.ts';
 import { p1 } from '../../storage/building.ts';
 
 test.each([
-  ['an open partition retains what its limits allow', true, [], []],
-  ['a child that is being filled retains 16 MiB', false, [], [[84]]],
-  ['a child retains more for a lagging follower', false, [{ matchIndex: 50, recentlyActive: true }], [[50]]],
-])('%s', (_, isOpen, progress, calls) => {
+  ['an open partition retains what its limits allow', true, [], 100, []],
+  ['a child that is being filled retains 16 MiB', false, [], 100, [[84]]],
+  ['a child retains the entries whose effects are not durable', false, [], 40, [[40]]],
+  ['a child retains more for a lagging follower', false, [{ matchIndex: 50, recentlyActive: true }], 100, [[50]]],
+])('%s', (_, isOpen, progress, durableAppliedIndex, calls) => {
   const compact = vi.fn<() => void>();
   new LogCompactor({
     partition: p1,
     log: new LogSizes({ firstIndex: 1 as LogIndex, lastIndex: 100 as LogIndex, bytes: 100 * MiB }),
     catchUp: { heldIndex: undefined },
     raft: { compact, status: () => ({ progress }) as unknown as RaftStatus },
-    storage: { durableAppliedIndex: () => 100 as LogIndex, reclaimLog: () => undefined },
+    storage: { durableAppliedIndex: () => durableAppliedIndex as LogIndex, reclaimLog: () => undefined },
     pinnedIndex: () => undefined,
     limits: { ...defaults.raft, logKeepBytes: 192 * MiB, logBytesMax: 256 * MiB },
     range: () => ({ isOpen }),

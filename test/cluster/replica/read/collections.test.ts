@@ -1,13 +1,16 @@
 /** A partition's share of a read-only transaction, and whether its keys have changed since an earlier observation. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { Observation } from '../../../../src/cluster/replica/read/collections.ts';
+import { KeyLockQueue } from '../../../../src/cluster/replica/write/lock-queue.ts';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import { batch, del, get, put, touch } from '../../../core/kv/partition.ts';
 import { keyThat, upper } from '../../../core/kv/split-partition.ts';
 import { prepared } from '../stories.ts';
 import { World, type Asked } from '../world.ts';
 
-/** The key `present` has a TTL of a second, and the key `absent` does not exist. */
+const keys = ['never', 'present', 'absent'];
+
+/** The key `present` has a TTL of a second, and the other keys do not exist. */
 async function started(limits: Parameters<typeof World.start>[1] = {}): Promise<World> {
   const world = await World.start(['n1'], limits);
   await world.elect('n1');
@@ -17,14 +20,14 @@ async function started(limits: Parameters<typeof World.start>[1] = {}): Promise<
 }
 
 async function collect(world: World, previous?: Observation): Promise<Asked> {
-  const share = { type: 'transaction', compare: [], then: [get('present'), get('absent')], otherwise: [] } as const;
+  const share = { type: 'transaction', compare: [], then: keys.map((key) => get(key)), otherwise: [] } as const;
   const asked = world.read('n1', { type: 'collect', share, readBytesMax: 1000, previous });
   await world.settle();
   return asked;
 }
 
-function observe(world: World, keys = ['present', 'absent']): Observation | undefined {
-  return world.node('n1').observe(keys.map((key) => Buffer.from(key)));
+function observe(world: World, names = keys): Observation | undefined {
+  return world.node('n1').observe(names.map((key) => Buffer.from(key)));
 }
 
 test('a collection waits for the locks on its keys', async () => {
@@ -33,8 +36,16 @@ test('a collection waits for the locks on its keys', async () => {
   const { outcomes } = await collect(world);
   expect(outcomes).toEqual([]);
   await finish();
-  const results = [{ record: { value: Buffer.from('new') } }, { type: 'not_found' }];
+  const results = [{ type: 'not_found' }, { record: { value: Buffer.from('new') } }, { type: 'not_found' }];
   expect(outcomes).toMatchObject([{ result: { then: { results } } }]);
+});
+
+test('a collection gives up if its key is locked again whenever it wakes', async () => {
+  const world = await started();
+  await prepared(world, put('present', 'new'));
+  const waits = vi.spyOn(KeyLockQueue.prototype, 'whenUnlocked').mockImplementation((_key, _read, wake) => wake());
+  onTestFinished(() => waits.mockRestore());
+  expect((await collect(world)).outcomes).toMatchObject([{ result: { type: 'locked' } }]);
 });
 
 test('a collection reports an expired key as absent only once its removal is committed', async () => {
@@ -45,7 +56,7 @@ test('a collection reports an expired key as absent only once its removal is com
   expect(outcomes).toEqual([]);
   world.stalled.clear();
   await world.settle();
-  expect(outcomes).toMatchObject([{ result: { then: { results: [{ type: 'not_found' }, { type: 'not_found' }] } } }]);
+  expect(outcomes).toMatchObject([{ result: { then: { results: keys.map(() => ({ type: 'not_found' })) } } }]);
 });
 
 describe('the keys count as unchanged', () => {
@@ -54,6 +65,11 @@ describe('the keys count as unchanged', () => {
     ['a write of the same value', false, [put('present', 'old', { ttlMs: 1000 })]],
     ['a touch', false, [batch(touch('present', 5000))]],
     ['an insert that was deleted again', false, [put('absent', 'v'), del('absent')]],
+    [
+      'the same within batches',
+      false,
+      [batch(put('other', 'v'), put('absent', 'v')), batch(del('other'), del('absent'))],
+    ],
     ['more log than is searched', false, [put('other', 'v'.repeat(300_000)), put('absent', 'v'), del('absent')]],
   ])('after %s: %s', async (_, isUnchanged, commands) => {
     const world = await started();
@@ -63,11 +79,14 @@ describe('the keys count as unchanged', () => {
     expect((await collect(world, previous)).outcomes).toMatchObject([{ collected: { isUnchanged } }]);
   });
 
-  test.each([{ incarnation: 2 }, { index: 99 }])('never since an observation with %o', async (position) => {
-    const world = await started();
-    const { outcomes } = await collect(world, { ...observe(world)!, ...position });
-    expect(outcomes).toMatchObject([{ collected: { isUnchanged: false } }]);
-  });
+  test.each([{ incarnation: 0 }, { incarnation: 2 }, { index: 99 }])(
+    'never since an observation with %o',
+    async (position) => {
+      const world = await started();
+      const { outcomes } = await collect(world, { ...observe(world)!, ...position });
+      expect(outcomes).toMatchObject([{ collected: { isUnchanged: false } }]);
+    },
+  );
 
   test('never once the log since the observation is compacted', async () => {
     const world = await started({ logKeepEntries: 1, compactEntriesMin: 1 });

@@ -283,6 +283,15 @@ describe('after the log clock has moved to a term whose time is lower', () => {
     expect(freshness.ageMs()).toBe(0);
   });
 
+  test('an acknowledgement from its old leadership does not confirm the heartbeats of its new one', () => {
+    const { freshness, enterNewTerm } = follower();
+    const configuration = { voters: [1, 2, 3], votersOutgoing: [] } as unknown as Configuration;
+    freshness.heartbeatAcknowledged(2 as ReplicaId, 8000, configuration);
+    enterNewTerm();
+    freshness.heartbeat(2000, 1 as LogIndex, configuration);
+    expect(freshness.ageMs()).toBe(8000);
+  });
+
   test('a late acknowledgement of a heartbeat that it sent as the old leader does not count', () => {
     const { freshness, enterNewTerm } = follower();
     const configuration = { voters: [1, 2, 3], votersOutgoing: [] } as unknown as Configuration;
@@ -291,4 +300,18 @@ describe('after the log clock has moved to a term whose time is lower', () => {
     freshness.heartbeatAcknowledged(2 as ReplicaId, 9000, configuration);
     expect(freshness.ageMs()).toBe(8000);
   });
+});
+
+test('an acknowledgement confirms its own heartbeat, and none that was sent later', async () => {
+  const clock = new VirtualClock();
+  const state = { appliedIndex: 1, appliedTerm: 1, logTime: 0, keys: 0, bytes: 0, expiring: 0, remembered: 0 };
+  const logClock = new LogClock(clock, { timeTerm: 1 as Term, logTime: 1000 });
+  const freshness = new Freshness({ self: 1 as ReplicaId, state: () => state, logClock, clock });
+  const configuration = { voters: [1, 2, 3], votersOutgoing: [] } as unknown as Configuration;
+  const firstAt = logClock.now();
+  freshness.heartbeat(firstAt, 1 as LogIndex, configuration);
+  await clock.advance(100);
+  freshness.heartbeat(logClock.now(), 1 as LogIndex, configuration);
+  freshness.heartbeatAcknowledged(2 as ReplicaId, firstAt, configuration);
+  expect(freshness.ageMs()).toBe(100);
 });

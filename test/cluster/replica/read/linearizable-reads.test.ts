@@ -12,7 +12,7 @@ class Leader {
   appliedIndex = 5;
   term = 2;
   /** Covers all that this leader and its predecessors have committed. */
-  committedBound = 5;
+  committedBound: number | undefined = 5;
   /** Replicas that form a quorum with the leader. */
   sufficient = [2, 3];
   reachable = ['n2', 'n3'];
@@ -22,7 +22,7 @@ class Leader {
   readonly reads = new LinearizableReads({
     self: 'n1' as NodeId,
     raft: {
-      committedBound: () => at(this.committedBound),
+      committedBound: () => (this.committedBound === undefined ? undefined : at(this.committedBound)),
       readIndexWith: (id) => (this.sufficient.includes(id) ? at(5) : undefined),
       readIndex: () => {
         this.events.push('group round');
@@ -117,6 +117,9 @@ test.each<Case>([
   ['nothing changed', ['served'], () => undefined],
   ['the read index is not applied', ['n2@20'], (leader) => (leader.appliedIndex = 4)],
   ['n2 had another stamp in this term', ['group round'], (leader) => leader.hear(2, 19)],
+  ['n2 has a later stamp', ['n2@21'], (leader) => leader.hear(2, 21)],
+  ['only n3 had that stamp', ['n2@21'], (leader) => [leader.hear(2, 21), leader.hear(3, 20)]],
+  ['the leader stepped down', [], (leader) => (leader.leads = false)],
   ['n2 forms no quorum', ['n3@30'], (leader) => (leader.sufficient = [3])],
   ['leadership changed', ['group round'], ({ reads }) => reads.leadershipChanged()],
 ])('when a read brings stamp 20 of n2 and %s: %j', (_name, expected, change) => {
@@ -133,9 +136,9 @@ describe('a tentative read', () => {
     leader.reads.add({ query, deadlineAt: Infinity, answer: ({ type }) => void leader.events.push(type) });
   }
 
-  test('is confirmed like any other until the leader has applied all that was committed', () => {
+  test.each([6, undefined])('is confirmed like any other unless all commits, up to %s, are applied', (bound) => {
     const leader = new Leader();
-    leader.committedBound = 6;
+    leader.committedBound = bound;
     readTentatively(leader);
     expect(leader.events).toEqual(['n2@20']);
   });

@@ -147,6 +147,13 @@ describe('unknown history fails:', () => {
     expect(await leader.check([leader.mark('r/', { incarnation: 2 })])).toBe('too_old');
   });
 
+  test('an earlier generation in only one of several ranges', async () => {
+    const leader = withKey();
+    const old = leader.mark('r/');
+    leader.incarnation = 2;
+    expect(await leader.check([leader.mark('q/'), old, leader.mark('s/')])).toBe('too_old');
+  });
+
   test('an index beyond the applied one', async () => {
     const leader = withKey();
     expect(await leader.check([leader.mark('r/', { index: 2 })])).toBe('too_old');
@@ -176,6 +183,13 @@ describe('a lock', () => {
     leader.prepare(one, [put('r/new', 'v')]);
     leader.prepare(other, [get('r/old'), put('s', 'v')]);
     expect(await leader.check([leader.mark('r/')], one)).toBe('unchanged');
+  });
+
+  test('counts in any of the ranges, behind locks that are ignored, and for any write of its transaction', async () => {
+    const leader = withKey();
+    leader.prepare(one, [get('q/read')]);
+    leader.prepare(other, [put('a', 'v'), put('r/new', 'v')]);
+    expect(await leader.check([leader.mark('q/'), leader.mark('r/'), leader.mark('s/')])).toBe('locked');
   });
 
   test('lets exactly one of several transactions check again', async () => {

@@ -125,6 +125,19 @@ describe('a range read', () => {
     expect(shown(await settled(world, asked))).toBe('');
   });
 
+  test('does not omit such a key along with one whose expiry time is committed', async () => {
+    const world = await ledByN1();
+    world.propose('n1', put('a', 'soon', { ttlMs: 10 }));
+    world.propose('n1', put('b', 'later', { ttlMs: 20 }));
+    await world.settle();
+    await world.advance(10);
+    world.put('n1', 'c', 'commits the time');
+    await world.settle();
+    await world.advance(10);
+    world.isLost = ({ message }) => message.type === 'AppendEntriesRequest';
+    expect(shown(await settled(world, world.range('n1')))).toBe('nothing yet');
+  });
+
   test('is repeated if an expired key was put again before its removal', async () => {
     const world = await ledByN1();
     world.propose('n1', put('b', 'old', { ttlMs: 1000 }));
