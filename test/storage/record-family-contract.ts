@@ -121,6 +121,33 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
       await inEveryPhase(() => Promise.resolve(expect(storage.state(p1).transactions().horizon).toBe(2 ** 44 + 7)));
     });
 
+    test('the locks of every slot are kept, and a released one stays released', async () => {
+      const keys = ['a', 'b', 'c'];
+      const intents = keys.map((key, slot): StateWrite => {
+        const id = { home: 2, revision: slot + 1 };
+        const share = Buffer.alloc(0);
+        return {
+          type: 'transaction',
+          slot,
+          record: {
+            type: 'intent',
+            id,
+            at: 1,
+            timeoutMs: 1000,
+            revision: 1,
+            incarnation: 1,
+            keys: [bytes(key)],
+            share,
+          },
+        };
+      });
+      const locked = () => keys.filter((key) => storage.state(p1).transactions().isLocked(bytes(key)));
+      expect(locked()).toEqual([]);
+      apply([expiring(0, 0), { type: 'slot_count', count: 3 }, ...intents], {});
+      apply([{ type: 'transaction', slot: 1, record: undefined }], {});
+      await inEveryPhase(() => Promise.resolve(expect(locked()).toEqual(['a', 'c'])));
+    });
+
     // Replicas of different versions exchange both, so these values never change.
     test('a state with every family has this snapshot and this digest', async () => {
       apply([expiring(100, 0), remember('a', 30), remember('b', 10)], { expiring: 1, remembered: 2 });

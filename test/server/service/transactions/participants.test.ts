@@ -110,3 +110,19 @@ describe.each([
     expect(values()).toEqual(['v', 'v', 'v']);
   });
 });
+
+test("a comparison that fails in the home selects a participant's `otherwise`, although the home has none", async () => {
+  const [home, participant] = [new Partition(), new Partition()];
+  const ports = scriptedPorts((request) =>
+    applyTo('partition' in request && request.partition === p2 ? participant : home, request),
+  );
+  const compare = [{ key: Buffer.from('k'), exists: true, revision: undefined, version: undefined, value: undefined }];
+  const empty = { type: 'transaction', compare: [], then: [], otherwise: [] } as const;
+  const shares = [
+    { partition: p1, transaction: { ...empty, compare }, positions: { then: [], otherwise: [] } },
+    { partition: p2, transaction: { ...empty, otherwise: [put('k', 'v')] }, positions: { then: [], otherwise: [0] } },
+  ];
+  await new Coordinator(ports).run({ shares, dedup: undefined, deadlineAt: ports.clock.monotonicMs() + 5000 });
+  await ports.clock.advance(1000);
+  expect(participant.value('k')).toBe('v');
+});
