@@ -21,7 +21,7 @@ import { Deadlines } from '../routing/deadlines.ts';
 import {
   afterFailure,
   beginSearch,
-  neverSent,
+  neverRan,
   leaderWaitExpired,
   peerToAsk,
   refute,
@@ -205,7 +205,7 @@ export class LeaderTransfers {
       response = await call(transport, hint.nodeId, transferRpc, { partition: id, to: move.to, remainingMs }, leftMs);
     } catch (failure) {
       hints.drop(id, hint);
-      if (!neverSent(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it responded`);
+      if (!neverRan(failure)) return unknown(move, `the connection to ${hint.nodeId} was lost before it responded`);
       move.started = false;
       return afterFailure(hint);
     }

@@ -14,7 +14,7 @@ import { metadataPartition } from '../map/records.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
-import { beginSearch, neverSent } from './leader-search.ts';
+import { beginSearch, neverRan } from './leader-search.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
 export interface DelegationPorts extends LeaderSources {
@@ -83,7 +83,7 @@ export class Delegation {
     try {
       return (await call(transport, peer, rpcOf(task), request, leftMs)) ?? 'lost';
     } catch (failure) {
-      if (fieldsOf(failure)['kind'] !== 'unknown_call') return neverSent(failure) ? 'declined' : 'lost';
+      if (fieldsOf(failure)['kind'] !== 'unknown_call') return neverRan(failure) ? 'declined' : 'lost';
       this.#skippedUntil.set(peer, clock.monotonicMs() + olderPeerMs);
       return 'declined';
     }

@@ -96,9 +96,13 @@ export function afterFailure(asked: LeaderHint): Next {
   return asked.term === noTerm ? 'again' : 'wait';
 }
 
-/** Only an explicit `sent: false` proves that nothing was sent. After any other failure, the request may have run. */
-export function neverSent(failure: unknown): boolean {
-  return isFields(failure) && failure['type'] === 'request_failure' && failure['sent'] === false;
+/**
+ * Whether nothing was sent, or the peer has said that it does not serve yet. After any other failure, the request may
+ * have run. A wiped member waits to be added again while the map still lists it, so a search must get past it.
+ */
+export function neverRan(failure: unknown): boolean {
+  if (!isFields(failure) || failure['type'] !== 'request_failure') return false;
+  return failure['sent'] === false || failure['kind'] === 'not_serving';
 }
 
 /** Whether a peer request failed because a queue was full at either end of a working connection. */

@@ -25,7 +25,7 @@ import {
   congested,
   isCongestion,
   leaderWaitExpired,
-  neverSent,
+  neverRan,
   peerToAsk,
   refute,
   type Next,
@@ -369,7 +369,7 @@ export class Router {
   }
 
   #onForwardFailure(state: RoutingState, hint: LeaderHint, failure: unknown): KvOutcome | Next {
-    if (neverSent(failure)) {
+    if (neverRan(failure)) {
       state.mayApply = false;
       this.#ports.hints.drop(state.partition.id, hint);
       return afterFailure(hint);

@@ -9,6 +9,12 @@ export const congestionReasons = {
   responses: 'too many responses are queued for this peer',
 } as const;
 
+/** A node that has not started its groups serves only a few calls, and rejects the others before running them. */
+export const notServingReasons = {
+  joining: 'this node is waiting to be added to the cluster',
+  starting: 'this node is about to start',
+} as const;
+
 const unknownCall = 'unknown request kind';
 
 export function unknownCallReason(kind: string): string {
@@ -20,6 +26,8 @@ const kinds: readonly (readonly [string, FailureKind])[] = [
   [congestionReasons.requests, 'congested'],
   [congestionReasons.responses, 'congested'],
   [unknownCall, 'unknown_call'],
+  [notServingReasons.joining, 'not_serving'],
+  [notServingReasons.starting, 'not_serving'],
   ['too many requests of this node are running', 'congested'],
   ['too many answers wait for this node already', 'congested'],
   ['this node knows no request of kind', 'unknown_call'],

@@ -104,8 +104,11 @@ export interface RequestFailure {
   readonly kind?: FailureKind | undefined;
 }
 
-/** `congested`: a queue is full at either end of a working connection. `unknown_call`: the peer is an older version. */
-export type FailureKind = 'congested' | 'unknown_call';
+/**
+ * `congested`: a queue is full at either end of a working connection. `unknown_call`: the peer is an older version.
+ * `not_serving`: the peer is still starting or joining.
+ */
+export type FailureKind = 'congested' | 'unknown_call' | 'not_serving';
 
 /** The handshake message that both ends of a peer connection send first. */
 export interface Hello {

@@ -1,5 +1,7 @@
 /** Leadership transfers requested on any node: their routing, their waits, and the accuracy of each outcome. */
 import { describe, expect, test } from 'vitest';
+import { notServingReasons } from '../../../src/core/ports/failure-reasons.ts';
+import { remoteFailure } from '../../../src/network/transport/requests.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
 import { failure, hint, limits, partition } from '../routing/router-world.ts';
 import { TransferWorld } from './transfer-world.ts';
@@ -262,6 +264,16 @@ describe('no leader', () => {
     world.elect('n1', 3);
     noLeader((await world.move('n1', 'n2', { timeoutMs: 0 })).outcome);
     expect(world.begun()).toEqual([]);
+  });
+
+  test.each(Object.values(notServingReasons))('asks the next member if the first says: %s', async (reason) => {
+    const world = new TransferWorld();
+    world.elect('n2', 3);
+    world.node('n4').replica.knows = undefined;
+    world.fault = (deliver, to) => (to === 'n1' ? Promise.reject(remoteFailure(reason)) : deliver());
+    world.clock.after(100, () => world.elect('n3', 4));
+    expect((await world.move('n4', 'n3')).outcome).toEqual(done('n3', 4));
+    expect(world.asked.slice(0, 2)).toEqual(['n4>n1', 'n4>n2']);
   });
 
   test('waits for the next leader if the request could not be sent', async () => {

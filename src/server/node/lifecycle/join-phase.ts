@@ -18,6 +18,7 @@ import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts'
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import { asError } from '../../../base/errors.ts';
+import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
@@ -50,7 +51,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   });
   const fail = (error: unknown): void => failed?.(asError(error));
   let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
-  const server = new RpcServer('this node is waiting to be added to the cluster');
+  const server = new RpcServer(notServingReasons.joining);
   server.register(joinStateRpc, () => ownState(options));
   server.register(joinAdmitRpc, (admission) => {
     // A retry shares the response of the first request. A different admission is refused.

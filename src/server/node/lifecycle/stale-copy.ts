@@ -19,6 +19,7 @@ import type { DialTarget } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
+import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
@@ -48,7 +49,6 @@ export interface StaleCopyOptions {
 
 /** A connected peer that cannot respond yet is about to finish its own start. */
 const retryMs = 50;
-const startingReason = 'this node is about to start';
 const liveCopyReason = 'it was copied from a node that had not stopped cleanly, so it may lack acknowledged writes';
 
 /** The other members according to the stored map. Empty until the node has taken part in bootstrap. */
@@ -96,9 +96,9 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
     identity.saveMap(map.changesSince(0));
     finish(undefined);
   });
-  const server = new RpcServer(startingReason);
+  const server = new RpcServer(notServingReasons.starting);
   server.register(memberSeenRpc, (request, from) => {
-    if (isForeign(request.clusterId)) throw new Error(startingReason);
+    if (isForeign(request.clusterId)) throw new Error(notServingReasons.starting);
     return seenResponse(identity, from);
   });
   const transport = await startTransport({
