@@ -285,7 +285,7 @@ describe('several prefixes', () => {
 
   it('do not export all keys for an empty one that a later one overrides', async () => {
     for (const key of ['default/a/1', 'default/b/1']) await store.set(key, 'v');
-    const { stdout, stderr } = await flotilla(['export', ...prefixes('', 'default/a/')]);
+    const { stdout, stderr } = await flotilla(['export', ...prefixes('default/a/1', '', 'default/a/')]);
     expect(stdout.match(/default\/[^"]*/g)).toEqual(['default/a/1']);
     expect(stderr).toContain('an empty --prefix is ignored');
   });

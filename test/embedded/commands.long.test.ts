@@ -137,7 +137,7 @@ it('serves the console only below its token, through a change of host', async ()
   expect(await page.text()).toContain('<html');
   expect((await fetch(`${url}v1/kv/key`, { method: 'PUT', body: 'value' })).status).toBe(201);
   for (const path of ['/', '/v1/kv/key', `/${'x'.repeat(32)}/v1/kv/key`, '//v1/kv/key']) {
-    expect((await fetch(new URL(url).origin + path)).status).toBe(403);
+    for (const method of ['GET', 'PUT']) expect((await fetch(new URL(url).origin + path, { method })).status).toBe(403);
   }
   await store.close();
   await expect.poll(async () => (await fetch(`${url}v1/kv/key`)).text()).toBe('value');

@@ -8,6 +8,7 @@ import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
+import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
 import { allowAll, anonymous, type Authorize } from '../../../src/server/service/access.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';
@@ -16,8 +17,9 @@ import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';
 import { linearizable, type Consistency } from '../../../src/server/service/stale-reads.ts';
 import type { WatchTarget } from '../../../src/server/service/watch/cursor.ts';
+import { Partition } from '../../core/kv/partition.ts';
 import { FakeNode } from '../http/fake-node.ts';
-import { done, noLeader, p1, scriptedPorts, unknown } from './scripted-ports.ts';
+import { done, grant, noLeader, p1, scriptedPorts, unknown } from './scripted-ports.ts';
 
 type Call = (kv: KvService) => Promise<{ readonly type: string }> | { readonly type: string };
 
@@ -168,6 +170,26 @@ test.each<[string, string, Call]>([
   ['a watch of a long key', 'invalid_key', watch('key', '12345')],
 ])('%s is refused with %s before anything is sent', async (_, code, call) => {
   expect(await run(call)).toMatchObject({ outcome: { type: 'refused', code }, sent: 0 });
+});
+
+test.each<[string, (leases: KvService['leases'], id: LeaseId) => Promise<unknown>]>([
+  ['granted', (leases) => leases.grant({ ttlMs: 10_000 }, context)],
+  ['renewed', (leases, id) => leases.keepAlive([id], context)],
+  ['revoked', (leases, id) => leases.revoke(id, context)],
+])('a lease is not %s at feature level 1', async (_, call) => {
+  const ports = scriptedPorts(() => expect.unreachable('A command was proposed.'), { activeLevel: () => 1 });
+  const { leases } = new KvService(ports, allowAll);
+  expect(await call(leases, grant(new Partition()))).toMatchObject({ code: 'feature_not_enabled' });
+});
+
+test.each([
+  [1, false],
+  [2, true],
+])("at feature level %i, a watch follows only its tag's partition: %s", async (level, byTag) => {
+  const node = new FakeNode();
+  node.activeLevel = () => level;
+  await watch('prefix', '{a}')(node.service(defaults));
+  expect(node.watches).toMatchObject([{ call: { byTag } }]);
 });
 
 test('a key and a value at their limits are accepted', async () => {
