@@ -50,3 +50,19 @@ describe('a subscription to `a` after index 10', () => {
     expect(subscription.through).toBe(through);
   });
 });
+
+test.each([
+  { afterIndex: 11, through: 11 },
+  { afterIndex: 15, through: 12 },
+])(
+  'a subscription that has passed index 12 goes back for new ranges, and never ahead: %o',
+  ({ afterIndex, through }) => {
+    const subscriptions = new Subscriptions({ appliedIndex: () => 10, limits: defaults.raft });
+    const subscription = subscriptions.add(new KeyRanges([prefixBounds(Buffer.from('a'))]), 10);
+    for (const index of [11, 12] as LogIndex[]) {
+      subscriptions.applied({ index, term: 1 as Term, kind: EntryKind.command, body: Buffer.alloc(1) }, []);
+    }
+    subscription.replaceRanges(new KeyRanges([prefixBounds(Buffer.from('b'))]), afterIndex);
+    expect(subscription.through).toBe(through);
+  },
+);

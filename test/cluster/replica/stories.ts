@@ -31,8 +31,17 @@ export async function staleUnderUnknowingLeader(
 }
 
 /** n1 prepares these writes for a transaction of another partition. The returned function commits them. */
-export async function prepared(world: World, ...then: readonly Operation[]): Promise<() => Promise<void>> {
-  const id = { home: 2, revision: 7 };
+export function prepared(world: World, ...then: readonly Operation[]): Promise<() => Promise<void>> {
+  return preparedAs(world, 7, ...then);
+}
+
+/** Like `prepared`, for the transaction at this position of its home. */
+export async function preparedAs(
+  world: World,
+  position: number,
+  ...then: readonly Operation[]
+): Promise<() => Promise<void>> {
+  const id = { home: 2, revision: position };
   const share = { type: 'transaction', compare: [], then, otherwise: [] } as const;
   const options = { timeoutMs: 60_000, readBytesMax: 1000, waits: true, failsEarly: false, request: undefined };
   world.propose('n1', { type: 'two_phase', step: 'prepare', id, share, ...options });

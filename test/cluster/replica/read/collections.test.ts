@@ -5,7 +5,7 @@ import { KeyLockQueue } from '../../../../src/cluster/replica/write/lock-queue.t
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import { batch, del, get, put, touch } from '../../../core/kv/partition.ts';
 import { keyThat, upper } from '../../../core/kv/split-partition.ts';
-import { prepared } from '../stories.ts';
+import { narrow, prepared } from '../stories.ts';
 import { World, type Asked } from '../world.ts';
 
 const keys = ['never', 'present', 'absent'];
@@ -103,4 +103,11 @@ test('a child that is still being filled observes no key', async () => {
   world.propose('n1', { type: 'split', step: 'reset', attempt: 1, range: upper });
   await world.settle();
   expect(observe(world, [keyThat('moves')])).toBeUndefined();
+});
+
+test('a parent observes nothing if one of the keys has moved', async () => {
+  const world = await started();
+  await narrow(world);
+  expect(observe(world, [keyThat('stays')])).toBeDefined();
+  expect(observe(world, [keyThat('stays'), keyThat('moves')])).toBeUndefined();
 });

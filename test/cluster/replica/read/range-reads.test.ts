@@ -1,9 +1,10 @@
 /** Range reads from a replica are linearizable, ordered, and omit expired keys. */
 import { describe, expect, test, vi } from 'vitest';
 import { del, get, put } from '../../../core/kv/partition.ts';
+import { stalledMs } from '../../../../src/cluster/replica/write/lock-queue.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { keyThat, upper } from '../../../core/kv/split-partition.ts';
-import { narrow, prepared } from '../stories.ts';
+import { narrow, prepared, preparedAs } from '../stories.ts';
 import { World, type Asked } from '../world.ts';
 
 async function ledByN1(limits: Parameters<typeof World.start>[1] = {}): Promise<World> {
@@ -225,11 +226,47 @@ describe('a page', () => {
     expect(shown(await settled(world, waiting))).toBe(`${keyThat('moves')}=new`);
   });
 
+  test('waits for a lock on its first key, whichever other keys are locked', async () => {
+    const world = await ledByN1();
+    const finish = await prepared(world, put('a', 'new'), put('b', 'new'));
+    const asked = await settled(world, world.range('n1', { from: Buffer.from('b') }));
+    expect(shown(asked)).toBe('nothing yet');
+    await finish();
+    expect(shown(await settled(world, asked))).toBe('b=new');
+  });
+
+  test('that ends at a stalled lock still waits for a recent one before it', async () => {
+    const world = await ledByN1();
+    world.put('n1', 'a', 'old');
+    await prepared(world, put('z', 'stalled'));
+    await world.advance(stalledMs);
+    await preparedAs(world, 8, put('a', 'new'));
+    expect(await rangeOf(world, 'n1', { stopsAtLock: true })).toBe('nothing yet');
+  });
+
   test('is refused if the partition was split while the read waited for a slot', async () => {
     const { world, release, waiting } = await waitingForSlot();
     await narrow(world);
     release();
     expect(shown(await settled(world, waiting))).toBe('moved');
+  });
+
+  test('omits the rows that the partition keeps for its child', async () => {
+    const world = await ledByN1();
+    for (const key of [keyThat('stays'), keyThat('moves')]) world.put('n1', key, 'v');
+    await narrow(world);
+    const range = { from: Buffer.alloc(0), to: undefined, reverse: false, limit: 10, bytesMax: 1000, keysOnly: false };
+    const asked = world.read('n1', { type: 'range', range, splits: 1 });
+    expect(shown(await settled(world, asked))).toBe(`${keyThat('stays')}=v`);
+  });
+
+  test('is refused if a restore began while the read waited for a slot', async () => {
+    const { world, release, waiting } = await waitingForSlot();
+    world.propose('n1', del(keyThat('moves')));
+    world.propose('n1', { type: 'restore', step: 'close', attempt: 1 });
+    await world.settle();
+    release();
+    expect(shown(await settled(world, waiting))).toBe('restoring');
   });
 
   test('is refused by a child that is still being filled', async () => {
@@ -270,6 +307,19 @@ describe('a replica whose state may have been replaced', () => {
     world.node('n1').stop();
     release();
     expect(shown(await settled(world, waiting))).toBe('not_leader');
+  });
+
+  test('does not return the keys of a lease that it read across a split', async () => {
+    const world = await ledByN1();
+    world.propose('n1', { type: 'lease', step: 'grant', home: 1, ttlMs: 5000, owner: '' });
+    await world.settle();
+    const ids = [{ home: 1, revision: world.node('n1').machineState().appliedIndex }];
+    const release = hold(world, 'leaseIndex', []);
+    const asked = world.read('n1', { type: 'leases', query: { type: 'keys', ids, includeObsolete: false } });
+    await world.settle();
+    await narrow(world);
+    release();
+    expect(shown(await settled(world, asked))).toBe('moved');
   });
 
   async function transfer(world: World, { from, to }: { readonly from: string; readonly to: string }): Promise<void> {

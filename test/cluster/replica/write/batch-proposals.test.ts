@@ -40,6 +40,11 @@ test('no entry has two writes of one key, because they would share a revision', 
   expect(entries(keys.map((key) => proposed(put(key, 'x'))))).toEqual([['a', 'b'], ['a'], ['a', 'c']]);
 });
 
+test('a write with a guard gets its own entry, because a batch has the conditions of its first write', () => {
+  const guarded = { ...proposed(put('b', '1')), conditions: { term: 1, deadlineAt: 1000, guard: () => true } };
+  expect(entries([proposed(put('a', '1')), guarded, proposed(put('c', '1'))])).toEqual([['a'], ['b'], ['c']]);
+});
+
 test('idempotent requests and other commands get their own entry, in order', () => {
   const sweep: Command = { type: 'sweep', expire: [], forget: [] };
   const proposals = [proposed(put('a', '1')), proposed(put('b', '2'), { name: 'n' }), proposed(put('c', '3'))];

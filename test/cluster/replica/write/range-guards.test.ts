@@ -1,5 +1,5 @@
 /** Which entries after a write's first check keep its guard from passing. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { checkedBytesMax } from '../../../../src/cluster/replica/read/range-checks.ts';
 import { guardComparisonsMax, RangeGuards, type Guard } from '../../../../src/cluster/replica/write/range-guards.ts';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
@@ -12,7 +12,7 @@ const id = { home: 2, revision: 1 };
 const key = Buffer.from('r/key');
 
 /** A guard of the prefix `r/`, whose first key expires at 2000, over a log of these commands. */
-function guarded(commands: readonly Command[], { logTime = 1000, copies = 1 } = {}) {
+function guarded(commands: readonly Command[], { logTime = 1000, copies = 1, hasSecondRange = false } = {}) {
   const log = commands.map((command, at): Entry => {
     const body = encodeCommand(command);
     stampCommand(body, { logTime, rangeEpoch: 1, incarnation: 1 });
@@ -31,6 +31,7 @@ function guarded(commands: readonly Command[], { logTime = 1000, copies = 1 } = 
   });
   const range = { ...prefixBounds(Buffer.from('r/')), ...point, expiresAt: 2000 };
   const ranges = Array.from({ length: copies }, () => range);
+  if (hasSecondRange) ranges.push({ ...range, ...prefixBounds(Buffer.from('s/')), expiresAt: 1500 });
   let guard!: Guard;
   guards.admit({ ranges }, { deadlineAt: 1, answer: () => undefined }, (given) => (guard = given));
   return { guard, raft, failures };
@@ -46,6 +47,7 @@ test.each<[string, boolean, Command]>([
   ['a put', false, put('r/key', 'v')],
   ['a delete', false, del('r/key')],
   ['a touch', false, batch(touch('r/key', 1))],
+  ['a later write of a batch', false, batch(put('a', 'v'), put('r/key', 'v'))],
   ['an else branch', false, { type: 'transaction', compare: [], then: [], otherwise: [increment('r/key')] }],
   ['a prepared write', false, prepare(put('r/key', 'v'))],
   ['the cleanup of a lease', false, { type: 'lease', step: 'detach', keys: [key], forget: [] }],
@@ -65,11 +67,33 @@ test("a key expires by the write's time, or by a later one in the log", () => {
   expect(guarded([put('a', 'v')], { logTime: 2000 }).guard(1000)).toBe(false);
 });
 
+test('it fails if only one of several ranges has changed or expired', () => {
+  expect(guarded([put('s/key', 'v')], { hasSecondRange: true }).guard(1000)).toBe(false);
+  expect([1499, 1500].map(guarded([], { hasSecondRange: true }).guard)).toEqual([true, false]);
+});
+
 test.each([{ firstIndex: 2 }, { incarnation: 2 }])('it fails once the log has %o', (change) => {
   const { guard, raft } = guarded([put('a', 'v'), put('z', 'v')]);
   Object.assign(raft, change);
   expect(guard(1000)).toBe(false);
 });
+
+test.each(['changed', 'locked', 'contended', 'too_old'] as const)(
+  'a write whose first check finds `%s` is not proposed',
+  (verdict) => {
+    const guards = new RangeGuards({
+      raft: guarded([]).raft,
+      checks: { answer: (_, read) => read.answer({ type: 'point', term: 1, verdict, incarnation: 1, index: 0 }) },
+      clock: { after: () => () => undefined },
+      leads: () => true,
+      onFailure: () => undefined,
+    });
+    const [answer, propose] = [vi.fn(), vi.fn()];
+    guards.admit({ ranges: [] }, { deadlineAt: 1, answer }, propose);
+    expect(propose).not.toHaveBeenCalled();
+    expect(answer.mock.calls).toMatchObject([[{ type: 'conflict' }]]);
+  },
+);
 
 test('its work is bounded', () => {
   expect(guarded([put('a', 'v'.repeat(checkedBytesMax)), put('z', 'v')]).guard(1000)).toBe(false);

@@ -64,3 +64,10 @@ test('a batch is refused only if none of it was applied', async () => {
   expect(world.propose('n1', batchOf('a', 'c')).outcomes).toMatchObject([{ type: 'unknown' }]);
   expect(world.propose('n1', batchOf('c', 'd')).outcomes).toMatchObject([{ type: 'disk_full' }]);
 });
+
+test('a batch is not refused while one of its requests is in flight', async () => {
+  const { world, fillDisk } = await start();
+  world.propose('n1', batchOf('b'));
+  fillDisk();
+  expect(world.propose('n1', batchOf('a', 'b')).outcomes).toMatchObject([{ type: 'in_progress' }]);
+});

@@ -115,6 +115,15 @@ describe('when the table of records is full', () => {
     expect(resultOf(plain.outcomes).result.type).toBe('put');
   });
 
+  test('a batch is refused if its new requests do not fit, even beside a retry', async () => {
+    const world = await ledByN1(limits);
+    for (const name of ['1', '2']) world.propose('n1', put(name, 'v'), { dedup: named(name) });
+    const items = ['2', '3', '4'].map((name) => ({ operation: put(name, 'v'), dedup: named(name) }));
+    world.propose('n1', { type: 'batch', items });
+    await world.settle();
+    expect(world.node('n1').machineState().remembered).toBe(2);
+  });
+
   test('space is freed once the oldest records expire', async () => {
     const world = await ledByN1(limits);
     for (const name of ['1', '2', '3']) world.propose('n1', put('a', name), { dedup: named(name) });

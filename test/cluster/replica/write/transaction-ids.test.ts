@@ -1,5 +1,6 @@
 /** The ids that leaders issue without a log entry are unique. */
 import { expect, test } from 'vitest';
+import { revisionOf } from '../../../../src/core/kv/revision.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { put } from '../../../core/kv/partition.ts';
 import { World } from '../world.ts';
@@ -30,4 +31,11 @@ test('a new leader issues no id at a position of its predecessor', async () => {
   world.isLost = () => false;
   await world.ticks(6);
   expect(issue(world, 'n2')).toEqual({ home: 1, revision: 2, serial: 1 });
+});
+
+test('the position of an id includes the generation, because a forced recovery may use an index again', async () => {
+  const world = await World.start();
+  (await world.elect('n1')).changeConfiguration({ type: 'raiseIncarnation', incarnation: 3 });
+  await world.settle();
+  expect(issue(world, 'n1')?.revision).toBe(revisionOf(3, 2));
 });
