@@ -1,5 +1,5 @@
 /** Routing requests to a leader that may be remote, unknown, deposed, slow or dead. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { fieldsOf } from '../../../src/base/shapes.ts';
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { queuedForwardBytesMin } from '../../../src/cluster/scheduler/forward-queue.ts';
@@ -345,6 +345,22 @@ describe('deadlines', () => {
     expect(got.tookMs).toBeLessThanOrEqual(1000 + limits.deadlineSweepMs);
   });
 
+  test('a write is also unknown if the local replica got it only after an election', async () => {
+    const world = new World();
+    world.node('n1').replica.answer = () => never;
+    world.clock.after(10, () => world.elect('n1', 3));
+    expect((await world.run('n1', write(), { timeoutMs: 100 })).outcome.type).toBe('unknown');
+  });
+
+  test('a write is also unknown if the local replica is the only one', async () => {
+    const world = new World();
+    const descriptor = world.map.partition(partition)!;
+    vi.spyOn(world.map, 'partitionOf').mockReturnValue({ ...descriptor, replicas: descriptor.replicas.slice(0, 1) });
+    world.elect('n1', 3);
+    world.node('n1').replica.answer = () => never;
+    expect((await world.run('n1', write(), { timeoutMs: 100 })).outcome.type).toBe('unknown');
+  });
+
   test('a transport that never responds has the same outcomes', async () => {
     const world = new World();
     world.elect('n2', 3);
@@ -415,6 +431,15 @@ describe('a write whose outcome is unknown is not attempted again', () => {
     expect(world.node('n2').replica.executed).toHaveLength(1);
   });
 
+  test('if it is large, and has waited for its turn to be forwarded', async () => {
+    const world = new World();
+    world.elect('n2', 3);
+    world.node('n2').replica.answer = () => unknown;
+    const body = encodeCommand(put('large', 'x'.repeat(queuedForwardBytesMin)));
+    expect((await world.run('n1', { type: 'write', key: Buffer.from('large'), body })).outcome).toEqual(unknown);
+    expect(world.asked).toEqual(['n1>n2']);
+  });
+
   test.each([
     ['the leader', 'n2'],
     ['the node that passed it on', 'n3'],
@@ -452,6 +477,13 @@ test.each([
   };
   noLeader((await world.run('n1', { ...write(), term: 3 } as KvRequest)).outcome);
   expect([replica.executed.length, world.asked]).toEqual([1, []]);
+});
+
+test('a write that names its term is not forwarded, even to the leader of that term', async () => {
+  const world = new World();
+  world.elect('n2', 3);
+  noLeader((await world.run('n1', { ...write(), term: 3 } as KvRequest)).outcome);
+  expect(world.asked).toEqual([]);
 });
 
 test('a large write that gets no turn to be forwarded is refused, and is never sent', async () => {
