@@ -25,6 +25,7 @@ class World {
   term = 5;
   applied = 10;
   voters = [leader, here, third];
+  votersOutgoing: ReplicaId[] = [];
   storage!: MemoryStorage;
   takings!: DigestJobs;
 
@@ -53,7 +54,7 @@ class World {
   }
 
   #replica(partition: PartitionId): Replica {
-    const configuration = { voters: this.voters, votersOutgoing: [] } as unknown as Configuration;
+    const configuration = { voters: this.voters, votersOutgoing: this.votersOutgoing } as unknown as Configuration;
     return {
       partition,
       replicaId: here,
@@ -117,6 +118,7 @@ test('the digest of one slice is not returned for another at the same index', as
   world.ask('begin', first);
   expect((await world.taken(first)).type).toBe('taken');
   expect([world.ask('result', second).type, world.ask('result').type]).toEqual(['refused', 'refused']);
+  expect(world.ask('result', { slice: { ...first.slice, bytesMax: 50 } }).type).toBe('refused');
 });
 
 test('a passed index is reported, and one that is not reached in time is given up', async () => {
@@ -195,9 +197,18 @@ test('a replica rejects a claim about a digest that it has not computed, that eq
   expect(refusedAs({ holders: [leader] })).toContain('are not a majority');
   expect(refusedAs({ holders: [leader, here] })).toContain('are not a majority');
   expect(refusedAs({ holders: [leader, 9, 10] })).toContain('are not a majority');
+  expect(refusedAs({ holders: [leader, leader] })).toContain('are not a majority');
   world.voters = [leader, here, third, 4 as ReplicaId];
   expect(refusedAs({})).toContain('are not a majority');
   expect(world.told).toEqual([]);
+});
+
+test('a replica rejects every claim while the voters change, because the holders may be a minority of the others', async () => {
+  world.ask('begin');
+  await world.taken();
+  world.votersOutgoing = [here, 4, 5] as ReplicaId[];
+  const differs = { version: 1, sum: otherSum, holders: [leader, third] };
+  expect(world.ask('differs', differs).reason).toContain('are not a majority');
 });
 
 test('a corrupt record is a failure of the node', async () => {

@@ -151,6 +151,17 @@ describe('a receiver', () => {
     expect(await scene.ask('chunk', { ...second, sequence: 0 })).toMatchObject(staged);
   });
 
+  it('starts over after a restart if the digest is of the records up to another key', async () => {
+    const scene = new Scene();
+    const pipelined = { ...begin, pipelined: true };
+    await scene.ask('begin', pipelined);
+    await scene.ask('chunk', first);
+    scene.node.restart();
+    await scene.ask('begin', pipelined);
+    const prefix = { last: key('c'), digest: first.records };
+    expect(await scene.ask('begin', { ...pipelined, prefix })).toMatchObject(go(null, 0));
+  });
+
   it('keeps a fragment although the transport reuses its buffer after the response', async () => {
     const scene = new Scene();
     await scene.ask('begin', { ...begin, pipelined: true });
@@ -233,6 +244,35 @@ describe('a receiver', () => {
     expect(await scene.ask('chunk', { ...second, to: 4 })).toEqual(refusal);
   });
 
+  it.each([{ from: 3 }, { term: 6 }, { index: 101 }])(
+    'does not continue a transfer with a chunk of %o',
+    async (other) => {
+      const scene = new Scene();
+      await scene.ask('begin', begin);
+      await scene.ask('chunk', first);
+      expect(await scene.ask('chunk', { ...second, ...other })).toEqual(refusal);
+    },
+  );
+
+  it('does not discard a transfer while a slow disk stages its chunk', async () => {
+    const scene = new Scene();
+    await scene.ask('begin', begin);
+    scene.node.staging.delayMs = 2 * limits.resumeMs;
+    const staging = scene.start('chunk', first);
+    await scene.clock.advance(2 * limits.resumeMs);
+    expect([await staging, scene.node.receiver.status().length]).toEqual([staged, 1]);
+  });
+
+  it('reports the end of a replica only once its chunk no longer uses storage', async () => {
+    const scene = new Scene();
+    await scene.ask('begin', begin);
+    void scene.start('chunk', first);
+    const stagedAtEnd = scene.node.receiver.end(p1)?.then(() => scene.node.staging.staged.get(p1)?.size);
+    await scene.clock.advance(0);
+    await scene.clock.advance(5);
+    expect(await stagedAtEnd).toBe(2);
+  });
+
   it('neither completes nor clears the staging area while a chunk is being staged', async () => {
     const scene = new Scene();
     await scene.ask('begin', begin);
@@ -256,6 +296,18 @@ describe('a receiver', () => {
     expect(await scene.ask('begin', begin)).toEqual({ type: 'not_needed' });
     expect(await ending).toEqual({ type: 'installed' });
     expect(scene.node.staging.begun).toBe(1);
+  });
+
+  it('begins nothing while it clears a snapshot that the replica did not need', async () => {
+    const scene = new Scene();
+    scene.node.installs = 'not_needed';
+    scene.node.staging.delayMs = 100;
+    await scene.ask('begin', begin);
+    await scene.ask('chunk', first);
+    await scene.ask('chunk', second);
+    expect(await scene.ask('end', end)).toEqual({ type: 'not_needed' });
+    expect(await scene.ask('begin', { ...begin, term: 6 })).toEqual(go(null, 0));
+    expect(scene.node.staging.overlaps).toEqual([]);
   });
 
   it('drops the staged data once it is no longer needed', async () => {

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import type { ChildStep } from '../../../src/cluster/split/child-calls.ts';
 import { Copy } from '../../../src/cluster/split/copy.ts';
 import type { Parent } from '../../../src/cluster/split/parent.ts';
+import { inherited } from '../../../src/cluster/split/rows.ts';
 import type { SplitRow } from '../../../src/core/kv/split-rows.ts';
 import type { StateWrite } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
@@ -50,7 +51,7 @@ async function filledCopy(range = upper) {
   };
   const copy = new Copy(parent as unknown as Parent, { ...range, partition: 2 as PartitionId, revision: Infinity }, 1);
   await copy.fill();
-  return { copy, loaded, apply };
+  return { copy, loaded, apply, parent };
 }
 
 function puts(count: number, valueBytes: number): StateWrite[] {
@@ -99,6 +100,12 @@ test('only the last version of a moving key is sent, and none of a key that stay
   expect(loaded).toEqual([{ table: 'value', key, record: undefined }]);
 });
 
+test('an attempt fails if the child refuses a load', async () => {
+  const { copy, parent } = await filledCopy();
+  parent.sendAll = () => Promise.resolve({ accepted: false });
+  await expect(copy.sendChanges()).rejects.toThrow('lost a part of the copy');
+});
+
 const name = Buffer.alloc(16, 1);
 const id = { home: 1, revision: 3 };
 const attachment = { lease: id, recordRevision: 3, revision: 3 };
@@ -123,4 +130,10 @@ test.each<[string, object, object]>([
   expect(copy.isCaughtUp).toBe(false);
   await copy.sendChanges();
   expect(loaded).toEqual([row]);
+});
+
+test('the child gets a stub only for a lease record from before its own revision', () => {
+  const row = { table: 'lease', id, record: lease } as SplitRow;
+  expect(inherited(row, { ...upper, revision: 4 })).toBeDefined();
+  expect(inherited(row, { ...upper, revision: 3 })).toBeUndefined();
 });

@@ -36,12 +36,16 @@ class Leader {
   children: { partition: number }[] = [];
   childView = (): GroupView | Unanswered => viewOf({ voters });
   isDiskShort = false;
+  readonly requests: unknown[] = [];
   /** How the work has ended: `done`, or `deposed` if its leadership ended first. */
   ending: string | undefined;
   readonly #leaderships = new Leaderships({
     replicas: {
       replica: () => this.replica,
-      execute: () => this.#later({ type: 'done', result: { type: 'split', accepted: true, revision: 9 } }),
+      execute: (_: PartitionId, request: unknown) => {
+        this.requests.push(request);
+        return this.#later({ type: 'done', result: { type: 'split', accepted: true, revision: 9 } });
+      },
     },
     storage: {
       values: () => this.#later({ values: [valueRow('k', 'v')] }),
@@ -54,6 +58,10 @@ class Leader {
   start(work: (parent: Parent) => Promise<unknown>): void {
     const run = (leadership: Leadership) => work(new Parent(leadership, this.#ports())).then(() => 'done');
     void this.#leaderships.run(1 as PartitionId, run).then((ending = 'deposed') => (this.ending = ending));
+  }
+
+  stop(): void {
+    this.#leaderships.stop();
   }
 
   #later<Result>(result: Result): Promise<Result> {
@@ -81,6 +89,7 @@ describe('work ends at its next wait', () => {
     ['steps down', ({ replica }) => (replica.leads = false)],
     ['leads a later term', ({ replica }) => (replica.term = 3)],
     ['is replaced by another', (leader) => (leader.replica = { ...leader.replica })],
+    ['is on a node that stops', (leader) => leader.stop()],
   ])('if the replica %s', async (_, change) => {
     const leader = new Leader();
     leader.start((parent) => parent.wait(10));
@@ -106,6 +115,13 @@ describe('work ends at its next wait', () => {
     await leader.clock.advance(10);
     expect(leader.ending).toBe('deposed');
   });
+});
+
+test('a step names the term of its work, so that it is not appended in a later one', async () => {
+  const leader = new Leader();
+  leader.start((parent) => parent.begin());
+  await leader.clock.advance(10);
+  expect(leader.requests).toMatchObject([{ type: 'write', term: 1 }]);
 });
 
 test('a read of old rows returns nothing to a copy that is no longer wanted', async () => {
@@ -144,6 +160,11 @@ describe('the wait for the voters of a child that has its rows at index 1000', (
     ['entries', (nowMs) => ({ matchIndex: Math.floor(nowMs / 1000) as LogIndex })],
   ])('lasts for as long as one receives %s', async (_, progressAt) => {
     const leader = viewing((nowMs) => viewOf({ voters, progress: { 3: progressAt(nowMs) } }));
+    expect(await endingAfter(90_000, leader)).toBeUndefined();
+  });
+
+  test('lasts for as long as one advances, although another is stuck', async () => {
+    const leader = viewing((nowMs) => viewOf({ voters, progress: { 2: behind, 3: receiving(nowMs) } }));
     expect(await endingAfter(90_000, leader)).toBeUndefined();
   });
 

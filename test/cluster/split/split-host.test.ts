@@ -61,6 +61,19 @@ describe('the child gets', () => {
     expect(scene.child.node('n1').machineState()).toMatchObject({ keys: 0, remembered: 2 });
   });
 
+  test('the horizon of the sessions that expired before the copy', async () => {
+    const scene = await SplitScene.start();
+    const name = sessionName(500, Buffer.from('client'));
+    scene.parent.propose('n1', put(key, 'v'), { dedup: { ...named(''), name: sessionRequestName(name, 1, 0) } });
+    await scene.parent.settle();
+    const { at } = scene.parent.storage('n1').state(parentId).remembered(name)!;
+    scene.parent.propose('n1', { type: 'sweep', expire: [], forget: [{ name, at }] });
+    await scene.parent.settle();
+    scene.begin();
+    await scene.until('open');
+    expect(scene.child.storage('n1').state(parentId).sessionHorizon()).toBe(500);
+  });
+
   test('the generation of its parent before any row, and its time only when it opens', async () => {
     const scene = await withOldValue();
     const child = scene.child.node('n1');
@@ -207,8 +220,8 @@ describe('a node that loses the parent takes no further step', () => {
 describe('the leader of a child', () => {
   const reset = encodeCommand({ type: 'split', step: 'reset', attempt: 1, range: upper });
 
-  async function respond(scene: SplitScene, body: Buffer): Promise<unknown> {
-    const payload = { body, incarnation: 1, logTime: 0 };
+  async function respond(scene: SplitScene, body: Buffer, parentState: object = {}): Promise<unknown> {
+    const payload = { body, incarnation: 1, logTime: 0, ...parentState };
     const response = serve(scene.host, 'split.step', { partition: childId, remainingMs: 1000, payload });
     await scene.ticks(1);
     return response;
@@ -223,6 +236,23 @@ describe('the leader of a child', () => {
     expect(await respond(scene, body)).toEqual({ type: 'malformed' });
     expect(scene.child.node('n1').status().lastIndex).toBe(1);
   });
+
+  test.each([{ incarnation: 3 }, { logTime: 5_000_000 }])(
+    'takes no step while it cannot take %o from its parent',
+    async (ahead) => {
+      const scene = await SplitScene.start();
+      const child = scene.child.node('n1');
+      vi.spyOn(child, 'changeConfiguration').mockReturnValue({
+        type: 'refused',
+        reason: 'another change is in progress',
+      });
+      vi.spyOn(child.logClock, 'advanceTo').mockReturnValue();
+      await respond(scene, reset, ahead);
+      expect(scene.actions).toEqual([]);
+      await respond(scene, reset);
+      expect(scene.actions).toEqual(['reset']);
+    },
+  );
 
   test('does not report the state of a replica that it has lost during the step', async () => {
     const scene = await SplitScene.start();
