@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import { touchedBytesMax } from '../../../src/core/kv/commands/touch.ts';
+import { noResults } from '../../../src/core/kv/commands/trials.ts';
 import { intentBytesMax } from '../../../src/core/kv/transaction-table.ts';
 import { del, Partition, put, touch } from './partition.ts';
 
@@ -42,6 +43,24 @@ test.each([
   const next = prepare(count + 1, del('other'));
   expect(partition.apply(next).result.type).toBe('rejected');
   expect(partition.apply(next, raised).result.type).toBe('prepared');
+});
+
+test('a commit step finds room for its record under the raised limit', () => {
+  const partition = new Partition();
+  partition.apply(prepare(1, put('large', 'x'.repeat(intentBytesMax))));
+  const commit: Command = {
+    type: 'two_phase',
+    step: 'commit',
+    id: { home: 1, revision: 1, serial: 1 },
+    timeoutMs: 1000,
+    readBytesMax: 100,
+    participants: [],
+    others: { holds: true, then: noResults, otherwise: noResults },
+    positions: { then: [0], otherwise: [] },
+    share: { type: 'transaction', compare: [], then: [del('other')], otherwise: [] },
+  };
+  expect(partition.apply(commit).result.type).toBe('settled');
+  expect(partition.apply(commit, raised).result.type).toBe('transaction');
 });
 
 test('touches that were prepared under a raised limit are finished by an entry without it', () => {

@@ -99,6 +99,24 @@ describe('a restore in one partition', () => {
     },
   );
 
+  test('takes no step of a later attempt before its close', () => {
+    const partition = new RestoredPartition();
+    partition.run(1, close, load);
+    expect([imported('a'), seal].map((step) => partition.run(2, step))).toEqual([false, false]);
+  });
+
+  test.each([
+    ['closed', [close], ['close', 'clear', 'load', 'open']],
+    ['loading', [close, load], ['load', 'import', 'seal']],
+    ['sealed', [close, load, seal], ['seal', 'commit', 'open']],
+    ['committed', [close, load, seal, commit], ['commit', 'open']],
+  ])('accepts only the steps of its phase while %s', (_phase, before, expected) => {
+    const accepted = [close, clear('a'), load, imported('a'), seal, commit, open].filter((step) =>
+      new RestoredPartition().run(1, ...before, step),
+    );
+    expect(accepted.map(({ step }) => step)).toEqual(expected);
+  });
+
   test('cannot be taken over once it is committed', () => {
     const partition = new RestoredPartition();
     partition.run(1, close, load, seal, commit);

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ByteReader } from '../../../../src/core/kv/byte-reader.ts';
 import { ByteWriter } from '../../../../src/core/kv/byte-writer.ts';
 import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
+import type { LeaseStep } from '../../../../src/core/kv/commands/lease.ts';
 import type { SplitStep } from '../../../../src/core/kv/commands/split.ts';
 import { readRangeRecord, writeRangeRecord } from '../../../../src/core/kv/range-record.ts';
 import { batch, del, get, named, put, transaction } from '../partition.ts';
@@ -18,7 +19,17 @@ function narrowed(): SplitPartition {
   return parent;
 }
 
+const secondQuarter = { from: 0x4000_0000, to: upper.from - 1 };
+
+/** Begins another split, and returns whether the parent gives this range to partition 3. */
+function narrowAgain(parent: SplitPartition, range = secondQuarter): boolean {
+  const step = parent.narrowing(parent.begin());
+  return step.step === 'narrow' && parent.step({ ...step, child: { ...step.child, partition: 3, ...range } });
+}
+
 describe('a parent', () => {
+  const lease = { home: 1, revision: 1 };
+
   test('refuses every command that names a moved key, as a whole', () => {
     const parent = narrowed();
     const refused = [put(moves, 'x'), del(moves), batch(put(stays, 'x'), get(moves)), transaction(put(moves, 'x'))];
@@ -40,6 +51,15 @@ describe('a parent', () => {
     expect(parent.step(parent.narrowing(latest))).toBe(true);
     expect(parent.step(parent.narrowing(latest))).toBe(false);
     expect(parent.rangeRecord).toMatchObject({ from: 0, to: upper.from - 1, children: [{ partition: 2, index: 4 }] });
+  });
+
+  test('narrows again only after its last split has finished, and only by the upper part of what it has left', () => {
+    const parent = narrowed();
+    expect(narrowAgain(parent)).toBe(false);
+    parent.step({ step: 'finish', child: 2 });
+    expect(narrowAgain(parent, { ...secondQuarter, to: upper.to })).toBe(false);
+    expect(narrowAgain(parent, { ...secondQuarter, from: 0 })).toBe(false);
+    expect(narrowAgain(parent)).toBe(true);
   });
 
   test('does not narrow if another entry has come first, whose effect the child lacks', () => {
@@ -64,7 +84,12 @@ describe('a parent', () => {
       waits: true,
       failsEarly: false,
       request: undefined,
-      share: { type: 'transaction', compare: [], then: [put(key, 'x')], otherwise: [] },
+      share: {
+        type: 'transaction',
+        compare: [],
+        then: [put(keyThat('stays', 'a'), 'x'), put(key, 'x')],
+        otherwise: [],
+      },
     });
     expect(parent.step(parent.narrowing(attempt))).toBe(narrows);
   });
@@ -80,6 +105,21 @@ describe('a parent', () => {
     const later = grant();
     const { result } = parent.apply({ type: 'lease', step: 'end', ids: [inherited, later], owner: undefined });
     expect(result).toMatchObject({ records: [{ stubs: [2] }, { stubs: [] }] });
+  });
+
+  test.each<LeaseStep>([
+    { step: 'end', ids: [lease], owner: undefined },
+    { step: 'expire', ids: [lease] },
+    { step: 'renew', ids: [lease], owner: undefined },
+  ])('lists every child beside the registered stubs of an overdue lease after the step $step', (step) => {
+    const parent = new SplitPartition();
+    parent.apply({ type: 'lease', step: 'grant', home: 1, ttlMs: 5000, owner: '' });
+    parent.apply({ type: 'lease', step: 'register', id: lease, partition: 9 });
+    parent.step(parent.narrowing(parent.begin()));
+    parent.step({ step: 'finish', child: 2 });
+    narrowAgain(parent);
+    const { result } = parent.apply({ type: 'lease', ...step }, { logTime: 60_000 });
+    expect(result).toMatchObject({ records: [{ state: 'ended', stubs: [9, 2, 3] }] });
   });
 
   test('deletes moved rows only after their release, never its own, and without events', () => {
@@ -139,6 +179,14 @@ describe('abandoning', () => {
     expect(parent.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
   });
 
+  test('in a forced recovery keeps the children of earlier splits', () => {
+    const parent = narrowed();
+    parent.step({ step: 'finish', child: 2 });
+    narrowAgain(parent);
+    parent.step({ step: 'recover', range: whole, opens: true, children: [], abandoned: [{ child: 3, cause: 'disk' }] });
+    expect(parent.rangeRecord).toMatchObject({ to: upper.from - 1, children: [{ partition: 2 }] });
+  });
+
   test('only appends to the stored range record', () => {
     const before = narrowed().rangeRecord!;
     const after = { ...before, abandoned: { child: 3, cause: 'disk' } } as const;
@@ -170,6 +218,13 @@ describe('a child', () => {
     child.step({ step: 'reset', attempt: 5, range: upper });
     child.step(load(5, 1, 'one'));
     expect(child.step({ step: 'open', attempt: 5, loads: 2, revisionBase: 100 })).toBe(false);
+  });
+
+  test('is not opened by an earlier attempt that had as many loads', () => {
+    const child = SplitPartition.child();
+    child.step({ step: 'reset', attempt: 9, range: upper });
+    child.step(load(9, 1, 'one'));
+    expect(child.step({ step: 'open', attempt: 5, loads: 1, revisionBase: 100 })).toBe(false);
   });
 
   test('does not take its loads again after a repeated reset', () => {

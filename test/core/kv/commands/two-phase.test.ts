@@ -139,6 +139,16 @@ test('a prepare removes its expired keys, and the others do not expire until the
   expect(partition.value('seen')).toBeUndefined();
 });
 
+test('a sweep removes the expired keys beside one that is locked', () => {
+  const partition = new Partition();
+  const keys = ['before', 'locked', 'after'];
+  partition.apply(batch(...keys.map((key) => put(key, 'v', { ttlMs: 500 }))));
+  run(partition, prepare([put('locked', 'new')]));
+  const expire = keys.map((key) => ({ key: Buffer.from(key), version: { incarnation: 1, revision: 1 } }));
+  partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 2000 });
+  expect([...partition.records.keys()]).toEqual(['locked']);
+});
+
 test('a delayed attempt of a request that failed early fails too, although its comparison holds by then', () => {
   const partition = new Partition();
   const { share } = prepare([put('a', 'new')]);
