@@ -11,12 +11,18 @@ const refused = (code: ErrorCode) => async () => {
   return Response.json(body, { status: body.status });
 };
 
-/** Runs a function that reads two keys. Its first commit gets `respond`'s response, and a second one succeeds. */
-function start(respond: () => Promise<Response>) {
+/** The first commit gets `respond`'s response, and a second one succeeds. */
+function stubFetch(respond: () => Promise<Response>) {
   const fetch = vi.fn<(url: string, request: { body: string }) => Promise<Response>>(decided(true));
   onTestFinished(() => void vi.unstubAllGlobals());
   vi.stubGlobal('location', new URL('http://localhost/console'));
   vi.stubGlobal('fetch', fetch.mockImplementationOnce(respond));
+  return fetch;
+}
+
+/** Runs a function that reads two keys. */
+function start(respond: () => Promise<Response>) {
+  const fetch = stubFetch(respond);
   const store = {
     get: async (key: string) => (key === 'present' ? { etag: '"1-7"', text: () => '' } : undefined),
     keys: async () => [],
@@ -38,6 +44,20 @@ it('the commit compares every key that the function has read', async () => {
     ],
     then: [{ keyBase64: btoa('other'), op: 'delete' }],
   });
+});
+
+it.each<[string, (tx: QueueTx) => unknown]>([
+  ['does nothing else', () => undefined],
+  ['reads it again', (tx) => tx.get('key')],
+  ['deletes it', (tx) => tx.delete('key')],
+  ['replaces it', (tx) => tx.set('key', 'new', { contentType: 'text/plain' })],
+])('the commit compares the first version of a key that the function has read if it then %s', async (_, next) => {
+  const fetch = stubFetch(decided(true));
+  let revision = 0;
+  const store = { get: async () => ({ etag: `"1-${(revision += 1)}"`, text: () => '' }), keys: async () => [] };
+  await runTransaction({ store, storedKey: keyFromText }, (tx) => tx.get('key').then(() => next(tx)));
+  expect(fetch).toHaveBeenCalledOnce();
+  expect(JSON.parse(fetch.mock.calls[0]![1].body)).toMatchObject({ compare: [{ etag: '"1-1"' }] });
 });
 
 it.each([
