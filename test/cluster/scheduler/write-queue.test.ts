@@ -209,11 +209,14 @@ describe('while the disk stalls', () => {
     expect(queue.refusal(heavy)).toBeUndefined();
   });
 
-  test('queued writes are refused when the node stops', () => {
+  test('queued writes are refused when the node stops, and never start', () => {
     take(slot);
-    stall(300);
+    const durable = stall(300);
     come(2);
     queue.stop();
+    durable();
+    answer(slot);
+    turn();
     expect(fates).toEqual(Array(2).fill('the node stopped before the write started'));
   });
 });

@@ -10,6 +10,7 @@ import { OldRows } from '../../../src/cluster/split/old-rows.ts';
 import { Parent, type ParentPorts } from '../../../src/cluster/split/parent.ts';
 import { awaitVoters } from '../../../src/cluster/split/prune.ts';
 import { firstRow, readRows } from '../../../src/cluster/split/rows.ts';
+import { revisionOf } from '../../../src/core/kv/revision.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
 import { upper, valueRow, whole } from '../../core/kv/split-partition.ts';
@@ -36,6 +37,8 @@ class Leader {
   children: { partition: number }[] = [];
   childView = (): GroupView | Unanswered => viewOf({ voters });
   isDiskShort = false;
+  /** The revision of the only value. */
+  storedRevision = 7;
   readonly requests: unknown[] = [];
   /** How the work has ended: `done`, or `deposed` if its leadership ended first. */
   ending: string | undefined;
@@ -48,9 +51,9 @@ class Leader {
       },
     },
     storage: {
-      values: () => this.#later({ values: [valueRow('k', 'v')] }),
+      values: () => this.#later({ values: [valueRow('k', 'v', this.storedRevision)] }),
       rememberedResults: () => this.#later([{ at: 1, name: Buffer.from('request') }]),
-      state: () => ({ remembered: () => undefined }),
+      state: () => ({ remembered: () => ({ at: 1, digest: Buffer.alloc(16), result: { type: 'not_found' } }) }),
     },
     onFailure: (error: unknown) => expect.unreachable(String(error)),
   } as unknown as LeadershipPorts);
@@ -138,6 +141,30 @@ test('a read of old rows returns nothing to a copy that is no longer wanted', as
   await leader.clock.advance(10);
   expect(leader.ending).toBe('done');
   expect(copy).not.toHaveBeenCalled();
+});
+
+describe('a scan of old rows includes', () => {
+  async function scanned(leader: Leader): Promise<readonly string[]> {
+    const tables: string[] = [];
+    leader.start(async (parent) => {
+      const scan = new OldRows(parent);
+      for (let page = 0; page < 2; page += 1) tables.push(...(await scan.read()).map(({ table }) => table));
+    });
+    await leader.clock.advance(20);
+    return tables;
+  }
+
+  test('a value of the last entry, in a partition that was itself a child and has been recovered', async () => {
+    const leader = new Leader();
+    leader.replica.range = () => ({ children: [], revisionBase: 100 });
+    leader.replica.configuration = () => ({ configuration: { incarnation: 3 } });
+    leader.storedRevision = revisionOf(3, 101);
+    expect(await scanned(leader)).toContain('value');
+  });
+
+  test('an idempotency record of the millisecond in which it began', async () => {
+    expect(await scanned(new Leader())).toContain('idempotency');
+  });
 });
 
 describe('the wait for the voters of a child that has its rows at index 1000', () => {

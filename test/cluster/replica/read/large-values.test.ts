@@ -1,5 +1,6 @@
 /** Reads of large values take turns in the scheduler. */
 import { expect, test } from 'vitest';
+import { get } from '../../../core/kv/partition.ts';
 import { World } from '../world.ts';
 
 /** A leader that has read a large value once. Its scheduler gives turns only when the test says so. */
@@ -43,6 +44,17 @@ test('it does not read a replica that has stopped meanwhile', async () => {
   world.node('n1').stop();
   turns[0]?.give();
   expect(await outcome()).toBe('not_leader');
+});
+
+test('a collection does not read a replica that has stopped while it waited for its turn', async () => {
+  const { world, turns } = await leader();
+  const share = { type: 'transaction', compare: [], then: [get('large')], otherwise: [] } as const;
+  const { outcomes } = world.read('n1', { type: 'collect', share, readBytesMax: 1e6, previous: undefined });
+  await world.settle();
+  world.node('n1').stop();
+  turns[1]?.give();
+  await world.settle();
+  expect(outcomes).toEqual([{ type: 'not_leader' }]);
 });
 
 test('a stale read waits too', async () => {

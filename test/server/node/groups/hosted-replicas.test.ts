@@ -1,4 +1,4 @@
-/** A write is refused before its body is read only if this node would certainly refuse it. */
+/** Which writes a node refuses: before the body is read only if that is certain, and always after their term. */
 import { expect, test } from 'vitest';
 import type { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { NodeKvBackend, type NodeKvBackendOptions } from '../../../../src/server/node/kv-backend.ts';
@@ -6,6 +6,9 @@ import { HostedReplicas, type HostedReplicasOptions } from '../../../../src/serv
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../../src/cluster/replica/replica.ts';
 import { nodeAccount } from '../../../../src/cluster/scheduler/account.ts';
+import { encodeCommand } from '../../../../src/core/kv/command.ts';
+import { World } from '../../../cluster/replica/world.ts';
+import { put } from '../../../core/kv/partition.ts';
 
 const nodeId = 'n1' as NodeId;
 const [led, followed, elsewhere] = [1, 2, 3] as PartitionId[] as [PartitionId, PartitionId, PartitionId];
@@ -89,4 +92,23 @@ test('a read with a stamp runs outside the drive loop, so it reports corruption 
   for (isHalted of [false, true])
     hosted.read(led, request, { deadlineAt: 0, stamp }, ({ type }) => outcomes.push(type));
   expect({ failures, outcomes }).toEqual({ failures: [corruption], outcomes: ['not_leader', 'not_leader'] });
+});
+
+test('a write that names an earlier term is not appended, although the same node leads', async () => {
+  const world = await World.start();
+  (await world.elect('n1')).leadership.transfer('n2' as NodeId);
+  const { term } = world.node('n1');
+  (await world.elect('n2')).leadership.transfer(nodeId);
+  const leader = await world.elect('n1');
+  const writes: HostedReplicasOptions['writes'] = {
+    add: ({ start }) => start({ end: () => undefined, suspend: () => undefined, resume: () => undefined }),
+    refusal: () => undefined,
+  };
+  const hosted = new HostedReplicas({ nodeId, writes } as HostedReplicasOptions);
+  hosted.add(leader);
+  const outcomes = [term, leader.term].map((named) =>
+    hosted.execute(led, { type: 'write', partition: led, body: encodeCommand(put('k', 'v')), term: named }, Infinity),
+  );
+  await world.settle();
+  expect(await Promise.all(outcomes)).toMatchObject([{ type: 'not_leader' }, { type: 'done' }]);
 });
