@@ -6,6 +6,7 @@ import type { StatusReports } from '../../../src/cluster/admin/status.ts';
 import type { ClusterChange, ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import type { MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
+import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
 import type { SplitStatus } from '../../../src/cluster/split/split-host.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';
@@ -25,7 +26,8 @@ export class ControllerWorld extends MetadataWorld {
   /** Nodes that have not acknowledged the one committed entry. */
   readonly lagging = new Set<string>();
   /** What the leader of each parent reports. By default its copy comes no further. */
-  splitStatus = (): Promise<SplitStatus> => Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
+  splitStatus = (): Promise<SplitStatus | Unanswered> =>
+    Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
   spareBytes = Infinity;
   /** Runs before the nodes' reports arrive. */
   onReports: () => void = () => undefined;

@@ -62,6 +62,15 @@ test('a cancel that loses against the hand-over changes nothing, and an unconfir
   expect([lost.map.abandoned, unconfirmed.map.abandoned]).toEqual([[], []]);
 });
 
+test('a split is not recorded as abandoned if its parent does not respond to the cancel', async () => {
+  const world = await splitting(1);
+  world.splitStatus = () => Promise.resolve({ type: 'unanswered', asked: true });
+  const outcome = await world.ask({ type: 'cancel_splits' });
+  await world.rest(1000);
+  expect(world.map.abandoned).toEqual([]);
+  expect(outcome).toMatchObject({ type: 'unknown' });
+});
+
 test('a cancel pauses the splits before it asks every parent', async () => {
   const world = await splitting(2);
   await world.ask({ type: 'split_partition', partition: id(2) });
