@@ -1,6 +1,7 @@
 /** The controller with `placement.leaders: "together"`. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { hint } from '../routing/router-world.ts';
 import { ControllerWorld } from './controller-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';
@@ -44,6 +45,16 @@ test('leaders gather on the node that leads most, after a stable period and with
   expect(world.transferred).toEqual(['4>n3', '5>n3', '6>n3']);
   await world.rest(6 * periodMs);
   expect([world.transferred.length, world.written, world.failures]).toEqual([3, [], []]);
+});
+
+test('no transfer, which blocks writes, goes to a voter that its leader reports as lagging', async () => {
+  const world = await start('n3 n3 n3 n3 n3 n2');
+  world.reported.set('n2', { lagging: ['n3' as NodeId] });
+  await world.rest(3 * periodMs);
+  expect(world.transferred).toEqual([]);
+  world.reported.clear();
+  await world.rest(2 * periodMs);
+  expect(world.transferred).toEqual(['6>n3']);
 });
 
 test('a new cluster gathers them at once', async () => {

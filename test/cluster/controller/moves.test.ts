@@ -96,6 +96,18 @@ describe('a move', () => {
     expect(world.transferred).toHaveLength(1);
   });
 
+  test('starts no transfer, which blocks writes, while every remaining voter needs a snapshot', async () => {
+    const world = new World();
+    const group = world.group(1);
+    const [, ...staying] = [...group.voters.values()];
+    const { progress } = group.view();
+    group.viewed = { progress: progress.map((member) => ({ ...member, state: 'snapshot' })) };
+    await world.moveTo(...staying);
+    await world.step();
+    expect([group.voters.size, world.transferred]).toEqual([3, []]);
+    expect(world.status()).toMatchObject({ blockedBy: `${staying[0]} needs a snapshot before it can lead` });
+  });
+
   test('reports a failed transfer, and changes nothing until it succeeds', async () => {
     const world = new World();
     world.transfersWork = false;

@@ -123,7 +123,13 @@ export class LeaderBalancer {
     const next = planned[this.#failures % Math.max(1, planned.length)];
     if (next === undefined) return 'balanced';
     const [partition, to] = next;
-    if (!this.#suspects.has(to) || (await this.#catchesUp(to, reports))) {
+    // A transfer blocks writes until it times out, and a voter that needs a snapshot would let it time out every time.
+    const isLagging = [...reports.values()]
+      .flat()
+      .some(
+        (report) => report.partition === partition && report.role === 'leader' && report.lagging?.includes(to) === true,
+      );
+    if (!isLagging && (!this.#suspects.has(to) || (await this.#catchesUp(to, reports)))) {
       this.#suspects.delete(to);
       const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
       if ((await transfers.transfer({ partition, to, deadlineAt })).type === 'done') return 'transferred';

@@ -109,6 +109,10 @@ export class Moves {
     // A removed leader steps down only after the change, leaving the group briefly leaderless. Transfer first.
     const transferee = change.type === 'changeVoters' ? transfereeOf(view, target, preferred, unfit) : undefined;
     if (transferee !== undefined) {
+      // The transfer would block writes until it times out, at every step.
+      const known = view.progress.find(({ replicaId }) => view.configuration.hosts.get(replicaId) === transferee);
+      if (known?.state === 'snapshot')
+        return this.#setProgress(id, waiting(step, `${transferee} needs a snapshot before it can lead`));
       const moved = await transfers.transfer({ partition: id, to: transferee, deadlineAt });
       return this.#setProgress(
         id,
