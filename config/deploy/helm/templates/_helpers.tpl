@@ -1,3 +1,8 @@
+{{/* The name of the StatefulSet and of the client Service. The other objects add a suffix. */}}
+{{- define "flotilla.fullname" -}}
+{{ .Release.Name }}
+{{- end }}
+
 {{- define "flotilla.image" -}}
 image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- with .Values.image.pullPolicy }}

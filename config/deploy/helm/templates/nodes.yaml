@@ -61,8 +61,7 @@ spec:
       containers:
         - name: flotilla
           {{- include "flotilla.image" . | nindent 10 }}
-          # Kills a node that hangs 30 s after SIGTERM. Kubernetes would wait for the rest of the long grace period.
-          command: [timeout, --foreground, --kill-after=30, '0', flotilla]
+          {{- include "flotilla.nodeCommand" . | nindent 10 }}
           args:
             - start
             - --config
@@ -94,18 +93,7 @@ spec:
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
-          # A rollout ignores the disruption budget, and deletes a pod while another is down. The hook keeps that pod
-          # running until the quorum can do without it, and then for as long as proxies need to drop its address.
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - sh
-                  - -c
-                  - |
-                    trap 'sleep 5' EXIT
-                    flotilla node prepare-stop "$POD" --allow-shutdown --server localhost:7001,{{ $name }}:7001 \
-                      --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token"
+          {{- include "flotilla.stopHook" . | nindent 10 }}
           # A node responds within seconds, also while it verifies its files. An overloaded machine can take longer.
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }
