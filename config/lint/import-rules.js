@@ -188,7 +188,17 @@ const modules = {
     packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
   },
 
-  cluster: { values: ['api/limits', 'api/member-fields', ...consensus], types: ['api/schemas'], packages: ['node:'] },
+  cluster: {
+    values: [
+      'api/limits',
+      'api/member-fields',
+      'cluster/snapshot/copy-size',
+      'cluster/snapshot/node-space',
+      ...consensus,
+    ],
+    types: ['api/schemas'],
+    packages: ['node:'],
+  },
   /** Knows neither replicas nor peers, so it cannot wait for them. */
   'cluster/scheduler': { values: ['core/kv/command', ...shared] },
   'cluster/replica': { values: consensus, packages: ['node:'] },

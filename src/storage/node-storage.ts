@@ -38,7 +38,7 @@ import { HeaderCache } from './state/header-cache.ts';
 import { HeaderCacheWarmer } from './state/header-cache-warmer.ts';
 import { KeyIndexBudget } from './state/key-index.ts';
 import type { HashSecret } from './state/keyed-hash.ts';
-import { nodePartition } from './format/keys.ts';
+import { areaEnd, areaKey, nodePartition } from './format/keys.ts';
 import { emptyGroup, recoverGroups, type StoredGroup } from './recovery.ts';
 import type { OfflineStorage, GroupRecovery } from './forced-recovery.ts';
 import { StateHeaders, type StoredStateHeaders } from './state/state-headers.ts';
@@ -245,6 +245,12 @@ export class NodeStorage implements OfflineStorage {
 
   durableAppliedIndex(partition: PartitionId): LogIndex {
     return this.#group(partition).state.durableAppliedIndex();
+  }
+
+  async tableBytes(partition: PartitionId): Promise<number> {
+    const { area } = this.#group(partition).state;
+    const from = areaKey(partition, area, Buffer.alloc(0));
+    return this.#trackRead(this.#options.databases.state.approximateBytes(from, areaEnd(partition, area)));
   }
 
   reclaimLog(partition: PartitionId): void {

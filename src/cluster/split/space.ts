@@ -6,6 +6,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { statsRpc } from '../admin/node-stats.ts';
+import { plainBytesOf, type StateTotals } from '../snapshot/copy-size.ts';
 
 export interface SpareSpacePorts {
   readonly nodeId: NodeId;
@@ -17,9 +18,6 @@ export interface SpareSpacePorts {
   readonly isLow: (nodeId: NodeId) => boolean;
 }
 
-/** What storage adds to a key and its value, with the entries of its indexes. */
-const storedRowBytes = 64;
-
 /** Flushes and compactions can take about this many memtables of space between two checks. */
 const memtablesAtOnce = 4;
 
@@ -27,11 +25,8 @@ const memtablesAtOnce = 4;
  * The most that one split of a partition of this size adds to each of its nodes. All keys may move, because they may
  * share a tag. The child's log and the compactions hold a part of them once more.
  */
-export function spaceToSplit(
-  { keys, bytes }: { readonly keys: number; readonly bytes: number },
-  { raft, storage }: Pick<Config, 'raft' | 'storage'>,
-): number {
-  const copyBytes = bytes + keys * storedRowBytes;
+export function spaceToSplit(totals: StateTotals, { raft, storage }: Pick<Config, 'raft' | 'storage'>): number {
+  const copyBytes = plainBytesOf(totals);
   const workingBytes = raft.logKeepBytes + storage.logUnusedBytesMax + memtablesAtOnce * storage.writeBufferBytes;
   return copyBytes + Math.min(copyBytes, workingBytes);
 }

@@ -357,6 +357,11 @@ export interface Storage {
   keptChanges(partition: PartitionId, index: LogIndex): Uint8Array | undefined;
   /** The applied index of the partition's durable state. The log must not be compacted beyond it. */
   durableAppliedIndex(partition: PartitionId): LogIndex;
+  /**
+   * The approximate size of the partition's live state on disk, after any compression. It omits the records that are
+   * still in a memtable, and includes overwritten ones until they are compacted. Rejects if the storage fails or closes.
+   */
+  tableBytes(partition: PartitionId): Promise<number>;
   /** A hint that much of the partition's log has been compacted, and that its disk space should return soon. */
   reclaimLog(partition: PartitionId): void;
   openSnapshot(partition: PartitionId): StateSnapshot;

@@ -116,6 +116,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     reclaimLog: (partition) => storage.reclaimLog(partition),
+    tableBytes: (partition) => storage.tableBytes(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => storage.openView(partition),
     openBarrier: (partition, index) => storage.openBarrier(partition, index),

@@ -147,6 +147,7 @@ export function observedStorage(
     keptChanges: (partition, index) => storage.keptChanges(partition, index),
     durableAppliedIndex: (partition) => storage.durableAppliedIndex(partition),
     reclaimLog: (partition) => storage.reclaimLog(partition),
+    tableBytes: (partition) => storage.tableBytes(partition),
     openSnapshot: (partition) => storage.openSnapshot(partition),
     openView: (partition) => {
       scheduler.maySettlePromises();

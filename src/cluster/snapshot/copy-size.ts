@@ -1,0 +1,77 @@
+/**
+ * Estimates the disk space that a copy of a replica takes on another node.
+ *
+ * The size of its keys and values would be far too high for data that compresses well, so a replica that had fitted on
+ * a disk would be refused by an equal one. The size of the sender's tables would be too high after many overwrites,
+ * until they are compacted. The estimate is the lower of the two. It can be too low, because it omits leases and retry
+ * records, so the receiver also watches its real free space.
+ */
+import { fieldsOf, isCount } from '../../base/shapes.ts';
+import type { StorageConfig } from '../../config/config.ts';
+import type { MachineState } from '../../core/kv/types.ts';
+import type { PartitionId } from '../../core/ports/ids.ts';
+import type { Storage } from '../../core/ports/storage.ts';
+
+export type StateTotals = Pick<MachineState, 'keys' | 'bytes'>;
+
+/** What a replica's state takes on the disk of its own node. */
+export interface DiskSize {
+  readonly bytes: number;
+  readonly isCompressed: boolean;
+}
+
+export interface DiskSizePorts {
+  readonly storage: Pick<Storage, 'tableBytes'>;
+  readonly config: Pick<StorageConfig, 'compression' | 'writeBufferBytes'>;
+  /** All replicas of the node. */
+  readonly totals: ReadonlyMap<PartitionId, StateTotals>;
+}
+
+/** What storage adds to a key and its value, with the entries of its indexes. */
+const storedRowBytes = 64;
+
+/** The size of a state in storage, without compression. */
+export function plainBytesOf({ keys, bytes }: StateTotals): number {
+  return bytes + keys * storedRowBytes;
+}
+
+/** `size` is undefined if the sender runs an earlier release. */
+export function copyBytesOf(totals: StateTotals, size: DiskSize | undefined, receiverCompresses: boolean): number {
+  const isComparable = size !== undefined && (receiverCompresses || !size.isCompressed);
+  return Math.min(plainBytesOf(totals), isComparable ? size.bytes : Infinity);
+}
+
+/**
+ * The space that a copy needs beside its own size. When a memtable is flushed, its records are on the disk twice: in
+ * LevelDB's log and in the new table.
+ */
+export function flushBytesOf(copyBytes: number, memtableBytes: number): number {
+  return Math.min(copyBytes, memtableBytes);
+}
+
+/**
+ * Measures some of a node's replicas. The newest records are in no table yet, so each replica counts its share of one
+ * memtable too. A replica whose tables cannot be measured is omitted.
+ */
+export async function measureReplicas(
+  { storage, config, totals }: DiskSizePorts,
+  partitions: Iterable<PartitionId> = totals.keys(),
+): Promise<ReadonlyMap<PartitionId, DiskSize>> {
+  const nodeBytes = [...totals.values()].reduce((sum, one) => sum + plainBytesOf(one), 0);
+  const unflushedShare = Math.min(1, config.writeBufferBytes / nodeBytes);
+  const sizes = new Map<PartitionId, DiskSize>();
+  // One at a time, so that a node with many partitions keeps its threads for reads and writes.
+  for (const partition of partitions) {
+    const plainBytes = plainBytesOf(totals.get(partition) ?? { keys: 0, bytes: 0 });
+    const tableBytes = await storage.tableBytes(partition).catch(() => undefined);
+    if (tableBytes === undefined) continue;
+    const bytes = Math.ceil(Math.min(plainBytes, tableBytes + unflushedShare * plainBytes));
+    sizes.set(partition, { bytes, isCompressed: config.compression });
+  }
+  return sizes;
+}
+
+export function decodeDiskSize(payload: unknown): DiskSize | undefined {
+  const { bytes, isCompressed } = fieldsOf(payload);
+  return isCount(bytes) && typeof isCompressed === 'boolean' ? { bytes, isCompressed } : undefined;
+}
