@@ -4,7 +4,7 @@
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, mkdirSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,8 +14,17 @@ import { zoneLabel, type Pod } from './objects.ts';
 
 export const withPodNetwork = `--require "${fileURLToPath(new URL('pod-network.cjs', import.meta.url))}"`;
 const restartDelayMs = 10_000;
+const serviceZone = 'svc.cluster.local';
 
 const runs = (child: ChildProcess | undefined) => child?.exitCode === null && child.signalCode === null;
+
+function killGroup({ pid }: ChildProcess): void {
+  try {
+    process.kill(-pid!, 'SIGKILL');
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+  }
+}
 
 export class PodProcess {
   pod: Pod;
@@ -69,7 +78,7 @@ export class PodProcess {
   async kill(): Promise<void> {
     for (const child of [this.#hook, this.#main]) {
       if (!runs(child)) continue;
-      process.kill(-child!.pid!, 'SIGKILL');
+      killGroup(child!);
       await once(child!, 'exit');
     }
   }
@@ -82,10 +91,20 @@ export class PodProcess {
       await this.#api('DELETE', `pods/${name}`, { gracePeriodSeconds: 0, preconditions: { uid } });
       return;
     }
+    await this.#publishServices();
     const command = this.pod.spec.containers[0].lifecycle?.preStop.exec.command;
     this.#hook ??= command && this.#spawn(command);
     // As in a kubelet, the hook's exit code does not matter.
     if (!this.#main!.killed && (!runs(this.#hook) || overdueMs > 0)) this.#main!.kill('SIGTERM');
+  }
+
+  /** The absolute names of the Services that exist, which only the hook looks up. */
+  async #publishServices(): Promise<void> {
+    const { items } = (await this.#plane.api<{ items: Pick<Pod, 'metadata'>[] }>('GET', '/services'))!;
+    const names = items.map(({ metadata }) => `${metadata.name}.${metadata.namespace}.${serviceZone}.`);
+    const file = join(this.#root, 'services.json');
+    writeFileSync(`${file}.new`, JSON.stringify(names));
+    renameSync(`${file}.new`, file);
   }
 
   /** Returns false if a Secret is missing. */
@@ -111,6 +130,7 @@ export class PodProcess {
         }
       }
     }
+    writeFileSync(join(this.#root, 'resolv.conf'), `search ${this.pod.metadata.namespace}.${serviceZone}\n`);
     const script = `#!/bin/sh\nexec '${process.execPath}' ${nodeFlags.join(' ')} '${this.#program}' "$@"\n`;
     writeFileSync(join(this.#root, 'flotilla'), script, { mode: 0o755 });
     return true;
@@ -144,13 +164,18 @@ export class PodProcess {
       NODE_OPTIONS: withPodNetwork,
       TEST_POD_IP: this.ip,
       TEST_HOSTS: join(directory, 'hosts.json'),
+      TEST_SERVICES: join(this.#root, 'services.json'),
       FLOTILLA_DATA_DIR: `${this.#root}/var/lib/flotilla/data`,
       ...this.#variables(),
     };
     const log = openSync(join(directory, `${this.pod.metadata.name}.log`), 'a');
-    const local = words.map((word) => word.replaceAll('/etc/flotilla', `${this.#root}/etc/flotilla`));
+    const local = words.map((word) =>
+      word.replaceAll('/etc/flotilla', `${this.#root}/etc/flotilla`).replaceAll('/etc/resolv.conf', 'resolv.conf'),
+    );
     const child = spawn(command!, local, { cwd: this.#root, env, stdio: ['ignore', log, log], detached: true });
     closeSync(log);
+    // As in a container, nothing that the command has started outlives it.
+    child.once('exit', () => killGroup(child));
     return child;
   }
 

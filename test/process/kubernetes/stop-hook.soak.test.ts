@@ -1,0 +1,35 @@
+/** When the hook lets a deleted pod stop, and when it does not. `test/deploy/stopping.long.test.ts` has DNS faults. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { ManualPage } from '../support/page-shell.ts';
+import { hasKubernetes } from './support/control-plane.ts';
+import { Site } from './support/site.ts';
+
+const page = new ManualPage('docs/operations/kubernetes.md');
+const patience = { timeout: 120_000, interval: 500 };
+let site: Site;
+
+const run = (script: string) => site.shell.run(script);
+const running = () => site.machines.pods.filter((pod) => pod.isRunning).map(({ pod }) => pod.metadata.name);
+
+describe.skipIf(!hasKubernetes)('the preStop hook', { timeout: 600_000 }, () => {
+  beforeAll(async () => {
+    site = new Site();
+    await site.start();
+    await run(page.block('Install'));
+    await run(page.block('Connect'));
+  }, 300_000);
+  afterAll(() => site.close());
+
+  test('holds two deleted pods beside a dead node, until the release is uninstalled', async () => {
+    await run('kubectl cordon -l kubernetes.io/hostname; kubectl delete pod flotilla-2');
+    await run('kubectl delete pod flotilla-0 flotilla-1 --wait=false');
+    await expect.poll(() => site.logOf('flotilla-0'), patience).toContain('flotilla-2 is down or not in sync');
+    // The hook takes 45 s to conclude that the release is gone, and 5 s to end.
+    await sleep(60_000);
+    expect(running()).toEqual(['flotilla-0', 'flotilla-1']);
+
+    await run('helm uninstall flotilla');
+    await expect.poll(() => site.machines.pods, patience).toEqual([]);
+  });
+});
