@@ -71,14 +71,24 @@ const nodeStats = object(
       issuers: { ...list(text), description: 'Key hashes of the CAs above the certificate, lowest first.' },
       authorities: { ...list(text), description: 'Key hashes of the CAs that the node trusts.' },
     }),
-    auth: object({
-      required: flag,
-      adminTokens: count,
-      expiring: {
-        ...list(object({ id: text, admin: flag, expiresAt: time })),
-        description: 'Up to 50 unexpired tokens that the node last knew: admin tokens, then the next to expire.',
+    auth: object(
+      {
+        required: flag,
+        adminTokens: count,
+        expiring: {
+          ...list(object({ id: text, admin: flag, expiresAt: time })),
+          description: 'Up to 50 unexpired tokens that the node last knew: admin tokens, then the next to expire.',
+        },
       },
-    }),
+      {
+        joinToken: {
+          enum: ['valid', 'replaced', 'refused', 'unreadable'],
+          description:
+            'Whether the cluster accepts the token in the node’s `auth.joinTokenFile`. A `replaced` secret works until ' +
+            'the overlap of its rotation ends. Absent without that file, and while tokens are not required or confirmed.',
+        },
+      },
+    ),
     requests: {
       ...object({ total: count, errors: count, seconds: histogram }),
       description:

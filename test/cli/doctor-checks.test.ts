@@ -126,6 +126,12 @@ it.each<[Changes, RegExp]>([
   [{ auth: { required: false, adminTokens: 0 } }, /^warn tokens: no token is required on n1, n2, n3/],
   [{ stats: { auth: { ...auth, required: false } } }, /^warn tokens: no token is required on n2 /],
   [{ auth: { adminTokens: 0 } }, /^warn tokens: there is no valid admin token/],
+  [
+    { auth: { joinToken: 'refused' } },
+    /^warn tokens: the join token of n1, n2, n3 is refused .*Kubernetes stops its pod/,
+  ],
+  [{ stats: { auth: { ...auth, joinToken: 'replaced' } } }, /^warn tokens: the join token of n2 was rotated/],
+  [{ stats: { auth: { ...auth, joinToken: 'unreadable' } } }, /^warn tokens: the join token of n2 cannot be read/],
   [{ auth: withToken(1 / 24, true) }, /^warn tokens: admin token abc expires in 60 minutes .*token rotate abc/],
   [{ auth: withToken(6.5, false) }, /^warn tokens: token abc expires in 6 days/],
   [{ stats: { disk: { freeBytes: 9 * GiB, totalBytes: 100 * GiB } } }, /^warn disk: n2: 9\.0 GiB of 100\.0 GiB/],

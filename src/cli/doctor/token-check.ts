@@ -1,4 +1,4 @@
-/** Whether the cluster requires tokens, and whether one is about to expire. */
+/** Whether the cluster requires tokens, whether one is about to expire, and whether the join tokens work. */
 import { isLoopback, usesTls } from '../../client/http/addresses.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { countOf } from '../terminal/report.ts';
@@ -8,6 +8,12 @@ import { ok, orOk, skip, warn, type Check } from './finding.ts';
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 /** As in `config/deploy/prometheus-alerts.yaml`. */
 const tokenDaysMin = 7;
+
+const joinTokenProblems = {
+  refused: 'is refused',
+  replaced: 'was rotated, and works only until the overlap ends',
+  unreadable: 'cannot be read',
+} as const;
 
 export const tokens: Check = ({ status, stats, nowMs }) => {
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
@@ -28,6 +34,17 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
       open.length === 0 &&
         nodes.every(({ adminTokens }) => adminTokens === 0) &&
         warn('there is no valid admin token', 'See docs/operations/authentication.md#lost-admin-token.'),
+      ...Object.entries(joinTokenProblems).map(([state, problem]) => {
+        const ids = nodes.filter(({ joinToken }) => joinToken === state).map(({ id }) => id);
+        return (
+          ids.length > 0 &&
+          warn(
+            `the join token of ${ids.join(', ')} ${problem}`,
+            'Without a valid one, a node cannot rejoin after losing its data, and Kubernetes stops its pod even if ' +
+              'that costs the quorum. See docs/operations/authentication.md#rotate-the-join-token.',
+          )
+        );
+      }),
       ...Array.from(expiring.values(), ({ id, admin, expiresAt }) => {
         const leftMs = expiresAt.getTime() - nowMs;
         return (

@@ -245,6 +245,8 @@ export interface NodeStats {
     readonly required: boolean;
     readonly adminTokens: number;
     readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAt: Date }[];
+    /** The token in the node's `auth.joinTokenFile`. A `replaced` secret works until its rotation's overlap ends. */
+    readonly joinToken?: 'valid' | 'replaced' | 'refused' | 'unreadable';
   };
   /** Requests for data. Watches, monitoring and administration do not count. */
   readonly requests?: { readonly total: number; readonly errors: number; readonly seconds: Histogram };

@@ -43,11 +43,16 @@ export interface NodeMeasurements
 
 export type TlsStats = NonNullable<Reported['tls']>;
 
+const joinTokenStates = ['valid', 'replaced', 'refused', 'unreadable'] as const;
+/** Whether the cluster accepts a node's `auth.joinTokenFile`. A `replaced` secret works until its overlap ends. */
+export type JoinTokenState = (typeof joinTokenStates)[number];
+
 /** From the tokens that the node last knew. Expired ones are omitted. */
 export interface AuthStats {
   readonly required: boolean;
   readonly adminTokens: number;
   readonly expiring: readonly { readonly id: string; readonly admin: boolean; readonly expiresAtMs: number }[];
+  readonly joinToken?: JoinTokenState | undefined;
 }
 
 export interface NodeStats {
@@ -129,14 +134,14 @@ function decodeTls(payload: unknown): TlsStats | undefined {
 }
 
 function decodeAuth(payload: unknown): AuthStats | undefined {
-  const { required, adminTokens, expiring } = fieldsOf(payload);
+  const { required, adminTokens, expiring, joinToken } = fieldsOf(payload);
   if (typeof required !== 'boolean' || !isCount(adminTokens) || !Array.isArray(expiring)) return undefined;
   const tokens = expiring.map(fieldsOf).flatMap(({ id, admin, expiresAtMs }) => {
     return typeof id === 'string' && typeof admin === 'boolean' && isWallMs(expiresAtMs)
       ? { id, admin, expiresAtMs }
       : [];
   });
-  return { required, adminTokens, expiring: tokens };
+  return { required, adminTokens, expiring: tokens, joinToken: joinTokenStates.find((state) => state === joinToken) };
 }
 
 /** A time that `Date` can represent. */

@@ -21,6 +21,7 @@ import type { KnownTokensStore } from '../../core/ports/storage.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { AuditLog } from '../service/auth/audit-log.ts';
 import type { AuthBackend } from '../service/auth/auth-service.ts';
+import { JoinTokenCheck } from './join-token-check.ts';
 
 export interface AuthHostOptions {
   readonly config: Config;
@@ -47,6 +48,7 @@ export class AuthHost implements AuthBackend {
   readonly #options: AuthHostOptions;
   readonly #members: AuthMembers;
   readonly #leader: PolicyLeader;
+  readonly #joinToken: JoinTokenCheck;
   /** As of the last read of the policy. An older leader would ignore the change until its deadline. */
   #leaderLimitsTokens = true;
 
@@ -64,6 +66,7 @@ export class AuthHost implements AuthBackend {
         return response;
       },
     });
+    this.#joinToken = new JoinTokenCheck({ ...options, file: config.auth.joinTokenFile, policy: this.cache });
     const ports = { ...options, ...knowledge, limits: config.limits };
     this.#members = new AuthMembers({ ...ports, cache: this.cache, plaintext: plaintextOf(config) });
     this.#leader = new PolicyLeader({
@@ -73,6 +76,17 @@ export class AuthHost implements AuthBackend {
       onBootstrap: (peer, { hash, name, roles }) =>
         audit.change({ action: 'token.bootstrap', outcome: 'done', peer, target: tokenIdOf(hash), name, roles }),
     });
+  }
+
+  /** Call once the node is a member. */
+  start(): void {
+    this.cache.start();
+    this.#joinToken.start();
+  }
+
+  stop(): void {
+    this.cache.stop();
+    this.#joinToken.stop();
   }
 
   register(server: RpcRegistry): void {
@@ -102,7 +116,8 @@ export class AuthHost implements AuthBackend {
   }
 
   figures(): AuthStats {
-    return { required: this.cache.required, ...this.cache.lastKnown.expiry(this.#options.clock.wallMs()) };
+    const { required, lastKnown } = this.cache;
+    return { required, ...lastKnown.expiry(this.#options.clock.wallMs()), joinToken: this.#joinToken.state() };
   }
 
   featureRefusal(feature: Feature = 'auth'): ReturnType<AuthBackend['featureRefusal']> {

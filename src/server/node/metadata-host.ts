@@ -169,7 +169,7 @@ export class MetadataHost {
     // The local replica of the metadata group may have been ahead of the stored map.
     this.#maybeSaveEssentials();
     this.#exchange.start();
-    this.auth.cache.start();
+    this.auth.start();
     this.#leaderReturn.start();
   }
 
@@ -177,7 +177,7 @@ export class MetadataHost {
     this.#stopped = true;
     this.#exchange.stop();
     this.#levelExchange.stop();
-    this.auth.cache.stop();
+    this.auth.stop();
     this.#controller.stop();
     this.#leaderReturn.stop();
     this.splits.stop();

@@ -120,6 +120,17 @@ test('rotate a token while a client and a command hold locks and watch', async (
   expect(keys).toEqual(['shop/count', 'shop/last']);
 });
 
+test('rotate the join token, of which doctor warns until the nodes have the new secret', async () => {
+  const findings = async () => (await shell.attempt('flotilla doctor')).stdout;
+  await shell.run(`cp ${cluster.dataRoot}/join.token cluster/; mkdir cluster/n1; cp cluster/join.token cluster/n1/`);
+  expect(await findings()).not.toContain('join token');
+  await shell.run(page.block('Rotate the join token'));
+  await expect.poll(findings, patience).toContain('the join token of n1, n2, n3 was rotated');
+  await expect.poll(() => cluster.nodes[0]!.stderr(), patience).toContain('holds a secret that was rotated');
+  await shell.run(`cp cluster/n1/join.token ${cluster.dataRoot}/`);
+  await expect.poll(findings, patience).toMatch(/^ok +tokens/m);
+});
+
 test('replace a lost admin token', async () => {
   const lost = secretIn('admin.token');
   settings['FLOTILLA_AUTH_BOOTSTRAP_TOKEN_HASH'] = (await shell.run(page.block('Lost admin token'))).slice(0, 64);
