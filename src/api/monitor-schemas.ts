@@ -26,6 +26,18 @@ const nodeStats = object(
       description: 'The keys prefetched since the start, and the data device’s read-ahead. Absent if that is unknown.',
     },
     disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
+    space: {
+      ...object({
+        spareBytes: {
+          type: 'integer',
+          description:
+            'The free space that moves may use: that above the node’s reserve and margin. It can be negative.',
+        },
+        replicaBytes: { ...count, description: 'An estimate of the node’s replicas on disk, without their logs.' },
+        compression: { ...flag, description: 'The node’s setting `storage.compression`.' },
+      }),
+      description: 'Absent if the free space is unknown.',
+    },
     overdueScrubs: {
       ...object(
         {

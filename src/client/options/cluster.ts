@@ -209,6 +209,15 @@ export interface NodeStats {
   /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */
   readonly diskReads?: { readonly prefetches: number; readonly readAheadBytes: number };
   readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
+  /** Absent if the free space is unknown. */
+  readonly space?: {
+    /** The free space that moves may use: that above the node's reserve and margin. It can be negative. */
+    readonly spareBytes: number;
+    /** An estimate of the node's replicas on disk, without their logs. */
+    readonly replicaBytes: number;
+    /** The node's setting `storage.compression`. */
+    readonly compression: boolean;
+  };
   /** The shortest recent round trip to each connected peer, by node id. */
   readonly roundTripsMs?: Readonly<Record<string, number>>;
   /** The nodes that leaders are kept off, if there are any, and for how much longer if they stay well. */

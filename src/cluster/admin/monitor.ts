@@ -1,6 +1,6 @@
 /**
- * Collects statistics, history and events from all members. Each responds from memory without involving a Raft group, so
- * polling needs no leader and wakes no quiesced partition. A call takes at most `statusTimeoutMs`.
+ * Collects statistics, history and events from all members. Each responds without involving a Raft group, so polling
+ * needs no leader and wakes no quiesced partition. A call takes at most `statusTimeoutMs`.
  */
 import { historyLimits } from '../../api/limits.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -15,6 +15,7 @@ import { eventsRpc, mergeEvents, onLocalClock, type ClusterEvent } from './event
 import type { HistoryBuffer } from './history-buffer.ts';
 import { historyRpc, mergeHistories, type ClusterHistory } from './history.ts';
 import { statsRpc, type NodeMeasurements, type NodeStats } from './node-stats.ts';
+import type { SpaceFigures } from './space-figures.ts';
 
 export interface MonitorPorts {
   readonly nodeId: NodeId;
@@ -23,6 +24,7 @@ export interface MonitorPorts {
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly statusTimeoutMs: number;
   readonly events: Pick<EventLog, 'recent'>;
+  readonly space: Pick<SpaceFigures, 'current'>;
   /** These two are undefined where nothing is measured, as in the simulator. */
   readonly figures: () => NodeMeasurements | undefined;
   readonly samples: Pick<HistoryBuffer, 'recent'> | undefined;
@@ -36,7 +38,7 @@ export class ClusterMonitor {
   }
 
   register(server: RpcRegistry): void {
-    server.register(statsRpc, () => this.#ports.figures() ?? null);
+    server.register(statsRpc, async () => (await this.#ownFigures()) ?? null);
     server.register(historyRpc, ({ lastMs }) => this.#ports.samples?.recent(lastMs) ?? null);
     server.register(eventsRpc, ({ limit }) => {
       const reportedAtMs = Math.floor(this.#ports.clock.wallMs());
@@ -77,9 +79,15 @@ export class ClusterMonitor {
     return mergeEvents(new Map(await Promise.all(reports)), limit);
   }
 
+  async #ownFigures(): Promise<NodeMeasurements | undefined> {
+    const figures = this.#ports.figures();
+    if (figures?.disk === undefined) return figures;
+    return { ...figures, space: await this.#ports.space.current(figures.disk.freeBytes) };
+  }
+
   async #statsOf(id: NodeId): Promise<NodeStats> {
     const { nodeId, transport, clock, statusTimeoutMs } = this.#ports;
-    if (id === nodeId) return { id, reachable: true, figures: this.#ports.figures() };
+    if (id === nodeId) return { id, reachable: true, figures: await this.#ownFigures() };
     const deadlineAt = clock.monotonicMs() + statusTimeoutMs;
     const figures = await tryCall(transport, id, statsRpc, null, statusTimeoutMs);
     if (figures) return { id, reachable: true, figures };

@@ -27,6 +27,7 @@ export interface NodeMeasurements
       | 'routing'
       | 'readiness'
       | 'disk'
+      | 'space'
       | 'diskReads'
       | 'descriptors'
       | 'overdueScrubs'
@@ -86,6 +87,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     routing: routing === 'redirect' || routing === 'forward' ? routing : undefined,
     readiness: decodeReadiness(fields['readiness']),
     disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
+    space: decodeSpace(fields['space']),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
     overdueScrubs: decodeOverdueScrubs(fields['overdueScrubs']),
@@ -107,6 +109,14 @@ function decodeReadiness(payload: unknown): NodeMeasurements['readiness'] {
   const isText = (value: unknown): value is string => typeof value === 'string';
   if (!isListOf(reasons, isText) || !isListOf(warnings, isText)) return undefined;
   return { reasons, warnings, ...decodeCounts(payload, 'diskStalledMs') };
+}
+
+function decodeSpace(payload: unknown): NodeMeasurements['space'] {
+  const { spareBytes, replicaBytes, compression } = fieldsOf(payload);
+  if (typeof spareBytes !== 'number' || !isCount(Math.abs(spareBytes))) return undefined;
+  return isCount(replicaBytes) && typeof compression === 'boolean'
+    ? { spareBytes, replicaBytes, compression }
+    : undefined;
 }
 
 function decodeRoundTrips(payload: unknown): Record<string, number> | undefined {

@@ -4,6 +4,7 @@ import { Ajv } from 'ajv';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { schemas } from '../../../src/api/schemas.ts';
 import { connect, type NodeStats, type Store } from '../../../src/client/connect.ts';
+import { defaults } from '../../../src/config/config.ts';
 import { readAheadBytes } from '../../../src/storage/directory/read-ahead.ts';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
@@ -33,6 +34,13 @@ test('every node reports all its figures, and polling does not count as requests
     expect(disk!.totalBytes).toBeGreaterThanOrEqual(disk!.freeBytes);
     expect(descriptors!.limit).toBeGreaterThan(descriptors!.open);
     expect(certificate!.expiresAt.getTime()).toBeGreaterThan(Date.now());
+  }
+  for (const { disk, space } of before) {
+    const { diskFreeBytesMin, diskFreeBytesMargin } = defaults.storage;
+    const spareBytes = disk!.freeBytes - diskFreeBytesMin - diskFreeBytesMargin;
+    expect(space).toMatchObject({ spareBytes, compression: false });
+    // The metadata group holds the admin token.
+    expect(space!.replicaBytes).toBeGreaterThan(0);
   }
   const readAhead = readAheadBytes(cluster.dataRoot);
   expect(before.map(({ diskReads }) => diskReads?.readAheadBytes)).toEqual([readAhead, readAhead, readAhead]);

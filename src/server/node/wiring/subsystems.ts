@@ -8,6 +8,7 @@ import { missingConnections, peerRoundTrips } from '../../../cluster/admin/local
 import { ClusterMonitor } from '../../../cluster/admin/monitor.ts';
 import type { NodeMeasurements } from '../../../cluster/admin/node-stats.ts';
 import { relaying } from '../../../cluster/admin/relay.ts';
+import { SpaceFigures } from '../../../cluster/admin/space-figures.ts';
 import type { Readiness } from '../../../cluster/admin/status-types.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { StopGuard } from '../../../cluster/admin/stop-guard.ts';
@@ -211,7 +212,21 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
   const { activity } = parts;
   const samples =
     activity && new HistoryBuffer({ clock, events, activity, partitionCounts: () => host.replicas.counters.counts() });
-  const monitor = new ClusterMonitor({ ...ports, transport: relayed, statusTimeoutMs, events, figures, samples });
+  const space = new SpaceFigures({
+    storage: parts.storage,
+    config: config.storage,
+    clock,
+    totals: () => new Map(Array.from(host.replicas.all(), (replica) => [replica.partition, replica.machineState()])),
+  });
+  const monitor = new ClusterMonitor({
+    ...ports,
+    transport: relayed,
+    statusTimeoutMs,
+    events,
+    figures,
+    space,
+    samples,
+  });
   const stopGuard = new StopGuard({ nodeId, map, transport: relayed, reports, statusTimeoutMs, clock, logger });
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
