@@ -276,6 +276,8 @@ const modules = {
       ...['client/queue', 'client/library/arguments', 'archive'],
       // `init` computes the bootstrap placement, to say which failures it survives.
       'cluster/map/partition-map',
+      // `doctor` estimates the size of a copy as the controller does.
+      'cluster/snapshot/copy-size',
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
       'testing/sim/coverage',
     ],

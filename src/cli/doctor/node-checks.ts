@@ -5,6 +5,7 @@ import { formatBytes, formatCount } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { fail, ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import { repairSpace } from './repair-space-check.ts';
 
 const dayMs = 86_400_000;
 const thresholds = {
@@ -75,7 +76,8 @@ export const disk: Check = (observed) => {
     if ('error' in probe || probe.diskStalledMs === undefined) return [];
     return fail(`${nodeId}: the disk has not responded for ${Math.floor(probe.diskStalledMs / 1000)} s`, advice);
   });
-  return [...stalls, ...diskSpace(observed).filter(({ level }) => stalls.length === 0 || level !== 'ok')];
+  const space = diskSpace(observed).filter(({ level }) => stalls.length === 0 || level !== 'ok');
+  return [...stalls, ...space, ...repairSpace(observed)];
 };
 
 const diskSpace: Check = ({ stats, probes }) => {

@@ -2,10 +2,10 @@ import { FlotillaError } from '../../client/connect.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { credentialsOf } from '../session/credentials.ts';
 import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/session.ts';
-import { escapeField } from '../terminal/escape.ts';
 import { capacity } from './capacity-check.ts';
 import { changes } from './changes-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
+import { findingLines, type NamedFinding } from './finding-lines.ts';
 import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
@@ -23,8 +23,6 @@ import { zones } from './zone-check.ts';
 export interface DoctorFlags extends ClientFlags {
   readonly strict?: boolean;
 }
-
-type NamedFinding = Finding & { readonly check: string };
 
 const checks = {
   reachability,
@@ -82,12 +80,4 @@ async function examine(flags: DoctorFlags, { mayAskAnother }: { readonly mayAskA
 function noStatus({ detail }: FlotillaError): object {
   const finding = fail(detail, 'Check that the nodes are running, and check --server, --ca and the token.');
   return { level: 'fail', findings: [{ check: 'reachability', ...finding }] };
-}
-
-function findingLines(finding: NamedFinding, at: number, all: readonly NamedFinding[]): string[] {
-  const { level, check, message } = finding;
-  const head = `${(level === 'ok' || level === 'skip' ? level : level.toUpperCase()).padEnd(6)}${check.padEnd(14)}`;
-  const isRepeated = level === 'skip' && all.findIndex((other) => other.message === message) < at;
-  if (finding.level === 'ok' || isRepeated) return [head + escapeField(message)];
-  return [head + escapeField(message), ' '.repeat(head.length) + escapeField(finding.advice)];
 }
