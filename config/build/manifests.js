@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 const deploy = fileURLToPath(new URL('../deploy', import.meta.url));
 const marker = '# The rest is generated from helm/ by `npm run manifests`.\n';
 const values = 'archive.enabled=true,archive.url=s3://backups/flotilla,backup.enabled=true';
+const helmLabels = /^ +(helm\.sh\/chart|app\.kubernetes\.io\/managed-by): .*\n/gm;
 const templatesOf = {
   'kubernetes.yaml': ['network', 'nodes'],
   'kubernetes-archive.yaml': ['archive'],
@@ -31,7 +32,7 @@ function render(template) {
   const words = ['template', 'flotilla', './helm', '--set', values, '--show-only', `templates/${template}.yaml`];
   const output = execFileSync('helm', words, { cwd: deploy, encoding: 'utf8' });
   const [, ...documents] = output.split(/^---\n# Source: .*\n/m);
-  return documents.map((text) => text.trim());
+  return documents.map((text) => text.replaceAll(helmLabels, '').trim());
 }
 
 /**

@@ -10,6 +10,11 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: flotilla-archive
+  labels:
+    app.kubernetes.io/component: archive
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla-archive
+    app.kubernetes.io/version: 0.8.0
 spec:
   # A second pod during an update does no harm.
   replicas: 1
@@ -17,20 +22,37 @@ spec:
     matchLabels: { app.kubernetes.io/name: flotilla-archive }
   template:
     metadata:
-      # Not the nodes' label, or the services would send requests to this pod.
-      labels: { app.kubernetes.io/name: flotilla-archive }
-      annotations: { cluster-autoscaler.kubernetes.io/safe-to-evict: 'true' }
+      labels:
+        app.kubernetes.io/component: archive
+        app.kubernetes.io/instance: flotilla
+        app.kubernetes.io/name: flotilla-archive
+        app.kubernetes.io/version: 0.8.0
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: archive
           image: flotilla:0.8.0
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           args:
             - backup
             - "s3://backups/flotilla"
@@ -42,16 +64,6 @@ spec:
             - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
           envFrom:
             - secretRef: { name: flotilla-archive-aws }
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: credentials, mountPath: /etc/flotilla, readOnly: true }
             # `restore` and `import` assemble a point of the archive here.

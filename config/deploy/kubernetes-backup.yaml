@@ -8,7 +8,13 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: flotilla-backup
-  annotations: { helm.sh/resource-policy: keep }
+  labels:
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla-backup
+    app.kubernetes.io/version: 0.8.0
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -18,29 +24,56 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: flotilla-backup
+  labels:
+    app.kubernetes.io/component: backup
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla-backup
+    app.kubernetes.io/version: 0.8.0
 spec:
   schedule: "0 2 * * *"
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
   jobTemplate:
+    metadata:
+      labels:
+        app.kubernetes.io/component: backup
+        app.kubernetes.io/instance: flotilla
+        app.kubernetes.io/name: flotilla-backup
+        app.kubernetes.io/version: 0.8.0
     spec:
       backoffLimit: 3
       template:
         metadata:
-          # Not the nodes' label, or the services would send requests to this pod.
-          labels: { app.kubernetes.io/name: flotilla-backup }
+          labels:
+            app.kubernetes.io/component: backup
+            app.kubernetes.io/instance: flotilla
+            app.kubernetes.io/name: flotilla-backup
+            app.kubernetes.io/version: 0.8.0
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext:
-            runAsNonRoot: true
             fsGroup: 1000
             fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: { type: RuntimeDefault }
+            runAsNonRoot: true
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: backup
               image: flotilla:0.8.0
+              resources:
+                limits:
+                  memory: 1Gi
+                requests:
+                  cpu: 250m
+                  memory: 256Mi
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
+                readOnlyRootFilesystem: true
               workingDir: /backups
               command: [sh, -ec]
               # The second command also deletes the partial files of killed runs.
@@ -52,16 +85,6 @@ spec:
                 - { name: FLOTILLA_SERVER, value: 'flotilla:7001' }
                 - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
                 - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
-              resources:
-                limits:
-                  memory: 1Gi
-                requests:
-                  cpu: 250m
-                  memory: 256Mi
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities: { drop: [ALL] }
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: credentials, mountPath: /etc/flotilla, readOnly: true }

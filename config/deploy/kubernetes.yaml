@@ -10,6 +10,11 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: flotilla
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla
+    app.kubernetes.io/version: 0.8.0
 spec:
   podSelector:
     matchLabels: { app.kubernetes.io/name: flotilla }
@@ -24,6 +29,11 @@ apiVersion: v1
 kind: Service
 metadata:
   name: flotilla
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla
+    app.kubernetes.io/version: 0.8.0
 spec:
   selector: { app.kubernetes.io/name: flotilla }
   ports:
@@ -33,6 +43,11 @@ apiVersion: v1
 kind: Service
 metadata:
   name: flotilla-peer
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla
+    app.kubernetes.io/version: 0.8.0
 spec:
   clusterIP: None
   # Nodes must find each other before any of them can become ready.
@@ -46,6 +61,11 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: flotilla
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla
+    app.kubernetes.io/version: 0.8.0
 spec:
   maxUnavailable: 1
   selector:
@@ -55,6 +75,11 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: flotilla
+  labels:
+    app.kubernetes.io/component: node
+    app.kubernetes.io/instance: flotilla
+    app.kubernetes.io/name: flotilla
+    app.kubernetes.io/version: 0.8.0
 spec:
   serviceName: flotilla-peer
   # To change this, see docs/operations/kubernetes.md#grow.
@@ -66,17 +91,22 @@ spec:
     matchLabels: { app.kubernetes.io/name: flotilla }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: flotilla }
+      labels:
+        app.kubernetes.io/component: node
+        app.kubernetes.io/instance: flotilla
+        app.kubernetes.io/name: flotilla
+        app.kubernetes.io/version: 0.8.0
     spec:
       # The limit for the preStop hook. A node that may stop takes seconds.
       terminationGracePeriodSeconds: 604800
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: { type: RuntimeDefault }
+        runAsNonRoot: true
+        seccompProfile:
+          type: RuntimeDefault
       # A pod stays pending rather than share a machine, whose loss would then cost the quorum.
       affinity:
         podAntiAffinity:
@@ -94,7 +124,20 @@ spec:
             matchLabels: { app.kubernetes.io/name: flotilla }
       containers:
         - name: flotilla
+          # The default resources have no CPU limit, which would delay heartbeats and cause elections.
           image: flotilla:0.8.0
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           # Kills a node that hangs 30 s after SIGTERM. Kubernetes would wait for the rest of the long grace period.
           # `timeout --kill-after` would also kill it after a SIGHUP, which a node ignores.
           command:
@@ -176,17 +219,6 @@ spec:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
-          # A CPU limit would delay heartbeats and cause elections.
-          resources:
-            limits:
-              memory: 2Gi
-            requests:
-              cpu: 500m
-              memory: 1Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/flotilla }
             - { name: flotilla-0, mountPath: /etc/flotilla/flotilla-0, readOnly: true }

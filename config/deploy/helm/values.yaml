@@ -1,16 +1,25 @@
-# docs/operations/kubernetes.md has the procedures. NAME stands for the name of the release.
-# No value is secret: certificates and tokens come from Secrets that you create.
+# docs/operations/kubernetes.md has the procedures. No value is secret: certificates and tokens come from Secrets that you
+# create. Null removes a default. In a parent chart's values.yaml, Helm may ignore null: use '' for a field there.
+
+# The objects are named NAME, which is the name of the release, or RELEASE-nameOverride, or fullnameOverride. It has at
+# most 52 characters, and cannot change later. Set one of these if the chart is a dependency of another.
+nameOverride: ''
+fullnameOverride: ''
+
+# For all objects and pods, except the nodes' volume claims.
+commonLabels: {}
+commonAnnotations: {}
 
 # At least 3. Each node needs the Secret NAME-0, NAME-1 and so on. Drain nodes before you lower this.
 nodes: 3
 
 image:
   repository: flotilla
-  # Default: the chart's version.
+  # Default: the chart's version. Quote a tag like '0.10', which YAML would read as 0.1.
   tag: ''
   # Default: that of Kubernetes, which depends on the tag.
   pullPolicy: ''
-  # Names of Secrets.
+  # Secrets, each as a name or as { name: registry }.
   pullSecrets: []
 
 # The volume of each node. Kubernetes refuses to change these after the installation.
@@ -18,6 +27,8 @@ storage:
   size: 20Gi
   # Default: the default storage class.
   className: ''
+  labels: {}
+  annotations: {}
 
 # No CPU limit: throttling delays heartbeats and causes elections.
 resources:
@@ -32,10 +43,42 @@ zones:
 
 # With false, nodes may share a machine, whose loss can then stop the cluster. Use that only for development.
 oneNodePerMachine: true
+
+# For all pods, including those of backups.
 nodeSelector: {}
 tolerations: []
-priorityClassName: ''
+# An existing account. Its token is not mounted.
+serviceAccountName: ''
+# The fields that you set are merged into these defaults, and "enabled: false" removes a whole context. On OpenShift,
+# which assigns the group itself, set podSecurityContext.fsGroup to ''.
+# podSecurityContext:
+#   runAsNonRoot: true
+#   fsGroup: 1000
+#   fsGroupChangePolicy: OnRootMismatch
+#   seccompProfile: { type: RuntimeDefault }
+# containerSecurityContext:
+#   allowPrivilegeEscalation: false
+#   readOnlyRootFilesystem: true
+#   capabilities: { drop: [ALL] }
+
+# For the pods of the nodes, in the form of Kubernetes.
+podLabels: {}
 podAnnotations: {}
+priorityClassName: ''
+# It adds to the rule of oneNodePerMachine.
+affinity: {}
+# They replace the constraint of zones.spread.
+topologySpreadConstraints: []
+# A list, or a map like { TZ: UTC }.
+# extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+extraContainers: []
+initContainers: []
+
+# With true, the certificates come from the Secrets NAME-0-tls, NAME-1-tls and so on, with the keys that cert-manager
+# writes: tls.crt, tls.key and ca.crt. NAME-0 and the others then need only config.json and join.token.
+tlsSecrets: false
 
 # How long a deleted pod keeps running while the quorum needs it: 7 days.
 stopTimeoutSeconds: 604800
@@ -44,10 +87,19 @@ stopTimeoutSeconds: 604800
 # Helm does not check them: with a wrong one, the first pod fails and the rollout stops. Do not change the ports.
 settings: {}
 
+# The Service for clients.
+service:
+  # Default: ClusterIP. Clients outside Kubernetes also need a rule in networkPolicy.extraIngress.
+  type: ''
+  labels: {}
+  annotations: {}
+
 networkPolicy:
   enabled: true
   # Other namespaces whose pods may reach the HTTP port, such as those of applications and of Prometheus.
   clientNamespaces: []
+  # Further rules, like { ports: [{ port: http }], from: [{ ipBlock: { cidr: 10.0.0.0/8 } }] }.
+  extraIngress: []
 
 # A continuous backup in S3. It needs the Secret NAME-archive, with ca.pem and a token of the backup role.
 archive:
@@ -58,6 +110,8 @@ archive:
   args: []
   # An account with access to the bucket. Without one, the Secret NAME-archive-aws must hold the AWS variables.
   serviceAccountName: ''
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: { cpu: 100m, memory: 256Mi }
     limits: { memory: 1Gi }
@@ -71,6 +125,10 @@ backup:
   storage:
     size: 100Gi
     className: ''
+    labels: {}
+    annotations: {}
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: { cpu: 250m, memory: 256Mi }
     limits: { memory: 1Gi }

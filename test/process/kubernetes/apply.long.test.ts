@@ -1,5 +1,6 @@
 /** What a real control plane makes of the chart and the manifests. No pod runs: `routine-work.soak.test.ts` does that. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { addedValues, allValues, chart, releasedChart, shopChart } from '../../deploy/support/charts.ts';
 import { releasesFrom } from '../../release/support/builds.js';
 import { ControlPlane, hasKubernetes } from './support/control-plane.ts';
 import { machine, storageClass, volumes, type Pod } from './support/objects.ts';
@@ -11,6 +12,16 @@ let plane: ControlPlane;
 const podsIn = async (namespace: string) =>
   (await plane.api<{ items: Pod[] }>('GET', `/namespaces/${namespace}/pods`))!.items;
 
+/** The pods that a selector matches and that are not deleted, without the random part of their names. */
+async function selected(namespace: string, object: string, path: string): Promise<string[]> {
+  const text = await plane.run(`kubectl -n ${namespace} get ${object} -o jsonpath={.spec.${path}}`);
+  const labels = Object.entries(JSON.parse(text) as Record<string, string>);
+  return (await podsIn(namespace))
+    .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
+    .filter(({ metadata }) => labels.every(([key, value]) => metadata.labels[key] === value))
+    .map(({ metadata }) => metadata.name.replace(/-\w+-\w{5}$/, ''));
+}
+
 async function createRestricted(name: string): Promise<void> {
   await plane.api('POST', '/namespaces', {
     metadata: { name, labels: { 'pod-security.kubernetes.io/enforce': 'restricted' } },
@@ -21,7 +32,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   beforeAll(async () => {
     plane = new ControlPlane();
     await plane.start();
-    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(12)]);
+    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(40)]);
   });
   afterAll(() => plane.close());
 
@@ -43,11 +54,65 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await createRestricted('all');
     await plane.run('kubectl apply -f test/process/kubernetes/support/monitoring-kinds.yaml');
     await plane.run('kubectl wait --for condition=established --timeout 4m crd --all');
-    const rendered = await plane.run('helm template db config/deploy/helm -n all -f test/deploy/all-values.yaml');
-    expect(await plane.run('kubectl -n all apply --warnings-as-errors -f -', rendered)).toContain('prometheusrule');
-    await plane.run('kubectl -n all create job now --from cronjob/db-backup');
-    const kinds = async () => (await podsIn('all')).map(({ metadata }) => metadata.labels['app.kubernetes.io/name']);
-    await expect.poll(kinds, patience).toEqual(['db', 'db', 'db', 'db', 'db', 'db-archive', 'db-backup']);
+    const name = 'a'.repeat(52);
+    const rendered = await plane.run(`helm template ${name} ${chart} -n all ${allValues} ${addedValues}`);
+    const applied = await plane.run('kubectl -n all apply --warnings-as-errors -o name -f -', rendered);
+    expect(applied).toContain('prometheusrule');
+    await plane.run(`kubectl -n all create job now --from ${/^cronjob.*/m.exec(applied)![0]}`);
+    const components = async () =>
+      (await podsIn('all')).map(({ metadata }) => metadata.labels['app.kubernetes.io/component']).join(' ');
+    await expect.poll(components, patience).toBe('node node node node node archive backup');
+  });
+
+  test('as a dependency with an override, the chart and the application select only their own pods', async () => {
+    const values = {
+      db: { enabled: true, fullnameOverride: 'store' },
+      cache: { enabled: true, nameOverride: 'cache' },
+      unused: { enabled: false },
+    };
+    await plane.run(
+      `helm -n shop install shop ${shopChart(chart, { names: Object.keys(values), values })} --create-namespace`,
+    );
+    await expect.poll(() => podsIn('shop'), patience).toHaveLength(7);
+    expect(await selected('shop', 'service/shop', 'selector')).toEqual(['shop']);
+    for (const name of ['store', 'shop-cache']) {
+      const nodes = [`${name}-0`, `${name}-1`, `${name}-2`];
+      expect(await selected('shop', `service/${name}`, 'selector')).toEqual(nodes);
+      expect(await selected('shop', `pdb/${name}`, 'selector.matchLabels')).toEqual(nodes);
+      expect(await selected('shop', `networkpolicy/${name}`, 'podSelector.matchLabels')).toEqual(nodes);
+    }
+  });
+
+  test('a dependency of 0.7 that has the name of the application upgrades, and is not renamed by mistake', async () => {
+    await plane.run(`helm -n same install shop ${shopChart(releasedChart('b23f8b3b'))} --create-namespace`);
+    const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
+    await plane.run(upgrade);
+    const labelled = async () => (await podsIn('same')).map(({ metadata }) => metadata.labels);
+    await expect
+      .poll(labelled, patience)
+      .toContainEqual(expect.objectContaining({ 'app.kubernetes.io/component': 'node' }));
+    await expect.poll(() => selected('same', 'deployment/shop', 'selector.matchLabels'), patience).toEqual(['shop']);
+
+    const rename = `${upgrade} --set flotilla.fullnameOverride=store`;
+    await expect(plane.run(rename)).rejects.toThrow('The cluster shop cannot be renamed to store');
+    // The way out that keeps the data: the application takes another name.
+    await plane.run(`${upgrade} --set nameOverride=web`);
+    await expect
+      .poll(() => selected('same', 'service/shop', 'selector'), patience)
+      .toEqual(['shop-0', 'shop-1', 'shop-2']);
+    expect(await plane.run('kubectl -n same get service shop -o jsonpath={..port}')).toBe('7001');
+    await plane.run('kubectl -n same create secret generic store-0');
+    await plane.run(rename);
+  });
+
+  test('an upgrade from 0.7 with --reuse-values, which lacks the new defaults, gives the same objects', async () => {
+    const values = '--set backup.enabled=true,archive.enabled=true,archive.url=s3://backups';
+    await plane.run(`helm -n reuse install db ${releasedChart('b23f8b3b')} --create-namespace ${values}`);
+    const manifestAfter = async (flag: string) => {
+      await plane.run(`helm -n reuse upgrade db ${chart} ${flag}`);
+      return plane.run('helm -n reuse get manifest db');
+    };
+    expect(await manifestAfter('--reuse-values')).toBe(await manifestAfter('--reset-then-reuse-values'));
   });
 
   test.each(releasesFrom('bb443d0b'))('the manifests apply over those of %s, with the same objects', async (commit) => {

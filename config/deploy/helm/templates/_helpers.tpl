@@ -1,48 +1,50 @@
-{{/* The name of the StatefulSet and of the client Service. The other objects add a suffix. */}}
-{{- define "flotilla.fullname" -}}
-{{ .Release.Name }}
+{{/* The parts that several pods and claims share. */}}
+
+{{- define "flotilla.tag" -}}
+{{ include "flotilla.text" .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
-{{- define "flotilla.image" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
-{{- with .Values.image.pullPolicy }}
-imagePullPolicy: {{ . }}
-{{- end }}
-{{- end }}
-
-{{/* The fields that every pod has. With those of its container, they meet the "restricted" Pod Security level. */}}
+{{/* The fields that every pod has. With those of its container, the defaults meet the "restricted" Pod Security level. */}}
 {{- define "flotilla.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: { type: RuntimeDefault }
-{{- with .Values.image.pullSecrets }}
+{{- $defaults := dict "runAsNonRoot" true "fsGroup" 1000 "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- with include "flotilla.securityContext" (list .Values "podSecurityContext" $defaults) }}
+{{ . }}
+{{- end }}
+{{- with include "flotilla.names" .Values.image.pullSecrets | fromJsonArray }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-{{- with .Values.nodeSelector }}
-nodeSelector: {{- toYaml . | nindent 2 }}
+{{- with include "flotilla.textMap" (list "nodeSelector" .Values.nodeSelector) }}
+{{ . }}
 {{- end }}
 {{- with .Values.tolerations }}
 tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{- define "flotilla.containerSecurity" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
+{{/* The fields that every container has. Takes the root and the container's resources. */}}
+{{- define "flotilla.container" -}}
+{{- $root := first . -}}
+image: {{ $root.Values.image.repository }}:{{ include "flotilla.tag" $root }}
+{{- with $root.Values.image.pullPolicy }}
+imagePullPolicy: {{ . }}
+{{- end }}
+{{- $resources := dict }}
+{{- include "flotilla.merge" (list $resources (last .)) }}
+resources: {{- toYaml $resources | nindent 2 }}
+{{- $defaults := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
+{{- with include "flotilla.securityContext" (list $root.Values "containerSecurityContext" $defaults) }}
+{{ . }}
+{{- end }}
 {{- end }}
 
 {{- define "flotilla.clientEnvironment" -}}
 env:
-  - { name: FLOTILLA_SERVER, value: '{{ .Release.Name }}:7001' }
+  - { name: FLOTILLA_SERVER, value: '{{ include "flotilla.fullname" . }}:7001' }
   - { name: FLOTILLA_CA, value: /etc/flotilla/ca.pem }
   - { name: FLOTILLA_TOKEN_FILE, value: /etc/flotilla/token }
 {{- end }}
@@ -58,7 +60,7 @@ resources:
 
 {{/* Kubernetes would expand $(NAME) in an argument. */}}
 {{- define "flotilla.argument" -}}
-{{ replace "$" "$$" . | toJson }}
+{{ include "flotilla.text" . | replace "$" "$$" | toJson }}
 {{- end }}
 
 {{/* Takes a setting's path and value. */}}

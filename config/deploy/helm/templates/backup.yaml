@@ -1,34 +1,38 @@
-{{- $name := .Release.Name }}
-{{- if .Values.backup.enabled }}
+{{- $name := include "flotilla.fullname" . }}
+{{- if include "flotilla.isOn" (.Values.backup).enabled }}
+{{- $storage := .Values.backup.storage }}
+{{- $annotations := merge (dict "helm.sh/resource-policy" "keep") ($storage.annotations | default dict) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata:
-  name: {{ $name }}-backup
-  annotations: { helm.sh/resource-policy: keep }
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" (print $name "-backup") "component" "backup" "labels" $storage.labels "annotations" $annotations) | nindent 2 }}
 spec:
-  {{- include "flotilla.claim" .Values.backup.storage | nindent 2 }}
+  {{- include "flotilla.claim" $storage | nindent 2 }}
 ---
+{{- /* The name of a CronJob may have 52 characters. */}}
+{{- $cronJob := print (include "flotilla.shortened" (list $name 45)) "-backup" }}
 apiVersion: batch/v1
 kind: CronJob
-metadata:
-  name: {{ $name }}-backup
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $cronJob "component" "backup") | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
   jobTemplate:
+    {{- $metadata := include "flotilla.podMetadata" (dict "root" . "component" "backup" "section" .Values.backup) }}
+    metadata: {{- $metadata | nindent 6 }}
     spec:
       backoffLimit: 3
       template:
-        metadata:
-          # Not the nodes' label, or the services would send requests to this pod.
-          labels: { app.kubernetes.io/name: {{ $name }}-backup }
+        metadata: {{- $metadata | nindent 10 }}
         spec:
           restartPolicy: Never
+          {{- with .Values.serviceAccountName }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           {{- include "flotilla.pod" . | nindent 10 }}
           containers:
             - name: backup
-              {{- include "flotilla.image" . | nindent 14 }}
+              {{- include "flotilla.container" (list . .Values.backup.resources) | nindent 14 }}
               workingDir: /backups
               command: [sh, -ec]
               # The second command also deletes the partial files of killed runs.
@@ -37,8 +41,6 @@ spec:
                   flotilla backup --credentials --timeout 30s "flotilla-`date -u +%Y%m%dT%H%M%SZ`.ndjson.gz"
                   find . -maxdepth 1 -type f -name '*flotilla-*.ndjson.gz*' -mtime +{{ sub .Values.backup.keepDays 1 }} -delete
               {{- include "flotilla.clientEnvironment" . | nindent 14 }}
-              resources: {{- toYaml .Values.backup.resources | nindent 16 }}
-              {{- include "flotilla.containerSecurity" . | nindent 14 }}
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: credentials, mountPath: /etc/flotilla, readOnly: true }

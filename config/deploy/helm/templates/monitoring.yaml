@@ -1,10 +1,8 @@
-{{- $name := .Release.Name }}
-{{- if .Values.podMonitor.enabled }}
+{{- $name := include "flotilla.fullname" . }}
+{{- if include "flotilla.isOn" (.Values.podMonitor).enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  name: {{ $name }}
-  labels: {{ toJson .Values.podMonitor.labels }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node" "labels" .Values.podMonitor.labels) | nindent 2 }}
 spec:
   selector:
     matchLabels: { app.kubernetes.io/name: {{ $name }} }
@@ -25,12 +23,10 @@ spec:
         # Unlike its address, a pod's name outlasts a restart.
         - { action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name] }
 {{- end }}
-{{- if .Values.prometheusRule.enabled }}
+{{- if include "flotilla.isOn" (.Values.prometheusRule).enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: {{ $name }}
-  labels: {{ toJson .Values.prometheusRule.labels }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node" "labels" .Values.prometheusRule.labels) | nindent 2 }}
 spec: {{- .Files.Get "files/prometheus-alerts.yaml" | fromYaml | toYaml | nindent 2 }}
 {{- end }}

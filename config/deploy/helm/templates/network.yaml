@@ -1,17 +1,18 @@
-{{- $name := .Release.Name }}
+{{- $name := include "flotilla.fullname" . }}
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node" "labels" (.Values.service).labels "annotations" (.Values.service).annotations) | nindent 2 }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
   selector: { app.kubernetes.io/name: {{ $name }} }
   ports:
     - { name: http, port: 7001, targetPort: http }
 ---
 apiVersion: v1
 kind: Service
-metadata:
-  name: {{ $name }}-peer
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" (print $name "-peer") "component" "node") | nindent 2 }}
 spec:
   clusterIP: None
   # Nodes must find each other before any of them can become ready.
@@ -20,13 +21,12 @@ spec:
   ports:
     - { name: http, port: 7001, targetPort: http }
     - { name: peer, port: 7101, targetPort: peer }
-{{- if .Values.networkPolicy.enabled }}
+{{- if include "flotilla.isOn" .Values.networkPolicy.enabled }}
 ---
 # Only nodes reach the peer port, and only these namespaces reach the HTTP port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ $name }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
 spec:
   podSelector:
     matchLabels: { app.kubernetes.io/name: {{ $name }} }
@@ -34,10 +34,13 @@ spec:
     - ports: [{ port: http }]
       from:
         - podSelector: {}
-        {{- range .Values.networkPolicy.clientNamespaces }}
+        {{- range include "flotilla.names" .Values.networkPolicy.clientNamespaces | fromJsonArray }}
         - namespaceSelector:
             matchLabels: { kubernetes.io/metadata.name: {{ quote . }} }
         {{- end }}
     - ports: [{ port: peer }]
       from: [{ podSelector: { matchLabels: { app.kubernetes.io/name: {{ $name }} } } }]
+    {{- with .Values.networkPolicy.extraIngress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 {{- end }}

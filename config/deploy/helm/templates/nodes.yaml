@@ -1,10 +1,10 @@
-{{- $name := .Release.Name }}
+{{- include "flotilla.checkName" . }}
+{{- $name := include "flotilla.fullname" . }}
 {{- /* Secrets are mounted in steps of nine, so that most changes of the count restart no pod. */}}
 {{- $ordinals := until (int (mul 9 (div (add .Values.nodes 8) 9))) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $name }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
@@ -12,40 +12,53 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peer
   # To change this, see docs/operations/kubernetes.md#grow.
-  replicas: {{ .Values.nodes }}
+  replicas: {{ int .Values.nodes }}
   # Bootstrap waits for all initial members, so the pods must start together.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
     matchLabels: { app.kubernetes.io/name: {{ $name }} }
   template:
-    metadata:
-      labels: { app.kubernetes.io/name: {{ $name }} }
-      {{- with .Values.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    metadata: {{- include "flotilla.podMetadata" (dict "root" . "component" "node" "section" .Values) | nindent 6 }}
     spec:
       # The limit for the preStop hook. A node that may stop takes seconds.
       terminationGracePeriodSeconds: {{ int .Values.stopTimeoutSeconds }}
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       {{- include "flotilla.pod" . | nindent 6 }}
-      {{- if .Values.oneNodePerMachine }}
+      {{- $affinity := .Values.affinity | default dict }}
+      {{- if include "flotilla.isOn" .Values.oneNodePerMachine }}
       # A pod stays pending rather than share a machine, whose loss would then cost the quorum.
       affinity:
+        {{- with omit $affinity "podAntiAffinity" }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         podAntiAffinity:
+          {{- with ($affinity.podAntiAffinity).preferredDuringSchedulingIgnoredDuringExecution }}
+          preferredDuringSchedulingIgnoredDuringExecution: {{- toYaml . | nindent 12 }}
+          {{- end }}
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: {{ $name }} }
+            {{- with ($affinity.podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- else if $affinity }}
+      affinity: {{- toYaml $affinity | nindent 8 }}
       {{- end }}
       topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           {{- if eq .Values.zones.spread "required" }}
@@ -58,15 +71,20 @@ spec:
           {{- end }}
           labelSelector:
             matchLabels: { app.kubernetes.io/name: {{ $name }} }
+        {{- end }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: flotilla
-          {{- include "flotilla.image" . | nindent 10 }}
+          # The default resources have no CPU limit, which would delay heartbeats and cause elections.
+          {{- include "flotilla.container" (list . .Values.resources) | nindent 10 }}
           {{- include "flotilla.nodeCommand" . | nindent 10 }}
           args:
             - start
             - --config
             - /etc/flotilla/$(POD)/config.json
-            {{- with .Values.zones.leaders }}
+            {{- with include "flotilla.names" .Values.zones.leaders | fromJsonArray }}
             - {{ include "flotilla.setting" (list "placement.leaderZones" .) }}
             {{- end }}
             {{- range $section, $content := .Values.settings }}
@@ -90,6 +108,11 @@ spec:
             - { name: FLOTILLA_ROUTING, value: forward }
             # A drained node serves until its readiness probe has failed three times, and proxies have dropped it.
             - { name: FLOTILLA_PLACEMENT_REMOVAL_DELAY_MS, value: '25000' }
+            {{- range $key, $item := .Values.extraEnv }}
+            {{- $variable := kindIs "string" $key | ternary (dict "name" $key "value" $item) $item }}
+            {{- $text := hasKey $variable "value" | ternary (dict "value" (include "flotilla.text" $variable.value)) dict }}
+            - {{ merge $text (omit $variable "value") | toJson }}
+            {{- end }}
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
@@ -110,22 +133,50 @@ spec:
             httpGet: { path: /readyz, port: http, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 3
-          # A CPU limit would delay heartbeats and cause elections.
-          resources: {{- toYaml .Values.resources | nindent 12 }}
-          {{- include "flotilla.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/flotilla }
             {{- range $ordinals }}
             - { name: {{ $name }}-{{ . }}, mountPath: /etc/flotilla/{{ $name }}-{{ . }}, readOnly: true }
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       # Pods share one template, so each mounts the Secrets of all nodes, including those that may be added. A subPath
       # mount would not see a renewed certificate. The mode 288 is 0440.
       volumes:
         {{- range $ordinals }}
-        - { name: {{ $name }}-{{ . }}, secret: { secretName: {{ $name }}-{{ . }}, defaultMode: 288{{ if ge . 3 }}, optional: true{{ end }} } }
+        {{- $node := print $name "-" . }}
+        {{- if include "flotilla.isOn" $.Values.tlsSecrets }}
+        - name: {{ $node }}
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: {{ $node }}
+                  optional: {{ ge . 3 }}
+                  items: [{ key: config.json, path: config.json }, { key: join.token, path: join.token }]
+              - secret:
+                  name: {{ $node }}-tls
+                  optional: {{ ge . 3 }}
+                  items: [{ key: tls.crt, path: cert.pem }, { key: tls.key, path: key.pem }, { key: ca.crt, path: ca.pem }]
+        {{- else }}
+        - { name: {{ $node }}, secret: { secretName: {{ $node }}, defaultMode: 288{{ if ge . 3 }}, optional: true{{ end }} } }
+        {{- end }}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
+        {{- /* Kubernetes refuses any change here, so the common labels and annotations must stay out. */}}
+        {{- range $field := list "labels" "annotations" }}
+        {{- with include "flotilla.textMap" (list $field (index $.Values.storage $field)) }}
+        {{- . | nindent 8 }}
+        {{- end }}
+        {{- end }}
       spec:
         {{- include "flotilla.claim" .Values.storage | nindent 8 }}
