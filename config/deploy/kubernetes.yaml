@@ -114,6 +114,9 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: flotilla }
+                # A running pod's rule also keeps new pods away, even those without the rule. So pods that may share a
+                # machine get this label, or a rollout that removes the rule could not place them.
+                matchExpressions: [{ key: flotilla/shares-machine, operator: DoesNotExist }]
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone

@@ -42,6 +42,7 @@ zones:
   leaders: []
 
 # With false, nodes may share a machine, whose loss can then stop the cluster. Use that only for development.
+# If you turn it off because pods are pending, delete those pods after the upgrade.
 oneNodePerMachine: true
 
 # For all pods, including those of backups.

@@ -50,6 +50,19 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await expect.poll(placed, patience).toEqual([drained, ...others]);
   });
 
+  test('pods that lack machines get one when oneNodePerMachine is turned off, as the notes say', async () => {
+    const oneMachine = 'nodeSelector.kubernetes\\.io/hostname=m1';
+    await plane.run(`helm -n few install db ${chart} --create-namespace --set ${oneMachine}`);
+    const placed = async () =>
+      (await podsIn('few')).map(({ spec, status }) => spec.nodeName ?? status.conditions?.[0]?.reason).sort();
+    await expect.poll(placed, patience).toEqual(['Unschedulable', 'Unschedulable', 'm1']);
+    const notes = await plane.run(`helm -n few upgrade db ${chart} --reuse-values --set oneNodePerMachine=false`);
+    await plane.run('kubectl -n few wait statefulset/db --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
+    await plane.run(/kubectl .* delete .*/.exec(notes)![0]);
+    // If the rollout has deleted the pod that had the machine, no kubelet ends it, and it still counts for the scheduler.
+    await expect.poll(placed, patience).toEqual(['m1', 'm1', 'm1']);
+  });
+
   test('the chart applies with every option, and all its pods are admitted as "restricted"', async () => {
     await createRestricted('all');
     await plane.run('kubectl apply -f test/process/kubernetes/support/monitoring-kinds.yaml');

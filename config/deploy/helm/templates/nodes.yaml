@@ -23,7 +23,9 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: {{ $name }} }
   template:
-    metadata: {{- include "flotilla.podMetadata" (dict "root" . "component" "node" "section" .Values) | nindent 6 }}
+    {{- $isAlone := include "flotilla.isOn" .Values.oneNodePerMachine }}
+    {{- $sharing := empty $isAlone | ternary (dict "flotilla/shares-machine" "true") dict }}
+    metadata: {{- include "flotilla.podMetadata" (dict "root" . "component" "node" "section" .Values "labels" $sharing) | nindent 6 }}
     spec:
       # The limit for the preStop hook. A node that may stop takes seconds.
       terminationGracePeriodSeconds: {{ int .Values.stopTimeoutSeconds }}
@@ -35,7 +37,7 @@ spec:
       {{- end }}
       {{- include "flotilla.pod" . | nindent 6 }}
       {{- $affinity := .Values.affinity | default dict }}
-      {{- if include "flotilla.isOn" .Values.oneNodePerMachine }}
+      {{- if $isAlone }}
       # A pod stays pending rather than share a machine, whose loss would then cost the quorum.
       affinity:
         {{- with omit $affinity "podAntiAffinity" }}
@@ -49,6 +51,9 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: {{ $name }} }
+                # A running pod's rule also keeps new pods away, even those without the rule. So pods that may share a
+                # machine get this label, or a rollout that removes the rule could not place them.
+                matchExpressions: [{ key: flotilla/shares-machine, operator: DoesNotExist }]
             {{- with ($affinity.podAntiAffinity).requiredDuringSchedulingIgnoredDuringExecution }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
