@@ -50,8 +50,11 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     ['nameOverride=store', 'orders-store'],
   ])('with %s, only a label has the name of the release', (value, name) => {
     const named = render(['orders', chart, allValues, addedValues, `--set=${value}`]);
-    const text = JSON.stringify(named).replaceAll('/instance":"orders"', `/instance":"${name}"`);
-    expect(JSON.parse(text)).toEqual(render([name, chart, allValues, addedValues]));
+    // The hash in the name of the Job covers that label.
+    const textOf = (objects: Rendered[]) => JSON.stringify(objects, null, 1).replace(/-bind-\w+/, '');
+    expect(textOf(named).replaceAll('/instance": "orders"', `/instance": "${name}"`)).toBe(
+      textOf(render([name, chart, allValues, addedValues])),
+    );
   });
 
   test('all objects and pods have the usual labels and the common ones, but the claim template has only its own', () => {

@@ -73,8 +73,11 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     expect(applied).toContain('prometheusrule');
     await plane.run(`kubectl -n all create job now --from ${/^cronjob.*/m.exec(applied)![0]}`);
     const components = async () =>
-      (await podsIn('all')).map(({ metadata }) => metadata.labels['app.kubernetes.io/component']).join(' ');
-    await expect.poll(components, patience).toBe('node node node node node archive backup');
+      (await podsIn('all'))
+        .map(({ metadata }) => metadata.labels['app.kubernetes.io/component'])
+        .sort()
+        .join(' ');
+    await expect.poll(components, patience).toBe('archive backup backup node node node node node');
   });
 
   test('as a dependency with an override, the chart and the application select only their own pods', async () => {
@@ -118,9 +121,21 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await plane.run(rename);
   });
 
+  test('the claim for backups is bound before the first backup, by a Job that a later upgrade removes', async () => {
+    const upgrade = `helm -n backup upgrade --install db ${chart} --create-namespace --set backup.enabled=true`;
+    // The first Job cannot be scheduled, and Kubernetes would refuse to change it.
+    await plane.run(`${upgrade},nodeSelector.pool=none`);
+    await plane.run(upgrade);
+    await plane.run('kubectl -n backup wait pvc/db-backup --for jsonpath={.status.phase}=Bound --timeout 4m');
+    await plane.run(upgrade);
+    expect(await plane.run('kubectl -n backup get jobs -o name')).toBe('');
+  });
+
   test('an upgrade from 0.7 with --reuse-values, which lacks the new defaults, gives the same objects', async () => {
     const values = '--set backup.enabled=true,archive.enabled=true,archive.url=s3://backups';
     await plane.run(`helm -n reuse install db ${releasedChart('b23f8b3b')} --create-namespace ${values}`);
+    await plane.run('kubectl -n reuse create job now --from cronjob/db-backup');
+    await plane.run('kubectl -n reuse wait pvc/db-backup --for jsonpath={.status.phase}=Bound --timeout 4m');
     const manifestAfter = async (flag: string) => {
       await plane.run(`helm -n reuse upgrade db ${chart} ${flag}`);
       return plane.run('helm -n reuse get manifest db');
