@@ -174,6 +174,20 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     expect(spec).not.toHaveProperty('containers.0.resources.limits.memory');
   });
 
+  test.each([
+    ['shop', 'set db.fullnameOverride'],
+    ['shop-live', 'both name their objects shop-live'],
+    ['shop --set=db.nameOverride=db', undefined],
+    ['shop --set=db.fullnameOverride=shop', undefined],
+    ['live', undefined],
+    ['live --api-versions=karpenter.sh/v1', 'such as 3600'],
+    ['live --api-versions=karpenter.sh/v1 --set=db.stopTimeoutSeconds=3600', undefined],
+  ])('the warning for a dependency in the release %s is: %s', (words, expected) => {
+    const objects = render([...words.split(' '), shopChart(chart, { names: ['db'] })]);
+    const warning = ofKind(objects, 'StatefulSet').metadata.annotations?.['flotilla/warnings'];
+    expect(warning).toEqual(expected && expect.stringContaining(expected));
+  });
+
   test('a name of 53 characters is refused, unless an override replaces it', () => {
     const release = 'a'.repeat(53);
     expect(() => render([release, chart])).toThrow('Set a shorter fullnameOverride');

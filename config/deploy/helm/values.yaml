@@ -82,6 +82,7 @@ initContainers: []
 tlsSecrets: false
 
 # How long a deleted pod keeps running while the quorum needs it: 7 days.
+# With Karpenter, keep it well below the terminationGracePeriod of the NodePool, such as 3600 for 24h.
 stopTimeoutSeconds: 604800
 
 # Settings of every node, in the form of its configuration file, like { logLevel: warn, placement: { movesMax: 4 } }.

@@ -102,7 +102,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   test('a dependency of 0.7 that has the name of the application upgrades, and is not renamed by mistake', async () => {
     await plane.run(`helm -n same install shop ${shopChart(releasedChart('b23f8b3b'))} --create-namespace`);
     const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
-    await plane.run(upgrade);
+    expect(await plane.run(`${upgrade} --render-subchart-notes`)).toContain('WARNING: Flotilla and the chart shop');
     const labelled = async () => (await podsIn('same')).map(({ metadata }) => metadata.labels);
     await expect
       .poll(labelled, patience)

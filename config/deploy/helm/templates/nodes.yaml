@@ -12,7 +12,9 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
+{{- $warnings := dict }}
+{{- with include "flotilla.warnings" . }}{{ $warnings = dict "flotilla/warnings" . }}{{ end }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node" "annotations" $warnings) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peer
   # To change this, see docs/operations/kubernetes.md#grow.
