@@ -9,7 +9,7 @@ import {
   type ScanRange,
   type StateDatabase,
 } from '../../../storage/database.ts';
-import type { Changes, DiskRecords } from './disk-records.ts';
+import { bytesOf, type Changes, type DiskRecords } from './disk-records.ts';
 
 /** Has the shape of Node's file system errors. */
 export interface DiskError extends Error {
@@ -36,6 +36,10 @@ export interface DiskDatabaseOptions {
   readonly deliver: (event: () => void) => void;
   readonly outcomeOf: (changes: Changes) => BatchOutcome;
   readonly onFailed: (error: DiskError, left: boolean) => void;
+  /** Called when a batch has reached the disk. */
+  readonly onStored: (changes: Changes) => void;
+  /** The space that records of this size take on the disk. */
+  readonly spaceFor: (bytes: number) => number;
   /** Draws the number of batches that the next memtable takes before it is flushed. */
   readonly drawBatchesUntilFlush: () => number;
   readonly checksums: boolean;
@@ -102,7 +106,8 @@ export class DiskDatabase implements StateDatabase {
   async approximateBytes(from: Buffer, to: Buffer): Promise<number> {
     const keys = this.#records.sortedKeys();
     const { first, end } = rangeOf(keys, { from, to });
-    return keys.slice(first, end).reduce((sum, key) => sum + key.length + (this.#records.get(key)?.length ?? 0), 0);
+    const bytes = keys.slice(first, end).reduce((sum, key) => sum + bytesOf(key, this.#records.get(key)), 0);
+    return this.#options.spaceFor(bytes);
   }
 
   async close(): Promise<void> {
@@ -154,6 +159,7 @@ export class DiskDatabase implements StateDatabase {
 
   #completed(changes: Changes): void {
     this.#records.append(changes);
+    this.#options.onStored(changes);
     if (this.#goodBatches !== undefined || this.#records.batchesLogged() < this.#flushAt) return;
     this.#records.flushMemtable();
     this.#flushAt = this.#options.drawBatchesUntilFlush();

@@ -33,6 +33,7 @@ export class DiskRecords {
   #logged: Logged[] = [];
   #flushed = 0;
   #sortedKeys: readonly string[] | undefined;
+  #bytes = 0;
 
   constructor(name: DatabaseName) {
     this.name = name;
@@ -40,6 +41,11 @@ export class DiskRecords {
 
   get(key: string): Buffer | undefined {
     return this.#records.get(key);
+  }
+
+  /** The size of all keys and values. */
+  bytes(): number {
+    return this.#bytes;
   }
 
   /** A snapshot that later writes do not affect. */
@@ -121,6 +127,7 @@ export class DiskRecords {
 
   restore({ records, batches }: RecordsCopy): void {
     this.#records = new Map(records);
+    this.#bytes = [...records].reduce((sum, [key, value]) => sum + bytesOf(key, value), 0);
     this.#sortedKeys = undefined;
     this.#logged = [];
     this.#flushed = batches;
@@ -132,7 +139,12 @@ export class DiskRecords {
   }
 
   #set(key: string, value: Buffer | undefined): void {
+    this.#bytes += bytesOf(key, value) - bytesOf(key, this.#records.get(key));
     if (value === undefined) this.#records.delete(key);
     else this.#records.set(key, value);
   }
+}
+
+export function bytesOf(key: string, value: Buffer | undefined): number {
+  return value === undefined ? 0 : key.length + value.length;
 }

@@ -29,6 +29,7 @@ import { corruptRecords, type CorruptionKind } from './disk-corruption.ts';
 import { SimQuarantineStore } from './disk-quarantine.ts';
 import { newIdentity, SimIdentity } from './disk-identity.ts';
 import { DiskMark } from './disk-mark.ts';
+import { DiskUsage } from './disk-usage.ts';
 import { DiskRecords, type Changes, type RecordsCopy } from './disk-records.ts';
 
 export { corruptionKinds, type CorruptionKind } from './disk-corruption.ts';
@@ -68,7 +69,7 @@ export type DiskEvent =
   /** `log` and `state` are the numbers of batches on disk afterwards. */
   | { readonly type: 'kill'; readonly log: number; readonly state: number }
   | { readonly type: 'powerCut'; readonly log: number; readonly state: number; readonly mark: number }
-  | { readonly type: 'free'; readonly bytes: number }
+  | { readonly type: 'free' | 'capacity'; readonly bytes: number }
   | { readonly type: 'emptied' }
   | { readonly type: 'damage'; readonly kind: CorruptionKind; readonly lost: string }
   | { readonly type: 'rot'; readonly partition: PartitionId };
@@ -90,10 +91,11 @@ export interface SimDiskOptions {
   readonly faults: () => DiskFaults;
   /** How long a fault still holds the batches of a database, or all scans. */
   readonly heldMs?: (place: DatabaseName | 'reads') => number;
+  /** The share of its size that the state takes on the disk. The default is 1, for no compression. */
+  readonly compressedShare?: number;
   readonly onEvent?: (event: DiskEvent) => void;
 }
 
-const plentyBytes = 2 ** 40;
 /** Applies to failed batches, and to those in flight when the process is killed. */
 const survivesChance = 0.5;
 /** As in LevelDB's own log files, far fewer than the number of sequence records that are kept. */
@@ -117,10 +119,13 @@ export class SimDisk {
   #handles: readonly DiskDatabase[] = [];
   #full = false;
   #scanDelayMs = 0;
-  #freeBytes = plentyBytes;
+  readonly usage: DiskUsage;
+  /** Called when a batch has reached the disk. */
+  onStored: (changes: Changes) => void = () => undefined;
 
   constructor(options: SimDiskOptions) {
     this.#options = options;
+    this.usage = new DiskUsage(this.#records, options.compressedShare ?? 1);
   }
 
   /**
@@ -194,11 +199,18 @@ export class SimDisk {
     this.#emit({ type: 'full', full });
   }
 
-  /** The free space that the node measures. Only `setFull` makes writes fail. */
-  readonly space: DiskSpace = { measure: (then) => then(this.#freeBytes) };
+  /** What the node measures. */
+  readonly space: DiskSpace = { measure: (then) => then(this.usage.freeBytes(), this.usage.totalBytes()) };
 
-  setFreeBytes(bytes = plentyBytes): void {
-    this.#freeBytes = bytes;
+  /** Resizes the disk. Without `bytes`, it is larger than any run needs. */
+  setCapacity(bytes = Infinity): void {
+    this.usage.capacityBytes = Math.ceil(bytes);
+    this.#emit({ type: 'capacity', bytes });
+  }
+
+  /** Another program takes all free space beyond `bytes`. Without `bytes`, it returns that space. */
+  setFreeBytes(bytes = Infinity): void {
+    this.usage.leftBytesMax = bytes;
     this.#emit({ type: 'free', bytes });
   }
 
@@ -279,6 +291,8 @@ export class SimDisk {
       deliver,
       outcomeOf: (changes) => this.#outcomeOf(records.name, changes),
       onFailed: (error, left) => this.#emit({ type: 'failed', database: records.name, code: error.code, left }),
+      onStored: (changes) => this.onStored(changes),
+      spaceFor: (bytes) => this.usage.spaceFor(records.name, bytes),
       drawBatchesUntilFlush: () =>
         Math.round(batchesUntilFlushMin * (batchesUntilFlushMax / batchesUntilFlushMin) ** random()),
       checksums: onEvent !== undefined,
@@ -299,7 +313,7 @@ export class SimDisk {
       delayMs += stallMs;
       this.#emit({ type: 'stall', database, ms: stallMs });
     }
-    if (this.#full && values.some((value) => value !== undefined)) {
+    if ((this.#full || !this.usage.fits(database, bytes)) && values.some((value) => value !== undefined)) {
       return { delayMs, error: diskError('ENOSPC', `${database}: no space left`), left: false };
     }
     if (this.#chance(failChance)) {
