@@ -18,6 +18,7 @@ import type { ProtocolHooks } from './protocols/protocol.ts';
 import { selectedProtocols } from './protocols/protocols.ts';
 import { Random } from './random.ts';
 import { simConfig } from './sim-config.ts';
+import { smallDiskHooks } from './space/small-disks.ts';
 import { drawSwarm, type Swarm } from './swarm.ts';
 import { SimTrace } from './trace.ts';
 import { Violation } from './violation.ts';
@@ -189,6 +190,7 @@ export function buildWorld({ seed, swarm: overrides = {}, print }: SimulationOpt
     hasFailed,
     run,
   };
+  if (swarm.space !== undefined) protocols.push(smallDiskHooks(simulation, swarm.space));
   for (const [name, protocol] of selectedProtocols(swarm))
     protocols.push(protocol.create(simulation, new Random(seed, name)));
   return simulation;
@@ -211,6 +213,7 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
         }),
       faults: () => injector().diskFaults(nodeId),
       heldMs: (place) => world.holds?.leftMs(nodeId, place) ?? 0,
+      compressedShare: swarm.space?.compressedShare ?? 1,
       onEvent: (event) => {
         trace.mix(index);
         if (event.type === 'write') trace.mix(event.checksum);

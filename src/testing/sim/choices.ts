@@ -8,6 +8,7 @@ import type { LoadName } from './neighbours/loads.ts';
 import { drawLoad, drawNeighbours, type LoadPlan } from './neighbours/plan.ts';
 import { Random } from './random.ts';
 import { drawShrunkenLimits, type ShrunkenLimits } from './shrunken-limits.ts';
+import { drawSmallDisks, type SpacePlan } from './space/plan.ts';
 import type { Swarm } from './swarm.ts';
 
 export interface Choices {
@@ -29,6 +30,10 @@ export interface Choices {
   readonly liveness: LastingKind | 'any' | undefined;
   /** Set with `liveness`. */
   readonly plan?: LivenessPlan;
+  /** Whether the disks are so small that many copies do not fit. See `space/`. */
+  readonly smallDisks: boolean;
+  /** Set with `smallDisks`. */
+  readonly space?: SpacePlan;
 }
 
 export interface Aim {
@@ -52,6 +57,7 @@ const shares = {
   load: 0.08,
   neighbours: 0.01,
   liveness: 0.04,
+  smallDisks: 0,
 };
 
 /** Returns the choices, the parameters that they need, and `given`. Each of these overrides the one before. */
@@ -61,6 +67,8 @@ export function drawChoices(seed: number, given: Partial<Swarm>): Choices & Part
   // A lasting fault needs a node to spare, a neighbour's bound holds only beside few clients, and increments of the
   // data of either would take minutes.
   const hasRoom = (given.nodes ?? 3) >= 3 && (given.clients ?? 0) <= 10 && given.archived !== true;
+  // Small disks need the data to have a known size, so a seed does not combine them with the three that add their own.
+  const mayAddData = hasRoom && given.smallDisks !== true;
   const drawn: Choices = {
     seconds: chooses('short') ? shortSeconds : longSeconds,
     sockets: chooses('sockets'),
@@ -68,14 +76,19 @@ export function drawChoices(seed: number, given: Partial<Swarm>): Choices & Part
     limits: chooses('limits') ? drawShrunkenLimits(new Random(seed)) : {},
     aim: chooses('aim') ? drawAim(new Random(seed, 'aim')) : undefined,
     load: undefined,
-    neighbours: hasRoom && chooses('neighbours') ? 'any' : undefined,
-    liveness: hasRoom && chooses('liveness') ? 'any' : undefined,
+    neighbours: mayAddData && chooses('neighbours') ? 'any' : undefined,
+    liveness: mayAddData && chooses('liveness') ? 'any' : undefined,
+    smallDisks: false,
   };
   const { neighbours, liveness } = { ...drawn, ...given };
+  const hasLoad = mayAddData && chooses('load');
+  const addsData = hasLoad || (neighbours ?? liveness ?? given.load) !== undefined;
+  const smallDisks = given.smallDisks ?? (hasRoom && !addsData && chooses('smallDisks'));
   return {
     ...drawn,
+    ...(smallDisks && { smallDisks, ...drawSmallDisks(seed) }),
     ...(liveness !== undefined && drawLiveness(seed, liveness)),
-    ...(hasRoom && chooses('load') && drawLoad(seed)),
+    ...(hasLoad && drawLoad(seed)),
     ...(neighbours !== undefined && drawNeighbours(seed, neighbours)),
     ...given,
   };
@@ -92,6 +105,7 @@ export function describeChoices(swarm: Swarm): string {
     swarm.aim && 'faults aim',
     swarm.load && `load ${swarm.load.name}`,
     swarm.neighbours && 'a neighbour',
+    swarm.space && (swarm.space.compressedShare < 1 ? 'small disks with compression' : 'small disks'),
     swarm.splits && 'splits',
     swarm.zoned && 'zones',
     swarm.coldReads && 'prefetches',

@@ -70,6 +70,12 @@ const foundWithinMs = 120_000;
 /** Enough for two requests of `findUnsettled` to time out. */
 const statusMsMax = 15_000;
 
+export async function runChecks(simulation: Simulation, checks: Checks): Promise<void> {
+  for (const check of checks) {
+    if (!simulation.hasFailed()) await check(simulation);
+  }
+}
+
 /** Every partition accepts a write in time. This takes at least `livenessMs`, so that late messages arrive too. */
 async function checkLiveness(simulation: Simulation): Promise<void> {
   const { world, workload, hasFailed, run } = simulation;
@@ -125,7 +131,7 @@ async function checkLockIsFreed(simulation: Simulation): Promise<void> {
 }
 
 /** Joins and drains have finished, the directory matches the groups, and replicas and leaders are balanced. */
-async function checkClusterSettles(simulation: Simulation): Promise<void> {
+export async function checkClusterSettles(simulation: Simulation): Promise<void> {
   const { world, swarm, nodes, hasFailed, run } = simulation;
   if (swarm.clusterChangeEveryMs === 0) return;
   const { scheduler, map } = world;
@@ -155,7 +161,7 @@ async function pendingChange({ world, nodes, injector, hasFailed, run }: Simulat
 }
 
 /** Adds a last read of each key to the history, so that a lost write breaks linearizability. */
-async function readEveryKey(simulation: Simulation): Promise<void> {
+export async function readEveryKey(simulation: Simulation): Promise<void> {
   const { workload, transactions, hasFailed } = simulation;
   // The clients may have stopped only now, and a counter's bounds cover only the increments that have ended.
   await untilOperationsEnd(simulation, 'operations');
@@ -284,7 +290,7 @@ async function completesWithin(
 }
 
 /** All replicas of a partition have stored the same value under each key. */
-async function checkReplicasAgree(simulation: Simulation): Promise<void> {
+export async function checkReplicasAgree(simulation: Simulation): Promise<void> {
   const { nodes, hasFailed, run } = simulation;
   for (let waitedMs = 0; ; waitedMs += pollMs) {
     const difference = firstDifference(simulation);
@@ -330,7 +336,7 @@ async function checkWatchersCatchUp(simulation: Simulation): Promise<void> {
  * A removed replica learns of its removal and deletes its data. A quiesced replica that missed the message asks again
  * only when a broken connection or a restart wakes it, so this check restarts its node.
  */
-async function checkRemovedDataIsDeleted(simulation: Simulation): Promise<void> {
+export async function checkRemovedDataIsDeleted(simulation: Simulation): Promise<void> {
   for (let waitedMs = 0; ; waitedMs += pollMs) {
     const found = firstLeftover(simulation);
     if (found === undefined || simulation.hasFailed()) return;
@@ -372,7 +378,7 @@ async function checkCorruptionIsFound({ world, swarm, hasFailed, run }: Simulati
   }
 }
 
-function checkLinearizability({ workload }: Simulation): void {
+export function checkLinearizability({ workload }: Simulation): void {
   const verdict = checkHistory(workload.operations);
   if (verdict.type === 'linearizable') return;
   const lines =

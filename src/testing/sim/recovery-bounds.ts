@@ -5,6 +5,7 @@ import { livenessBoundMs } from './checkers/liveness-bound.ts';
 import { leaderStatus } from './checkers/settled-check.ts';
 import { lowestFactor } from './faults/cluster/factor-changes.ts';
 import { loadBytes } from './neighbours/plan.ts';
+import { ballastBytes } from './space/plan.ts';
 import { longestRoundTripMs } from './zones.ts';
 
 /** Without transfers: a move takes about ten steps, and each may meet stragglers or an election. */
@@ -42,9 +43,10 @@ export function availableWithinMs({ world: { config }, swarm, nodes, injector }:
 export function slowestTransferMs({ swarm, workload }: Simulation): number {
   const records = swarm.hotKeys + swarm.coldKeys + workload.operations.length + loadBytes(swarm) / recordBytes;
   const chunks = records / Math.max(1, swarm.snapshotChunkBytes / recordBytes);
+  const ballastChunks = swarm.space?.values ?? 0;
   return (
-    (1000 * recordBytes * records) / swarm.snapshotBytesPerSecondMax +
-    chunks * (swarm.disk.fsyncMsMax + chunkMs + longestRoundTripMs(swarm))
+    (1000 * (recordBytes * records + ballastBytes(swarm))) / swarm.snapshotBytesPerSecondMax +
+    (chunks + ballastChunks) * (swarm.disk.fsyncMsMax + chunkMs + longestRoundTripMs(swarm))
   );
 }
 

@@ -47,6 +47,8 @@ export const counterLabels = {
   lateCancels: 'cancels overtaken by their split',
   yieldedSplits: 'splits abandoned for disk space',
   lowDisks: 'disks low on space',
+  blockedChanges: 'changes that waited for disk space',
+  shrunkDisks: 'disks shrunk during a copy',
   transfers: 'leadership transfers',
   silences: 'groups quiesced',
   digests: 'state digests',

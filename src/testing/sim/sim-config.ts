@@ -41,6 +41,13 @@ function baseConfig(swarm: Swarm): SimConfig {
       headerCacheBytes: swarm.headerCacheBytes,
       // Small enough to be overwritten many times.
       valueCacheBytes: swarm.keyIndex ? 8 * 1024 : 0,
+      ...(swarm.space && {
+        compression: swarm.space.compressedShare < 1,
+        diskFreeBytesMin: swarm.space.reserveBytes,
+        diskFreeBytesMargin: swarm.space.marginBytes,
+        diskFreeBytesStop: swarm.space.stopBytes,
+        diskCheckMs: swarm.space.checkMs,
+      }),
       // Most of these small splits would otherwise end between two measurements.
       ...(swarm.fillsSplitDisks && { diskCheckMs: 50 }),
     },
@@ -76,6 +83,7 @@ function baseConfig(swarm: Swarm): SimConfig {
       // Short where the run waits for balance or gathers leaders. Automatic transfers then also happen between faults.
       ...((swarm.clusterChangeEveryMs > 0 || swarm.leaders === 'together') && { evenLeadersAfterMs: 2000 }),
       ...(swarm.plan && { replaceDownAfterMs: 15_000 }),
+      ...(swarm.space && { replaceDownAfterMs: 4000 }),
       // Shorter than most losses of a zone.
       ...(swarm.zoned && swarm.clusterChangeEveryMs > 0 && { replaceDownAfterMs: 3000 }),
     },

@@ -1,6 +1,6 @@
 /** One run of a simulated cluster under load and faults. The seed determines everything. */
 import { buildWorld, type Simulation, type SimulationOptions } from './build-world.ts';
-import { epilogues, finalChecks, recoveryChecks, type Checks } from './final-checks.ts';
+import { epilogues, finalChecks, recoveryChecks, runChecks } from './final-checks.ts';
 import { runUnderLastingFault } from './liveness/liveness.ts';
 import { SteadyWriters } from './liveness/steady-writers.ts';
 import { runBesideNeighbour } from './neighbours/neighbours.ts';
@@ -50,18 +50,13 @@ async function bootstrap({ world, swarm, nodes, run }: Simulation): Promise<void
 /** Resolves with the time that they took. */
 async function runPrologues({ world: { scheduler }, injector, protocols, hasFailed }: Simulation): Promise<number> {
   const startedAt = scheduler.now();
+  for (const protocol of protocols) if (protocol.prepare !== undefined) await protocol.prepare();
   for (const protocol of protocols) {
     if (protocol.prologue === undefined || hasFailed()) continue;
     injector.start(Infinity);
     await protocol.prologue();
   }
   return scheduler.now() - startedAt;
-}
-
-async function runChecks(simulation: Simulation, checks: Checks): Promise<void> {
-  for (const check of checks) {
-    if (!simulation.hasFailed()) await check(simulation);
-  }
 }
 
 /** Resolves once the cluster has recovered from the faults and the clients have stopped. */

@@ -11,20 +11,11 @@ import { availableWithinMs, settledWithinMs, slowestTransferMs } from './recover
 import { Violation } from './violation.ts';
 import { HeavyWriters } from './workload/heavy-writers.ts';
 import { requestChange } from './workload/operator.ts';
-import type { LinkQuality } from './world/network.ts';
+import { steadyLinks } from './world/network.ts';
 
 const pollMs = 20;
 const requestEveryMs = 1000;
 
-/** Without lost and late messages a split needs no retries, so its bound can be tight. Slow links save writes. */
-const steadyLinks: LinkQuality = {
-  delayMsMin: 15,
-  delayMsMax: 15,
-  stragglerChance: 0,
-  stragglerMs: 0,
-  lossChance: 0,
-  duplicateChance: 0,
-};
 /** On steady links, the split of an idle partition takes a second or two. */
 const outrunsWithinMs = 30_000;
 /** On steady links, the parent's leader learns of a node's free space within this time, and its last loads arrive. */

@@ -14,6 +14,7 @@ import { fullDisk } from './disk/full-disk.ts';
 import { lowDisks } from './disk/low-disks.ts';
 import { rottenValues } from './disk/rotten-values.ts';
 import { slowDisk } from './disk/slow-disk.ts';
+import { smallDisks } from './disk/small-disks.ts';
 import { splitDisks } from './disk/split-disks.ts';
 import { wipedNodes } from './disk/wiped-nodes.ts';
 import type { Fault } from './fault.ts';
@@ -72,6 +73,7 @@ export const faults = {
   'zone losses': zoneLosses,
   'held steps': heldSteps,
   'load bursts': loadBursts,
+  'disk sizes': smallDisks,
 } satisfies Record<string, Fault>;
 
 export type FaultKind = keyof typeof faults;

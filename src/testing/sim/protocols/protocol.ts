@@ -22,6 +22,8 @@ export interface Protocol {
 
 /** A hook reports a broken guarantee by throwing a `Violation`, or by passing it to `world.violated`. */
 export interface ProtocolHooks extends StorageObserver {
+  /** Runs in the new cluster before any fault or prologue. It advances time as it needs. */
+  prepare?(): Promise<void>;
   /** Runs in the new, empty cluster, under the seed's faults, before any client starts. It advances time as it needs. */
   prologue?(): Promise<void>;
   /** Called when the clients start. The faults then last for `swarm.seconds`. */

@@ -27,6 +27,16 @@ export interface LinkQuality {
 
 export const reliableLink = { stragglerChance: 0, stragglerMs: 0, lossChance: 0, duplicateChance: 0 } as const;
 
+/** Without lost and late messages no step needs a retry, so a check's bound can be tight. Slow links save events. */
+export const steadyLinks: LinkQuality = {
+  delayMsMin: 15,
+  delayMsMax: 15,
+  stragglerChance: 0,
+  stragglerMs: 0,
+  lossChance: 0,
+  duplicateChance: 0,
+};
+
 export interface NetworkOptions {
   readonly scheduler: SimScheduler;
   /** Returns a named random stream. Dialing and each lane have their own. */

@@ -41,7 +41,7 @@ function isUnrequested({ swarm }: Simulation, { type, record }: MetadataRecord):
     case 'split':
       return !swarm.splits;
     case 'replication':
-      return swarm.factorChangeEveryMs === 0;
+      return swarm.factorChangeEveryMs === 0 && !swarm.smallDisks;
     case 'node':
       return record.standing === 'draining' && swarm.clusterChangeEveryMs === 0;
     default:
