@@ -59,7 +59,6 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     const notes = await plane.run(`helm -n few upgrade db ${chart} --reuse-values --set oneNodePerMachine=false`);
     await plane.run('kubectl -n few wait statefulset/db --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
     await plane.run(/kubectl .* delete .*/.exec(notes)![0]);
-    // If the rollout has deleted the pod that had the machine, no kubelet ends it, and it still counts for the scheduler.
     await expect.poll(placed, patience).toEqual(['m1', 'm1', 'm1']);
   });
 

@@ -181,6 +181,14 @@ describe.skipIf(!hasKubernetes)('a release of the chart', { timeout: 600_000 }, 
     await run('kubectl delete pod flotilla-0 --timeout 4m');
   });
 
+  test('a new cluster that lacks machines starts once its nodes may share one', async () => {
+    await run('helm uninstall flotilla; kubectl delete pvc --all; kubectl uncordon c1');
+    await run('helm install flotilla config/deploy/helm');
+    await expect.poll(uids, patience).toHaveLength(1);
+    await run(page.block('When a pod stays Pending'));
+    expect(site.machines.pods.map(({ pod, isReady }) => isReady && pod.spec.nodeName)).toEqual(['c1', 'c1', 'c1']);
+  });
+
   test('every shell block of the page has run', () => {
     expect(page.unused()).toEqual([]);
   });

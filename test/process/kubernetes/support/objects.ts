@@ -29,6 +29,9 @@ export interface Pod {
     volumes: {
       name: string;
       secret?: { secretName: string; optional?: boolean };
+      projected?: {
+        sources: { secret: { name: string; optional?: boolean; items: { key: string; path: string }[] } }[];
+      };
       persistentVolumeClaim?: { claimName: string };
     }[];
   };

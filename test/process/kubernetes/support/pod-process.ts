@@ -111,7 +111,8 @@ export class PodProcess {
   async #mount(): Promise<boolean> {
     rmSync(this.#root, { recursive: true, force: true });
     for (const { name, mountPath } of this.pod.spec.containers[0].volumeMounts) {
-      const { secret, persistentVolumeClaim: claim } = this.pod.spec.volumes.find((volume) => volume.name === name)!;
+      const volume = this.pod.spec.volumes.find((one) => one.name === name)!;
+      const { secret, projected, persistentVolumeClaim: claim } = volume;
       const path = this.#root + mountPath;
       mkdirSync(claim ? dirname(path) : path, { recursive: true });
       if (claim) {
@@ -122,11 +123,14 @@ export class PodProcess {
         const disk = join(this.#plane.directory, bound!.spec.volumeName);
         mkdirSync(disk, { recursive: true });
         symlinkSync(disk, path);
-      } else if (secret) {
-        const found = await this.#api<{ data: Record<string, string> }>('GET', `secrets/${secret.secretName}`);
-        if (found === undefined && secret.optional !== true) return false;
-        for (const [file, text] of Object.entries(found?.data ?? {})) {
-          writeFileSync(join(path, file), Buffer.from(text, 'base64'), { mode: 0o440 });
+      }
+      const sources = secret ? [{ secret: { ...secret, name: secret.secretName, items: undefined } }] : [];
+      for (const { secret: source } of projected?.sources ?? sources) {
+        const found = await this.#api<{ data: Record<string, string> }>('GET', `secrets/${source.name}`);
+        if (found === undefined && source.optional !== true) return false;
+        for (const [key, text] of Object.entries(found?.data ?? {})) {
+          const file = source.items ? source.items.find((item) => item.key === key)?.path : key;
+          if (file !== undefined) writeFileSync(join(path, file), Buffer.from(text, 'base64'), { mode: 0o440 });
         }
       }
     }
