@@ -14,7 +14,7 @@ import {
 import type { LogSizes } from './log-sizes.ts';
 import type { ReplicaLimits, ReplicaOptions } from './options.ts';
 
-type Limits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax'>;
+type Limits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax' | 'replayedBytesMax'>;
 
 export type LogByteLimits = Pick<CompactionLimits, 'logKeepBytes' | 'logBytesMax'>;
 
@@ -22,7 +22,7 @@ export interface LogCompactorOptions {
   readonly partition: PartitionId;
   readonly log: LogSizes;
   readonly catchUp: Pick<CatchUp, 'heldIndex'>;
-  readonly raft: Pick<Raft, 'status' | 'compact'>;
+  readonly raft: Pick<Raft, 'status' | 'compact' | 'configuration' | 'firstIndex'>;
   readonly storage: Pick<Storage, 'durableAppliedIndex' | 'reclaimLog'>;
   readonly pinnedIndex: ReplicaOptions['pinnedIndex'];
   readonly limits: Limits;
@@ -72,6 +72,18 @@ export class LogCompactor {
     if (through === undefined) return;
     this.#compactStep(through);
     storage.reclaimLog(partition);
+  }
+
+  /**
+   * Makes a new replica start from a snapshot, by compacting the first entry. A replayed log would reach the new node
+   * at any rate, and without a check of its free space, where it takes its own size on top of the state's. Followers
+   * do this too, because one of them may become the leader during the move.
+   */
+  preventReplay(): void {
+    const { partition, raft, storage, limits } = this.#options;
+    const first = 1 as LogIndex;
+    if (raft.firstIndex > first || raft.configuration.configuration.learners.length === 0) return;
+    if (this.logBytes > limits.replayedBytesMax && storage.durableAppliedIndex(partition) >= first) raft.compact(first);
   }
 
   #view(): CompactionView {

@@ -35,6 +35,8 @@ export interface ReplicaLimits extends RaftLimits, CompactionLimits, SweepLimits
   readonly pendingBytesMax: number;
   readonly earlyCampaignDelayMs: number;
   readonly compactEntriesMax: number;
+  /** A new replica receives a larger log only after a snapshot. */
+  readonly replayedBytesMax: number;
   /** Multiplies the leader's fixed limits, so that one partition can take the load of this many. */
   readonly limitFactor: number;
   /** The same for the state machine's limits (`CommandStamp`). It is 1 until the feature level allows more. */

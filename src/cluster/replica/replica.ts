@@ -148,6 +148,7 @@ export class Replica implements Driven {
   /** See `RaftCore.changeConfiguration`. */
   changeConfiguration(change: ConfigurationChange): ChangeResult {
     const result = this.#parts.raft.changeConfiguration(change);
+    this.#parts.compactor.preventReplay();
     this.#wake();
     return result;
   }

@@ -14,7 +14,7 @@ import type { Proposals } from './write/proposals.ts';
 export interface TicksOptions {
   readonly raft: Pick<Raft, 'tick' | 'campaign' | 'quiesced'>;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'role' | 'hasSeenLeader'>;
-  readonly compactor: Pick<LogCompactor, 'compactIfDue'>;
+  readonly compactor: Pick<LogCompactor, 'compactIfDue' | 'preventReplay'>;
   readonly catchUp: Pick<CatchUp, 'tick' | 'heldIndex'>;
   readonly applier: Pick<Applier, 'state' | 'hasExpiring'>;
   readonly sweeper: Pick<Sweeper, 'isDue' | 'sweep'>;
@@ -55,6 +55,7 @@ export class Ticks {
     const { raft, leadership, catchUp, compactor, applier, sweeper, proposals, reads, logClock, clock } = this.#options;
     raft.tick();
     if (leadership.leads) catchUp.tick();
+    compactor.preventReplay();
     compactor.compactIfDue();
     if (this.#isSweepDue()) sweeper.sweep(applier.state, logClock.now());
     if (this.#shouldCampaign()) raft.campaign();

@@ -79,3 +79,19 @@ test('a low non-voter blocks nothing, and a removed voter counts until its remov
   await world.settle();
   expect(rid.outcomes).toMatchObject([{ type: 'result' }]);
 });
+
+test.each([
+  ['a snapshot of a large log', 2000, [2, 2, 2]],
+  ['the entries of a small log', 10, [1, 1, 1]],
+])('a new replica gets %s, whichever voter leads', async (_, valueBytes, firstIndexes) => {
+  const world = await World.start(['n1', 'n2', 'n3'], { replayedBytesMax: 1000 });
+  await world.elect('n1');
+  world.put('n1', 'a', 'x'.repeat(valueBytes));
+  await world.ticks(5);
+  const firstIndexOf = (name: string): number => world.node(name).status().firstIndex;
+  expect(firstIndexOf('n1')).toBe(1);
+  world.node('n1').changeConfiguration({ type: 'addLearner', host: 'n4' });
+  expect(firstIndexOf('n1')).toBe(firstIndexes[0]);
+  await world.ticks(2);
+  expect([n1, n2, n3].map(firstIndexOf)).toEqual(firstIndexes);
+});

@@ -149,6 +149,7 @@ export class World {
         ...defaults.state,
         pendingBytesMax: defaults.storage.pendingBytesMax,
         commandBytesMax: defaults.limits.commandBytesMax,
+        replayedBytesMax: defaults.snapshots.chunkBytes,
         limitFactor: 1,
         stampedFactor: () => 1,
         // Most tests expect one entry per write. Tests of batching enable it themselves.

@@ -29,6 +29,7 @@ export function partitionLimits({ config, isAuto, map, activeLevel }: PartitionL
       // The groups share the log cache. A replica keeps the part that it got when it started.
       logCacheBytesMax: Math.floor(raft.logCacheBytesMax / (1 + map.partitions.length + map.forming.length)),
       pendingBytesMax: config.storage.pendingBytesMax,
+      replayedBytesMax: config.snapshots.chunkBytes,
       commandBytesMax: config.limits.commandBytesMax,
       limitFactor,
       stampedFactor,
