@@ -14,7 +14,7 @@ export function describeWaiting({ subject, partitions, detail }: Waiting): strin
   return `${subject} waits${partitions.length === 0 ? '' : ` in ${nameGroups(partitions)}`}: ${detail}`;
 }
 
-function nameGroups(groups: readonly number[]): string {
+export function nameGroups(groups: readonly number[]): string {
   const ids = groups.filter((id) => id !== 0);
   const data = ids.length > namedPartitionsMax ? `${ids.length} partitions` : `partitions ${ids.join(', ')}`;
   const names = ids.length > 1 ? [data] : ids.map(nameGroup);

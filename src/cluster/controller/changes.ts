@@ -6,8 +6,8 @@ import type { Admission } from './members/admission.ts';
 import type { MoveStarter } from './moves/move-starter.ts';
 import type { PartitioningGoal } from './splits/partitioning-goal.ts';
 import type { Partitioning } from './splits/partitioning.ts';
-import { planForFactor, refusalToSetFactor, singleCopyRisks } from './moves/placements.ts';
-import { describePlan, withSurvival } from './moves/plan-survival.ts';
+import { refusalToSetFactor, singleCopyRisks } from './moves/placements.ts';
+import { describePlan, planForFactor, withSurvival } from './moves/plan-survival.ts';
 import { notWritten } from './outcomes.ts';
 import type { Removals } from './members/removals.ts';
 import { cancelSplits } from './splits/split-cancel.ts';
@@ -83,7 +83,10 @@ export class RequestedChanges {
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
     }
     const joining = { ...node, standing: 'up' as const };
-    const moves = describePlan(view.current(), { balance: true, joining });
+    const cluster = view.current();
+    const disks =
+      found.state.phase === 'joining' ? cluster.disks?.including(node.nodeId, found.state.space) : undefined;
+    const moves = describePlan({ ...cluster, disks }, { balance: true, joining });
     const plan = {
       ...moves,
       risks: [

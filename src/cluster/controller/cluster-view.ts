@@ -1,17 +1,17 @@
 /** The cluster as the controller plans with it: the map, the moves in flight, and what this node has observed. */
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import { memberNodes } from '../map/partition-map.ts';
-import type { StatusReports } from '../admin/status.ts';
 import type { Cluster } from './moves/placements.ts';
 import type { TeamsGoal } from './moves/teams-goal.ts';
 import type { ControllerPorts } from './ports.ts';
+import type { DiskSurvey } from './space/disk-survey.ts';
 
 export class ClusterView {
   readonly #ports: ControllerPorts;
   readonly #teams: TeamsGoal;
   /** Unreachable members, and the monotonic time at which each was first seen to be so in this term. */
   #downSince = new Map<NodeId, number>();
-  #bytes: ReadonlyMap<PartitionId, number> = new Map();
+  #disks: DiskSurvey | undefined;
 
   constructor(ports: ControllerPorts, teams: TeamsGoal) {
     this.#ports = ports;
@@ -32,7 +32,8 @@ export class ClusterView {
       replicationFactor: map.replicationFactor,
       virtualNodes,
       teams: this.#teams.isWanted,
-      bytesOf: (partition) => this.#bytes.get(partition) ?? 0,
+      bytesOf: (partition) => this.#disks?.totalsOf(partition).bytes ?? 0,
+      disks: this.#disks,
     };
   }
 
@@ -45,8 +46,8 @@ export class ClusterView {
     return !down.every(isLost);
   }
 
-  observeSizes(reports: StatusReports): void {
-    this.#bytes = bytesIn(reports);
+  observeDisks(survey: DiskSurvey): void {
+    this.#disks = survey;
   }
 
   /** Negative for a node that was not seen to be down. */
@@ -58,12 +59,4 @@ export class ClusterView {
   reset(): void {
     this.#downSince.clear();
   }
-}
-
-function bytesIn(reports: StatusReports): ReadonlyMap<PartitionId, number> {
-  const bytes = new Map<PartitionId, number>();
-  for (const report of [...reports.values()].flat()) {
-    bytes.set(report.partition, Math.max(bytes.get(report.partition) ?? 0, report.bytes));
-  }
-  return bytes;
 }

@@ -31,6 +31,8 @@ import { isRequired, type Target } from './moves/placements.ts';
 import { Plans } from './moves/plans.ts';
 import { Removals } from './members/removals.ts';
 import { metadataPartition } from '../map/records.ts';
+import { DiskSurvey } from './space/disk-survey.ts';
+import { MoveSpace } from './space/move-space.ts';
 import { Splits } from './splits/splits.ts';
 import { TeamsGoal } from './moves/teams-goal.ts';
 import { waitingChanges } from './waiting.ts';
@@ -46,6 +48,7 @@ export class Controller {
   readonly #ports: ControllerPorts;
   readonly #moves: Moves;
   readonly #moveStarter: MoveStarter;
+  readonly #space: MoveSpace;
   readonly #goal: PartitioningGoal;
   readonly #teams: TeamsGoal;
   readonly #splits: Splits;
@@ -104,8 +107,10 @@ export class Controller {
       splits: this.#splits,
     });
     this.#plans = new Plans(ports);
+    this.#space = new MoveSpace({ ...ports, onMeasured: () => this.wake() });
     this.#moveStarter = new MoveStarter({
       ...ports,
+      space: this.#space,
       plans: this.#plans,
       moves: this.#moves.tracker,
       splits: this.#splits,
@@ -173,6 +178,7 @@ export class Controller {
       plans: this.#plans,
       moves: this.#moves.tracker,
       moveStarter: this.#moveStarter,
+      space: this.#space,
       splits: this.#splits,
       partitioning: this.#partitioning.status(cluster),
       joins: this.#admission.holdups.lasting(),
@@ -186,7 +192,7 @@ export class Controller {
     { dryRun, deadlineAt }: ChangeOptions,
   ): Promise<ClusterChangeOutcome | undefined> {
     if (!this.leads() || !(await this.#isConfirmedLeader(deadlineAt))) return undefined;
-    this.#view.observeSizes(await this.#ports.reports());
+    this.#view.observeDisks(await DiskSurvey.take(this.#ports));
     const outcome = await this.#changes.begin(change, { dryRun, deadlineAt });
     this.wake();
     return outcome;
@@ -302,6 +308,7 @@ export class Controller {
       this.#confirmedTerm = term;
       this.#view.reset();
       this.#moves.tracker.reset();
+      this.#space.reset();
       this.#labels.reset();
       this.#partitioning.reset();
       this.#leaders.postpone();

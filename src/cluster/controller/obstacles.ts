@@ -21,6 +21,19 @@ export function lowOnSpace(nodes: readonly NodeId[]): Obstacle {
   };
 }
 
+/** `missingBytes` is at most 0 for a node that is only known to be low. */
+export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): Obstacle {
+  const nodes = [...missingBytes.keys()];
+  const needs = [...missingBytes].map(([nodeId, bytes]) =>
+    bytes > 0 ? `${nodeId} needs ${Math.ceil(bytes / 2 ** 20)} MiB more free disk space` : lowOnSpace([nodeId]).detail,
+  );
+  return {
+    cause: 'disk_space',
+    detail: needs.join(', and '),
+    remedy: `Free disk space on ${nameNodes(nodes)}, or add a node. The change then continues by itself.`,
+  };
+}
+
 export function noLeader({ map, isUp }: Pick<Cluster, 'map' | 'isUp'>, partition: PartitionId): Obstacle {
   const holders = map.partition(partition)?.replicas.map(({ nodeId }) => nodeId) ?? [];
   const down = holders.filter((nodeId) => !isUp(nodeId));

@@ -16,10 +16,10 @@ export interface ControllerPorts
     Omit<AdmissionPorts, 'limits'>,
     Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
     Pick<TeamsGoalPorts, 'hasBootstrapped'>,
-    Pick<PartitioningPorts, 'largeTags' | 'splitDelay'> {
+    Pick<PartitioningPorts, 'largeTags' | 'splitDelay' | 'spaceOf'> {
   readonly transport: AdmissionPorts['transport'] & Pick<Transport, 'linked'>;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
-  readonly splitHost: SplitsPorts['splitHost'] & PartitioningPorts['splitHost'];
+  readonly splitHost: SplitsPorts['splitHost'];
   readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;

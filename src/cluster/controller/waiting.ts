@@ -10,6 +10,7 @@ import type { MoveTracker } from './moves/move-tracker.ts';
 import { nameNodes, nodesAre } from './obstacles.ts';
 import { allPartitions, isLeaving, isRequired, placementOf, type Cluster, type Target } from './moves/placements.ts';
 import type { Plans } from './moves/plans.ts';
+import type { MoveSpace } from './space/move-space.ts';
 import type { Splits } from './splits/splits.ts';
 import type { MetadataState } from '../metadata/state.ts';
 
@@ -19,6 +20,7 @@ export interface WaitingSources {
   readonly plans: Pick<Plans, 'targets'>;
   readonly moves: Pick<MoveTracker, 'stalled' | 'advancing'>;
   readonly moveStarter: Pick<MoveStarter, 'postponement'>;
+  readonly space: Pick<MoveSpace, 'obstacleToStalled'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly partitioning: PartitioningStatus;
   /** The lasting obstacles of joining nodes, and of drained ones. */
@@ -40,12 +42,16 @@ export function waitingChanges(sources: WaitingSources): readonly WaitingChange[
 }
 
 function waitingMoves(sources: WaitingSources): readonly WaitingChange[] {
-  const { cluster, plans, moves, moveStarter } = sources;
+  const { cluster, plans, moves, moveStarter, space } = sources;
   const stalled = new Map(moves.stalled().map((move) => [move.record.partition, move]));
   const planned = new Map(plans.targets(cluster).map((target) => [target.partition, target]));
   return allPartitions(cluster).flatMap((id) => {
     const move = stalled.get(id);
-    if (move !== undefined) return changeOf(subjectOf(sources, id, move.record), move.obstacle, [id]);
+    if (move !== undefined) {
+      return changeOf(subjectOf(sources, id, move.record), space.obstacleToStalled(cluster, move) ?? move.obstacle, [
+        id,
+      ]);
+    }
     if (cluster.moves.has(id)) return [];
     const target = planned.get(id);
     const obstacle = target === undefined ? unplannable(cluster, id) : moveStarter.postponement(cluster, target);
@@ -73,7 +79,7 @@ function subjectOf({ cluster, state }: WaitingSources, id: PartitionId, move: Ta
 
 /** Why a partition for which no move is planned does not get the replicas that it needs. Undefined if it has them. */
 function unplannable(cluster: Cluster, id: PartitionId): Obstacle | undefined {
-  const { map, replicationFactor, isUp, isLow, isLost } = cluster;
+  const { map, replicationFactor, isUp, isLost } = cluster;
   const held = placementOf(cluster, id);
   if (held.length === replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId))) return undefined;
   const staying = memberNodes(map).filter(({ standing }) => standing !== 'draining');
@@ -82,19 +88,16 @@ function unplannable(cluster: Cluster, id: PartitionId): Obstacle | undefined {
   const nodes = staying.map(({ nodeId }) => nodeId);
   const others = nodes.filter((nodeId) => !held.includes(nodeId));
   const down = nodes.filter((nodeId) => (held.includes(nodeId) ? isLost(nodeId) : !isUp(nodeId)));
-  const low = others.filter((nodeId) => isUp(nodeId) && isLow(nodeId));
-  const isHostLimited = held.length > replicationFactor || others.some((nodeId) => isUp(nodeId) && !isLow(nodeId));
+  const isHostLimited = held.length > replicationFactor || others.some(isUp);
   const reasons = [
     ...(down.length > 0 ? [`${nodesAre(down)} down or unreachable`] : []),
-    ...(low.length > 0 ? [`${nodesAre(low)} low on disk space`] : []),
     isHostLimited ? 'one host would hold too many replicas' : 'no other node can take a replica',
   ];
   const remedies = [
     isHostLimited ? 'Add a node on another host' : 'Add a node',
     ...(down.length > 0 ? [`start ${nameNodes(down)}`] : []),
-    ...(low.length > 0 ? [`free disk space on ${nameNodes(low)}`] : []),
   ];
-  const cause = down.length > 0 ? 'node_down' : low.length > 0 ? 'disk_space' : 'no_node';
+  const cause = down.length > 0 ? 'node_down' : 'no_node';
   return { cause, detail: reasons.join(', and '), remedy: `${remedies.join(', or ')}.` };
 }
 

@@ -60,14 +60,14 @@ export async function measureReplicas(
   const nodeBytes = [...totals.values()].reduce((sum, one) => sum + plainBytesOf(one), 0);
   const unflushedShare = Math.min(1, config.writeBufferBytes / nodeBytes);
   const sizes = new Map<PartitionId, DiskSize>();
-  // One at a time, so that a node with many partitions keeps its threads for reads and writes.
-  for (const partition of partitions) {
+  const measure = async (partition: PartitionId): Promise<void> => {
     const plainBytes = plainBytesOf(totals.get(partition) ?? { keys: 0, bytes: 0 });
     const tableBytes = await storage.tableBytes(partition).catch(() => undefined);
-    if (tableBytes === undefined) continue;
+    if (tableBytes === undefined) return;
     const bytes = Math.ceil(Math.min(plainBytes, tableBytes + unflushedShare * plainBytes));
     sizes.set(partition, { bytes, isCompressed: config.compression });
-  }
+  };
+  await Promise.all([...partitions].map(measure));
   return sizes;
 }
 

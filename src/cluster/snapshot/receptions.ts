@@ -49,7 +49,12 @@ export class Receptions {
 
   /** The bytes that the transfers of other partitions are still to bring. */
   outstandingBytesBeside(partition: PartitionId): number {
-    return this.#beside(partition).reduce((sum, { outstandingBytes }) => sum + outstandingBytes, 0);
+    return this.#beside(partition).reduce((sum, { space, bytesStaged }) => sum + space.outstanding(bytesStaged), 0);
+  }
+
+  /** The chunks that are on their way to the disk. */
+  stagingBytes(): number {
+    return this.all().reduce((sum, { stagingBytes }) => sum + stagingBytes, 0);
   }
 
   /** A transfer that has been idle for longer than the sender's chunk timeout is interrupted, and holds no slot. */

@@ -12,15 +12,17 @@ import type { Storage } from '../../core/ports/storage.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SnapshotId, SnapshotProgress, SnapshotWanted } from '../../core/ports/snapshot.ts';
+import { diskSizeOf, localSpace, type LocalSpacePorts } from './local-space.ts';
+import { nodeSpaceRpc, type NodeSpace } from './node-space.ts';
 import { RepeatedSnapshots } from './repeated-snapshots.ts';
 import type { TransferLimits } from './send-window.ts';
-import { SnapshotReceiver } from './snapshot-receiver.ts';
+import { SnapshotReceiver, type ReceiverDisk } from './snapshot-receiver.ts';
 import { SnapshotSender } from './snapshot-sender.ts';
 import { TransferFailures } from './transfer-failures.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
-export interface SnapshotHostOptions {
+export interface SnapshotHostOptions extends LocalSpacePorts {
   readonly config: Config;
   /** The partitions as they were created, with their initial voters. */
   readonly map: Pick<PartitionMap, 'partition'>;
@@ -29,8 +31,7 @@ export interface SnapshotHostOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: (partition: PartitionId) => Replica | undefined;
-  /** `refusal` says why the disk cannot take this many more bytes, or returns undefined if it can. */
-  readonly disks: { refusal(bytes: number): string | undefined };
+  readonly disks: ReceiverDisk & LocalSpacePorts['disks'];
   /** Called if the local state cannot be read, for example because a record is corrupt. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -67,6 +68,7 @@ export class SnapshotHost {
       request: (...request) => transport.request(...request),
       roundTripMs: (to) => transport.roundTripMs(to),
       openSnapshot: (partition) => storage.openSnapshot(partition),
+      diskSize: (partition) => diskSizeOf(options, partition),
       lacks: ({ partition, to }, index) => {
         const followers = options.replica(partition)?.status().progress ?? [];
         return followers.some(({ replicaId, matchIndex }) => replicaId === to.replicaId && matchIndex < index);
@@ -79,7 +81,8 @@ export class SnapshotHost {
       // Not the limits on keys and values, which may have been higher when a record was written.
       limits: { ...limits, nameBytesMax, recordsBytesMax: frameBytesMax },
       storage,
-      spaceRefusal: (bytes) => options.disks.refusal(bytes),
+      storageConfig: config.storage,
+      disk: options.disks,
       wants: (snapshot) => this.#wants(snapshot),
       install: async (snapshot) => {
         const outcome = await options.replica(snapshot.partition)?.install(snapshot);
@@ -119,6 +122,11 @@ export class SnapshotHost {
 
   register(server: RpcRegistry): void {
     this.#receiver.register(server);
+    server.register(nodeSpaceRpc, () => this.space());
+  }
+
+  space(): Promise<NodeSpace> {
+    return localSpace(this.#options, () => this.#receiver.received());
   }
 
   /** Cancels the outgoing transfers. The next leader sends its own. */

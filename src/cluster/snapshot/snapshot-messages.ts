@@ -12,6 +12,7 @@ import { isCount, isFields } from '../../base/shapes.ts';
 import { idOf, isBetweenReplicas, isBytes, isBytesUpTo } from '../../network/rpc/shapes.ts';
 import { refused, typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
+import { decodeDiskSize, type DiskSize } from './copy-size.ts';
 
 /** 'snapshot.begin'. */
 export interface SnapshotBegin extends SnapshotId {
@@ -21,6 +22,8 @@ export interface SnapshotBegin extends SnapshotId {
   readonly configurationIndex: LogIndex;
   readonly configuration: Uint8Array;
   readonly machineState: MachineState;
+  /** What the state takes on the sender's disk. Nodes of an earlier version neither send nor read it. */
+  readonly diskSize?: DiskSize | undefined;
   /**
    * The sender can have several messages in flight, and knows the responses `preparing` and `compare`. Nodes of an
    * earlier version neither send nor read it.
@@ -151,12 +154,14 @@ function decodeBegin(payload: unknown): SnapshotBegin | undefined {
   if (!isBytesUpTo(configuration, configurationBytesMax) || !isMachineState(machineState)) return undefined;
   const { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered } = machineState;
   if (appliedIndex !== payload.index || appliedTerm !== snapshotTerm) return undefined;
+  const diskSize = decodeDiskSize(payload['diskSize']);
   return {
     ...idOf(payload),
     snapshotTerm: snapshotTerm as Term,
     configurationIndex: configurationIndex as LogIndex,
     configuration,
     machineState: { appliedIndex, appliedTerm, logTime, keys, bytes, expiring, remembered },
+    ...(diskSize !== undefined && { diskSize }),
     ...(payload['pipelined'] === true && { pipelined: true }),
     ...(prefix !== undefined && { prefix: { last: prefix.last, digest: prefix.digest } }),
   };

@@ -7,8 +7,10 @@
  */
 import { unreachable } from '../../base/assert.ts';
 import { idOf } from '../../network/rpc/shapes.ts';
+import type { PartitionBytes } from './node-space.ts';
 import { OneAtATime } from './one-at-a-time.ts';
 import type { TransferLimits } from './send-window.ts';
+import { ReceptionSpace, type ReceiverStorage } from './reception-space.ts';
 import { Receptions } from './receptions.ts';
 import type { InstallOutcome, SnapshotId, SnapshotWanted, StagedSnapshot } from '../../core/ports/snapshot.ts';
 import type { Clock } from '../../base/clock.ts';
@@ -35,12 +37,19 @@ import {
 import { refused, type Refused } from '../../network/rpc/refusal.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
+export interface ReceiverDisk {
+  /** Why the disk cannot take this many more bytes and keep its reserve, or undefined if it can. */
+  refusal(bytes: number): string | undefined;
+  /** Called for each staged chunk, which the last measurement of the free space does not include. */
+  received(bytes: number): void;
+}
+
 export interface SnapshotReceiverOptions {
   readonly clock: Clock;
   readonly limits: TransferLimits & ChunkLimits;
   readonly storage: SnapshotStaging;
-  /** Why the disk cannot take this many more bytes, or undefined if it can. */
-  readonly spaceRefusal: (bytes: number) => string | undefined;
+  readonly storageConfig: ReceiverStorage;
+  readonly disk: ReceiverDisk;
   readonly wants: (snapshot: SnapshotId & { readonly node: NodeId }) => SnapshotWanted;
   /**
    * Called when the whole snapshot is durably staged. Safety: it must settle only once storage no longer needs the
@@ -89,6 +98,13 @@ export class SnapshotReceiver {
     return this.#receptions.all().map(({ id, node, bytesStaged }) => ({ snapshot: id, node, bytesStaged }));
   }
 
+  /** How much of the estimated size of each copy is on the disk. */
+  received(): readonly PartitionBytes[] {
+    return this.#receptions.all().map(({ begin, space, bytesStaged }) => {
+      return { partition: begin.partition, bytes: space.received(bytesStaged) };
+    });
+  }
+
   /** The replica has ended. Resolves once its transfer no longer uses storage; undefined if it does not now. */
   end(partition: PartitionId): Promise<void> | undefined {
     const reception = this.#receptions.get(partition);
@@ -121,11 +137,12 @@ export class SnapshotReceiver {
       const same = older?.is(node, begin) === true ? older : undefined;
       // An interrupted transfer would lose its progress if it had to wait for a slot.
       if (same === undefined && !this.#receptions.hasSlot(node, partition)) return { type: 'busy' };
-      const ownBytes = same?.outstandingBytes ?? begin.machineState.bytes;
-      const noSpace = this.#options.spaceRefusal(ownBytes + this.#receptions.outstandingBytesBeside(partition));
+      const space = new ReceptionSpace(begin, this.#options.storageConfig);
+      const ownBytes = same?.space.toResume(same.bytesStaged) ?? space.toBegin();
+      const noSpace = this.#options.disk.refusal(ownBytes + this.#receptions.outstandingBytesBeside(partition));
       if (noSpace !== undefined) return refused(noSpace);
       if (same?.compare(prefix) === true) return same.touched().go();
-      const prepared = this.#prepare(this.#receptions.add({ node, begin, configuration }));
+      const prepared = this.#prepare(this.#receptions.add({ node, begin, configuration, space }));
       return (await this.#takesLong(begin)) ? { type: 'preparing' } : prepared;
     }
   }
@@ -206,19 +223,22 @@ export class SnapshotReceiver {
     if (known !== undefined) return known;
     if (this.#busy.has(partition)) return refused('the previous chunk is not staged yet');
     if (!reception.continuesAt(sequence, after)) return outOfOrder();
-    const noSpace = this.#options.spaceRefusal(0);
-    if (noSpace !== undefined) return refused(noSpace);
     const records = reception.recordsOf(chunk);
     if (records === undefined) return refused('fragments are missing: restart the transfer');
-    const staged = this.#stage(reception, chunk, records);
-    reception.staging(chunk, staged);
-    return staged;
+    const neededBytes = reception.space.toStage(reception.bytesStaged, records.length);
+    const noSpace = this.#options.disk.refusal(neededBytes + this.#receptions.stagingBytes());
+    reception.space.refused(noSpace === undefined ? 0 : neededBytes);
+    if (noSpace !== undefined) return refused(noSpace);
+    const response = this.#stage(reception, chunk, records);
+    reception.staging({ last, bytes: records.length, response });
+    return response;
   }
 
   #stage(reception: SnapshotReception, { partition, last }: SnapshotChunk, records: Buffer): Promise<ChunkResponse> {
     const staged = async (): Promise<ChunkResponse> => {
       await this.#options.storage.stageSnapshotChunk(partition, records);
       reception.staged(last, records.length);
+      this.#options.disk.received(records.length);
       return { type: 'staged' };
     };
     return this.#busy.run(partition, staged, (reason) => this.#fail(reception, reason));

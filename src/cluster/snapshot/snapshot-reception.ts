@@ -9,6 +9,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { StagedPrefix, Storage } from '../../core/ports/storage.ts';
 import { refused } from '../../network/rpc/refusal.ts';
 import { EarlyMessages } from './early-messages.ts';
+import type { ReceptionSpace } from './reception-space.ts';
 import type { TransferLimits } from './send-window.ts';
 import type {
   BeginResponse,
@@ -29,6 +30,7 @@ export interface ReceptionOptions {
   readonly begin: SnapshotBegin;
   /** `begin.configuration`, decoded. */
   readonly configuration: Configuration;
+  readonly space: ReceptionSpace;
   readonly limits: TransferLimits;
 }
 
@@ -36,6 +38,12 @@ export type SnapshotStaging = Pick<
   Storage,
   'beginSnapshot' | 'resumeSnapshot' | 'stageSnapshotChunk' | 'completeSnapshot'
 >;
+
+interface StagingChunk {
+  readonly last: Uint8Array;
+  readonly bytes: number;
+  readonly response: Promise<ChunkResponse>;
+}
 
 /** Earlier versions let a session's record hold a thousand transaction results of 2 MiB. */
 const fragmentedBytesMax = 2 ** 31;
@@ -45,6 +53,7 @@ export class SnapshotReception {
   readonly begin: SnapshotBegin;
   readonly early: EarlyMessages;
   readonly throughput: Throughput;
+  readonly space: ReceptionSpace;
   readonly #windowBytes: number;
   readonly #configuration: Configuration;
   readonly #clock: Clock;
@@ -55,7 +64,7 @@ export class SnapshotReception {
   #fragments: Buffer[] = [];
   #fragmentBytes = 0;
   #touchedAt: number;
-  #inFlight: { readonly last: Uint8Array; readonly response: Promise<ChunkResponse> } | undefined;
+  #inFlight: StagingChunk | undefined;
   #cancelExpiry: () => void = () => undefined;
   /** The response to 'snapshot.end', once that has arrived. */
   ending: Promise<EndResponse> | undefined;
@@ -63,10 +72,11 @@ export class SnapshotReception {
   found: StagedPrefix | undefined;
   bytesStaged = 0;
 
-  constructor(clock: Clock, { node, begin, configuration, limits }: ReceptionOptions) {
+  constructor(clock: Clock, { node, begin, configuration, space, limits }: ReceptionOptions) {
     this.#clock = clock;
     this.node = node;
     this.begin = begin;
+    this.space = space;
     this.early = new EarlyMessages(limits.windowBytesMax);
     this.throughput = new Throughput(clock, limits);
     this.#windowBytes = limits.windowBytesMax;
@@ -74,9 +84,9 @@ export class SnapshotReception {
     this.#touchedAt = clock.monotonicMs();
   }
 
-  /** Approximate bytes of keys and values. */
-  get outstandingBytes(): number {
-    return Math.max(0, this.begin.machineState.bytes - this.bytesStaged);
+  /** The size of the chunk that is being staged, or 0. */
+  get stagingBytes(): number {
+    return this.#inFlight?.bytes ?? 0;
   }
 
   get id(): SnapshotId {
@@ -170,8 +180,8 @@ export class SnapshotReception {
   }
 
   /** Before `response` settles, either `staged` is called or the reception ends. */
-  staging({ last }: SnapshotChunk, response: Promise<ChunkResponse>): void {
-    this.#inFlight = { last: new Uint8Array(last), response };
+  staging({ last, bytes, response }: StagingChunk): void {
+    this.#inFlight = { last: new Uint8Array(last), bytes, response };
   }
 
   staged(last: Uint8Array, bytes: number): void {

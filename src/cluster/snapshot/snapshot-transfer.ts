@@ -54,12 +54,15 @@ export class SnapshotTransfer {
   async #begin(): Promise<Go | SnapshotOutcome> {
     const { machineState, configuration } = this.#held;
     const { id } = this.#link;
+    const diskSize = await this.#ports.diskSize(id.partition);
+    if (this.#link.isCancelled()) return cancelled;
     const begin: SnapshotBegin = {
       ...id,
       snapshotTerm: machineState.appliedTerm as Term,
       configurationIndex: configuration?.index ?? (0 as LogIndex),
       configuration: configuration?.body ?? this.#ports.bootstrapConfiguration(id.partition),
       machineState,
+      ...(diskSize && { diskSize }),
       pipelined: true,
     };
     for (let request = begin; ;) {

@@ -5,6 +5,7 @@ import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/id
 import type { SnapshotId } from '../../core/ports/snapshot.ts';
 import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import { call, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
+import type { DiskSize } from './copy-size.ts';
 import type { TransferLimits } from './send-window.ts';
 import { Throughput } from './transfer-slots.ts';
 
@@ -36,6 +37,8 @@ export interface TransferPorts extends Caller {
   readonly rate: ByteRate;
   /** The group's encoded bootstrap configuration, which a new member cannot know. */
   readonly bootstrapConfiguration: (partition: PartitionId) => Uint8Array;
+  /** Resolves with undefined if the size is unknown. */
+  readonly diskSize: (partition: PartitionId) => Promise<DiskSize | undefined>;
   /** Called with the size of each message that the receiver has acknowledged. */
   readonly onStaged: (bytes: number) => void;
 }

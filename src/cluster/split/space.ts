@@ -7,6 +7,7 @@ import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { statsRpc } from '../admin/node-stats.ts';
 import { plainBytesOf, type StateTotals } from '../snapshot/copy-size.ts';
+import { emptyNodeSpace, nodeSpaceRpc, type NodeSpace } from '../snapshot/node-space.ts';
 
 export interface SpareSpacePorts {
   readonly nodeId: NodeId;
@@ -15,20 +16,24 @@ export interface SpareSpacePorts {
   readonly config: Pick<Config, 'placement' | 'storage'>;
   /** On this node's disk, if the system reports it. */
   readonly freeBytes: () => number | undefined;
+  readonly localSpace: () => Promise<NodeSpace>;
   readonly isLow: (nodeId: NodeId) => boolean;
 }
 
 /** Flushes and compactions can take about this many memtables of space between two checks. */
-const memtablesAtOnce = 4;
+export const memtablesAtOnce = 4;
 
 /**
  * The most that one split of a partition of this size adds to each of its nodes. All keys may move, because they may
- * share a tag. The child's log and the compactions hold a part of them once more.
+ * share a tag. The child's log and the compactions hold a part of them once more, without compression.
  */
-export function spaceToSplit(totals: StateTotals, { raft, storage }: Pick<Config, 'raft' | 'storage'>): number {
-  const copyBytes = plainBytesOf(totals);
+export function spaceToSplit(
+  totals: StateTotals,
+  { raft, storage }: Pick<Config, 'raft' | 'storage'>,
+  copyBytes = plainBytesOf(totals),
+): number {
   const workingBytes = raft.logKeepBytes + storage.logUnusedBytesMax + memtablesAtOnce * storage.writeBufferBytes;
-  return copyBytes + Math.min(copyBytes, workingBytes);
+  return copyBytes + Math.min(plainBytesOf(totals), workingBytes);
 }
 
 const spareRpc: Rpc<null, number> = {
@@ -39,8 +44,11 @@ const spareRpc: Rpc<null, number> = {
 
 /** A node's spare bytes are those above its reserve and its margin. They are negative within the margin. */
 export function spareBytesOf({ storage }: Pick<Config, 'storage'>, freeBytes = Infinity): number {
-  const { diskFreeBytesMin, diskFreeBytesMargin, writeBufferBytes } = storage;
-  return freeBytes - diskFreeBytesMin - Math.max(diskFreeBytesMargin, memtablesAtOnce * writeBufferBytes);
+  return spareBytesAbove(emptyNodeSpace(storage, freeBytes - storage.diskFreeBytesMin));
+}
+
+export function spareBytesAbove({ availableBytes, marginBytes, memtableBytes }: NodeSpace): number {
+  return availableBytes - Math.max(marginBytes, memtablesAtOnce * memtableBytes);
 }
 
 export class SpareSpace {
@@ -62,6 +70,21 @@ export class SpareSpace {
     const bytes = await this.#ask(nodeId);
     this.#bytes.set(nodeId, bytes);
     return bytes;
+  }
+
+  /** Like `measure`, with the sizes of the node's replicas. Resolves with undefined if the node does not respond. */
+  async describe(nodeId: NodeId): Promise<NodeSpace | undefined> {
+    const { transport, clock, config, localSpace } = this.#ports;
+    if (nodeId === this.#ports.nodeId) return localSpace();
+    if (!transport.connected(nodeId)) return undefined;
+    const timeoutMs = config.placement.stepTimeoutMs / 2;
+    const askedAt = clock.monotonicMs();
+    const space = await tryCall(transport, nodeId, nodeSpaceRpc, null, timeoutMs);
+    if (space !== undefined || clock.monotonicMs() - askedAt >= timeoutMs) return space;
+    // Version 0.7 reports only its spare bytes, and is assumed to have this node's settings.
+    const spareBytes = await this.#ask(nodeId);
+    const keptBytes = -spareBytesOf(config, config.storage.diskFreeBytesMin);
+    return spareBytes === Infinity ? undefined : emptyNodeSpace(config.storage, spareBytes + keptBytes);
   }
 
   /** One of the nodes that could not spare `bytes` when last measured. Repeated calls keep the measurements current. */

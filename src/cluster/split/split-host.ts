@@ -17,6 +17,7 @@ import type { LeaderCall, LeaderCalls, Unanswered } from '../routing/leader-call
 import { ChildCalls } from './child-calls.ts';
 import { Leaderships, type LeadershipPorts } from './leadership.ts';
 import { Parent, type ParentPorts } from './parent.ts';
+import type { NodeSpace } from '../snapshot/node-space.ts';
 import { SpareSpace, type SpareSpacePorts } from './space.ts';
 import { hasSplitWork, runSplits } from './splitter.ts';
 
@@ -116,9 +117,9 @@ export class SplitHost {
     return this.#ports.calls.ask(this.#cancel, { partition: parent, payload: { child }, deadlineAt });
   }
 
-  /** The node's free disk space above its reserve and its margin. Infinity if that is unknown. */
-  spareBytes(nodeId: NodeId): Promise<number> {
-    return this.#space.measure(nodeId);
+  /** See `SpareSpace.describe`. */
+  spaceOf(nodeId: NodeId): Promise<NodeSpace | undefined> {
+    return this.#space.describe(nodeId);
   }
 
   /** Call it when the local replica's leader or range may have changed. */

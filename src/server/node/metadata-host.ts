@@ -32,6 +32,7 @@ import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { RemovalNotices, type RemovalNoticesPorts } from './lifecycle/removal-notices.ts';
 import { joinStateRpc } from '../../cluster/features/join-state.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
+import type { NodeSpace } from '../../cluster/snapshot/node-space.ts';
 import { LevelExchange } from '../../cluster/features/level-exchange.ts';
 import type { NodeLevels } from '../../cluster/features/node-levels.ts';
 import { Upgrade } from '../../cluster/features/upgrade.ts';
@@ -65,6 +66,7 @@ export interface MetadataHostOptions {
   readonly checkUnplaced: () => void;
   /** On this node's disk, if the system reports it. */
   readonly freeBytes: () => number | undefined;
+  readonly localSpace: () => Promise<NodeSpace>;
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly hasBootstrapped: () => boolean;
   /** The serial number of the certificate that this node presents to peers. */
@@ -139,6 +141,7 @@ export class MetadataHost {
       revocations: this.revocations,
       members: this.#members,
       splitHost: this.splits,
+      spaceOf: (member) => this.splits.spaceOf(member),
       largeTags: this.#largeTags,
       levelExchange,
       cluster: {

@@ -384,6 +384,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
     supportedLevel,
     identity,
     storage,
+    disk: diskSpaceOf(config.dataDir),
     startTransport: listen,
     clock: systemClock,
     logger,

@@ -7,6 +7,8 @@ import type { ClusterChange, ClusterChangeOutcome } from '../../../src/cluster/a
 import type { MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { ReplicaStatus } from '../../../src/cluster/admin/status-types.ts';
 import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
+import { emptyNodeSpace, type NodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
+import { defaults } from '../../../src/config/config.ts';
 import type { SplitStatus } from '../../../src/cluster/split/split-host.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';
@@ -28,7 +30,10 @@ export class ControllerWorld extends MetadataWorld {
   /** What the leader of each parent reports. By default its copy comes no further. */
   splitStatus = (): Promise<SplitStatus | Unanswered> =>
     Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
-  spareBytes = Infinity;
+  /** The size of each disk above its reserve, if it is limited. The node's replicas use it up. */
+  readonly capacities = new Map<string, number>();
+  /** Overrides what a node reports on its disk. */
+  readonly spaces = new Map<string, Partial<NodeSpace>>();
   /** Runs before the nodes' reports arrive. */
   onReports: () => void = () => undefined;
   hasBootstrapped = false;
@@ -42,8 +47,8 @@ export class ControllerWorld extends MetadataWorld {
     splitHost: {
       status: () => this.splitStatus(),
       cancel: () => this.splitStatus(),
-      spareBytes: () => Promise.resolve(this.spareBytes),
     },
+    spaceOf: (nodeId) => Promise.resolve(this.#spaceOf(nodeId)),
     reports: () => Promise.resolve(this.#reports()),
     onFailure: (error) => void this.failures.push(error),
   });
@@ -97,6 +102,17 @@ export class ControllerWorld extends MetadataWorld {
     };
     const entries = [...this.groups];
     return entries.filter(isAstray).map(([partition]) => partition);
+  }
+
+  /** The free space above the node's reserve. A learner has received nothing yet. */
+  availableBytes(name: string): number {
+    const held = [...this.groups].filter(([, { voters }]) => [...voters.values()].includes(name));
+    return (this.capacities.get(name) ?? Infinity) - held.reduce((sum, [id]) => sum + (this.sizes.get(id) ?? 100), 0);
+  }
+
+  #spaceOf(nodeId: NodeId): NodeSpace | undefined {
+    if (!this.up.has(nodeId) || this.mute.has(nodeId)) return undefined;
+    return { ...emptyNodeSpace(defaults.storage, this.availableBytes(nodeId)), ...this.spaces.get(nodeId) };
   }
 
   #reports(): StatusReports {

@@ -83,7 +83,7 @@ describe.each([false, true])('with balance %s', (balance) => {
   test.each<[string, Setup]>([
     ['a lost host', { lost: 'c1 c2 c3' }],
     ['a lost node whose neighbours are down', { lost: 'c1', down: 'c2 c3' }],
-    ['a drain whose neighbours are low on space', { draining: 'c1', low: 'c2 c3' }],
+    ['a drain whose neighbours are down', { draining: 'c1', down: 'c2 c3' }],
     ['a drain while another host is lost', { draining: 'c1', lost: 'a1 a2 a3' }],
     ['a smaller factor while a node is down', { placement: ['a1 a2 b1 b2 c1'], down: 'c1' }],
     ['a smaller factor while a node is lost', { placement: ['a1 a2 b1 b2 c1'], lost: 'c1' }],

@@ -105,9 +105,9 @@ describe('planned moves', () => {
     }
   });
 
-  test('a node that is low on disk space receives nothing, and keeps its replicas', () => {
-    expect(targets(cluster({}, { low: ['n1'] }))).toEqual([]);
-    const replaced = targets(cluster({}, { lost: ['n1'], low: ['n4'] }));
+  test('a node that is avoided receives nothing, and keeps its replicas', () => {
+    expect(targets(cluster({}), { balance: false, avoided: ['n1' as NodeId] })).toEqual([]);
+    const replaced = targets(cluster({}, { lost: ['n1'] }), { balance: false, avoided: ['n4' as NodeId] });
     expect(replaced.map(({ target }) => target.join())).toEqual(Array(4).fill('n2,n3,n5'));
   });
 

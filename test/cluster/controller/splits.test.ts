@@ -1,6 +1,11 @@
 /** The controller beside splits whose parents stall, do not respond, or decide against it. */
 import { expect, test, vi } from 'vitest';
 import { PartitioningGoal } from '../../../src/cluster/controller/splits/partitioning-goal.ts';
+import type { Target } from '../../../src/cluster/controller/moves/placements.ts';
+import { DiskBudget } from '../../../src/cluster/controller/space/disk-budget.ts';
+import { DiskSurvey } from '../../../src/cluster/controller/space/disk-survey.ts';
+import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
+import { defaults } from '../../../src/config/config.ts';
 import { SplitSurvey } from '../../../src/cluster/controller/splits/split-survey.ts';
 import { Splits } from '../../../src/cluster/controller/splits/splits.ts';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
@@ -159,17 +164,22 @@ test('splits and moves do not count on the same space', async () => {
     record: { id: id(2), epoch: 2, incarnation: 1, replicas, preferredLeader: members[0]! },
   });
   const sizes = [1, 2, 3].map((partition) => ({ partition, appliedIndex: 1, keys: 0, bytes: 1e11 }));
-  const surveyWith = (spareBytes: number) =>
-    SplitSurvey.take({
-      ...world.ports(),
-      splitHost: { spareBytes: () => Promise.resolve(spareBytes) },
-      reports: () => Promise.resolve(new Map([['n1', sizes]]) as never),
-    });
+  const portsWith = (availableBytes: number) => ({
+    ...world.ports(),
+    spaceOf: () => Promise.resolve(emptyNodeSpace(defaults.storage, availableBytes)),
+    reports: () => Promise.resolve(new Map([['n1', sizes.map((size) => ({ ...size, nodeId: 'n1' }))]]) as never),
+  });
+  const shortNodes = async (availableBytes: number, target: Target) => {
+    const cluster = { map: world.map, moves: world.state.moves, isLow: () => false };
+    return new DiskBudget(cluster, await DiskSurvey.take(portsWith(availableBytes))).shortNodes(target);
+  };
   const move = { partition: id(2), target: members, reason: 'balance', sinceMs: 0 } as const;
   const third = world.map.partition(id(3))!;
-  expect((await surveyWith(1.5e11)).crowdsSplit(move)).toBe(true);
-  const forTwo = await surveyWith(2.5e11);
-  expect([forTwo.crowdsSplit(move), forTwo.shortage(third, 'now')]).toEqual([false, undefined]);
+  expect(await shortNodes(1.5e11, move)).toEqual(['n3']);
+  // A repair comes first, and the split is abandoned if the disk then runs short.
+  expect(await shortNodes(1.5e11, { ...move, reason: 'repair' })).toEqual([]);
+  const forTwo = await SplitSurvey.take(portsWith(2.5e11));
+  expect([await shortNodes(2.5e11, move), forTwo.shortage(third, 'now')]).toEqual([[], undefined]);
   await world.record({ type: 'move', record: move });
   expect([forTwo.shortage(third, 'alone'), forTwo.shortage(third, 'now')]).toEqual([
     undefined,

@@ -52,7 +52,7 @@ test('a change of the replication factor whose destination is low on disk space'
   await world.ask({ type: 'set_replicas', factor: 5 });
   expect((await after(world, 5000)).join('\n')).toMatch(
     new RegExp(
-      `^replicas disk_space: the change to replication factor 5 waits in partition 1.*free disk .*${spare}`,
+      `^replicas disk_space: the change to replication factor 5 waits in partition 1.*Free disk space on .*${spare}`,
       'm',
     ),
   );
@@ -60,11 +60,13 @@ test('a change of the replication factor whose destination is low on disk space'
 
 test('a repair of zones that does not fit on a disk', async () => {
   const world = await fourNodes();
-  world.spareBytes = 0;
+  for (const name of world.up) world.capacities.set(name, 1e6);
   const zones = { n1: 'a', n2: 'a', n3: 'b', n4: 'c' };
   const records = Object.entries(zones).map(([name, zone]) => nodeRecord(name, { standing: 'up', labels: { zone } }));
   await world.record(...records.map((record) => ({ type: 'node', record }) as const));
-  expect((await after(world, 3000))[0]).toMatch(/^repair disk_space: a repair waits in .* low on disk space\. Free/);
+  expect((await after(world, 3000))[0]).toMatch(
+    /^repair disk_space: a repair waits in .* needs 256 MiB more free disk space\. Free/,
+  );
 });
 
 test.each<[string, (world: ControllerWorld) => unknown, RegExp]>([

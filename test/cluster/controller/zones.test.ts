@@ -34,7 +34,7 @@ test('after a change of labels and after an outage, every group is in all three 
 
 test('the repair waits for disk space, and a rebalance can end meanwhile', async () => {
   const world = await fourNodes();
-  world.spareBytes = 0;
+  for (const name of world.up) world.capacities.set(name, 1e6);
   await label(world, 'aabc');
   await world.ask({ type: 'rebalance' });
   await world.rest();
@@ -42,7 +42,7 @@ test('the repair waits for disk space, and a rebalance can end meanwhile', async
   await world.rest(60_000);
   expect(world.loads()).toMatchObject({ n3: 4, n4: 3 });
   expect([world.state.balance, world.written]).toEqual([undefined, []]);
-  world.spareBytes = Infinity;
+  world.capacities.clear();
   await world.rest(60_000);
   expect(world.loads()).toMatchObject({ n3: 5, n4: 5 });
 });

@@ -82,6 +82,8 @@ export class LinkWorld {
       status: () => ({ lastIndex: 500, progress: [{ replicaId: 2, ...this.follower }] }),
     });
     const storage = {
+      partitions: () => [],
+      tableBytes: () => Promise.resolve(0),
       openSnapshot: (partition: PartitionId) => this.#open(this.#transfers.get(partition)!),
       resumeSnapshot: () => Promise.resolve(undefined),
       beginSnapshot: () => after(1),
@@ -99,7 +101,8 @@ export class LinkWorld {
       clock: this.clock,
       logger: silentLogger,
       replica: replica as never,
-      disks: { refusal: () => undefined },
+      disks: { refusal: () => undefined, received: () => undefined, availableBytes: Infinity },
+      quarantineStore: { all: () => [] },
       onFailure: (error) => {
         throw error;
       },

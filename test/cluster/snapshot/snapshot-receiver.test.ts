@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { AssertionError } from '../../../src/base/assert.ts';
+import { plainBytesOf } from '../../../src/cluster/snapshot/copy-size.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 import { machineState, stateOf } from './snapshot-fakes.ts';
 import { founding, limits, n1, n3, p1, Receiving } from './snapshot-world.ts';
@@ -63,37 +64,79 @@ describe('a receiver', () => {
     expect(scene.node.staging.overlaps).toEqual([]);
   });
 
-  it('refuses a snapshot while its disk lacks space, also midway, and resumes when there is enough', async () => {
-    const scene = new Scene();
-    const noRoom = { type: 'refused', reason: expect.stringMatching(/^no room for/) as string };
-    scene.node.roomBytes = state.bytes - 1;
-    expect(await scene.ask('begin', begin)).toEqual({ type: 'refused', reason: `no room for ${state.bytes} bytes` });
-    expect(scene.node.staging.begun).toBe(0);
-    scene.node.roomBytes = state.bytes;
-    expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
-    expect(await scene.ask('chunk', first)).toEqual(staged);
-    scene.node.roomBytes = -1;
-    expect(await scene.ask('chunk', second)).toEqual(noRoom);
-    expect(await scene.ask('begin', begin)).toEqual(noRoom);
-    expect(scene.node.staging.chunks).toBe(1);
-    // Data that is already staged needs no more space.
-    scene.node.roomBytes = state.bytes - 1;
-    expect(await scene.ask('begin', begin)).toEqual(go(key('b'), 1));
-    expect(await scene.ask('chunk', second)).toEqual(staged);
-    expect(await scene.ask('end', end)).toEqual({ type: 'installed' });
-  });
+  describe('with little disk space', () => {
+    const copyBytes = plainBytesOf(state);
+    const noRoomFor = (bytes: number) => ({ type: 'refused', reason: `no room for ${bytes} bytes` });
 
-  it('counts the outstanding bytes of other transfers', async () => {
-    const scene = new Scene();
-    scene.node.roomBytes = 2 * state.bytes - 1;
-    expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
-    const other = { ...begin, partition: 2 };
-    expect(await scene.ask('begin', other)).toEqual({
-      type: 'refused',
-      reason: `no room for ${2 * state.bytes} bytes`,
+    it('refuses a snapshot that does not fit, also midway, and resumes when there is enough', async () => {
+      const scene = new Scene();
+      scene.node.roomBytes = copyBytes - 1;
+      expect(await scene.ask('begin', begin)).toEqual(noRoomFor(copyBytes));
+      expect(scene.node.staging.begun).toBe(0);
+      scene.node.roomBytes = copyBytes;
+      expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
+      expect(await scene.ask('chunk', first)).toEqual(staged);
+      expect(scene.node.receivedBytes).toBe(first.records.length);
+      scene.node.roomBytes = second.records.length - 1;
+      expect(await scene.ask('chunk', second)).toEqual(noRoomFor(second.records.length));
+      expect(await scene.ask('begin', begin)).toEqual(refusal);
+      expect(scene.node.staging.chunks).toBe(1);
+      // Data that is already staged needs no more space.
+      scene.node.roomBytes = copyBytes - 1;
+      expect(await scene.ask('begin', begin)).toEqual(go(key('b'), 1));
+      expect(await scene.ask('chunk', second)).toEqual(staged);
+      expect(await scene.ask('end', end)).toEqual({ type: 'installed' });
     });
-    expect(await scene.ask('chunk', first)).toEqual(staged);
-    expect(await scene.ask('begin', other)).toEqual(go(null, 0));
+
+    it("goes by the sender's size on disk, unless only the sender compresses", async () => {
+      const scene = new Scene();
+      const compressed = { ...begin, diskSize: { bytes: 50, isCompressed: true } };
+      scene.node.roomBytes = 50;
+      expect(await scene.ask('begin', compressed)).toEqual(noRoomFor(copyBytes));
+      scene.node.storageConfig.compression = true;
+      expect(await scene.ask('begin', compressed)).toEqual(go(null, 0));
+    });
+
+    it('leaves the space to flush a memtable', async () => {
+      const scene = new Scene();
+      scene.node.storageConfig.writeBufferBytes = 10;
+      scene.node.roomBytes = copyBytes;
+      expect(await scene.ask('begin', begin)).toEqual(noRoomFor(copyBytes + 10));
+      scene.node.roomBytes = Infinity;
+      await scene.ask('begin', begin);
+      scene.node.roomBytes = first.records.length;
+      expect(await scene.ask('chunk', first)).toEqual(noRoomFor(first.records.length + 10));
+    });
+
+    it('deletes what it has staged if the estimate was too low, however often the sender retries', async () => {
+      const scene = new Scene();
+      const understated = { ...begin, diskSize: { bytes: 0, isCompressed: false } };
+      await scene.ask('begin', understated);
+      await scene.ask('chunk', first);
+      scene.node.roomBytes = 1;
+      expect(await scene.ask('chunk', second)).toEqual(refusal);
+      for (let retry = 0; retry < 3; retry += 1) {
+        expect(await scene.ask('begin', understated)).toEqual(refusal);
+        await scene.clock.advance(limits.resumeMs / 2.5);
+      }
+      expect([scene.node.receiver.status(), scene.node.staging.staged.get(p1)?.size]).toEqual([[], 0]);
+    });
+
+    it('counts what other transfers are still to bring, and the chunks that they are staging', async () => {
+      const scene = new Scene();
+      scene.node.roomBytes = 2 * copyBytes - 1;
+      expect(await scene.ask('begin', begin)).toEqual(go(null, 0));
+      const other = { ...begin, partition: 2 };
+      expect(await scene.ask('begin', other)).toEqual(noRoomFor(2 * copyBytes));
+      expect(await scene.ask('chunk', first)).toEqual(staged);
+      expect(scene.node.receiver.received()).toEqual([
+        { partition: 1, bytes: expect.toSatisfy((n) => n > 0) as number },
+      ]);
+      expect(await scene.ask('begin', other)).toEqual(go(null, 0));
+      scene.node.roomBytes = second.records.length;
+      void scene.start('chunk', second);
+      expect(await scene.ask('chunk', { ...first, partition: 2 })).toEqual(noRoomFor(2 * first.records.length));
+    });
   });
 
   it('refuses chunks that are out of order, conflicting or early', async () => {

@@ -4,6 +4,7 @@ import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import type { Configuration, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { InstallOutcome, SnapshotWanted, StagedSnapshot } from '../../../src/core/ports/snapshot.ts';
+import type { DiskSize } from '../../../src/cluster/snapshot/copy-size.ts';
 import { SnapshotReceiver, type SnapshotReceiverOptions } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
 import type { SnapshotOutcome, SnapshotTarget } from '../../../src/cluster/snapshot/transfer-link.ts';
@@ -47,6 +48,8 @@ export class Receiving {
   readonly appliedIndex = new Map<PartitionId, number>();
   /** Free disk space. */
   roomBytes = Infinity;
+  receivedBytes = 0;
+  readonly storageConfig = { compression: false, writeBufferBytes: 0 };
   installs: InstallOutcome = 'installed';
   installMs = 1;
   receiver: SnapshotReceiver;
@@ -70,7 +73,11 @@ export class Receiving {
       clock: this.#clock,
       limits: { ...limits, nameBytesMax: 100, recordsBytesMax: 4000 },
       storage: this.staging,
-      spaceRefusal: (bytes) => (bytes > this.roomBytes ? `no room for ${bytes} bytes` : undefined),
+      storageConfig: this.storageConfig,
+      disk: {
+        refusal: (bytes) => (bytes > this.roomBytes ? `no room for ${bytes} bytes` : undefined),
+        received: (bytes) => (this.receivedBytes += bytes),
+      },
       wants: ({ partition, index }) =>
         this.wanted.type === 'yes' && index <= (this.appliedIndex.get(partition) ?? 0)
           ? { type: 'not_needed' }
@@ -107,6 +114,8 @@ export class World {
   isPipelined = true;
   /** What the sender's transport has measured. */
   roundTripMs: number | undefined;
+  /** What the sender's state takes on its disk. */
+  diskSize: DiskSize | undefined;
   /** Unacknowledged chunks by receiver: the current number and the peak. */
   chunksUnderWay = 0;
   chunksUnderWayMax = 0;
@@ -126,6 +135,7 @@ export class World {
         this.#request(node, { to, kind, payload: payload as Sent['payload'] }, timeoutMs),
       roundTripMs: () => this.roundTripMs,
       openSnapshot: (partition) => this.source(partition).open(),
+      diskSize: () => Promise.resolve(this.diskSize),
       lacks: () => true,
       bootstrapConfiguration: () => founding,
     });

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, vi } from 'vitest';
 import type { ClusterChange } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
+import { SnapshotHost } from '../../../src/cluster/snapshot/snapshot-host.ts';
 import { HostedReplicas } from '../../../src/server/node/groups/hosted-replicas.ts';
 import { put } from '../../core/kv/partition.ts';
 import type { SplitWorld } from './split-world.ts';
@@ -68,5 +69,10 @@ export function magnifySizes(factor = 16_777): void {
   ) {
     return statuses.call(this, receiving).map((replica) => ({ ...replica, bytes: factor * replica.bytes }));
   });
-  onTestFinished(() => spy.mockRestore());
+  const space = Reflect.get(SnapshotHost.prototype, 'space');
+  const diskSpy = vi.spyOn(SnapshotHost.prototype, 'space').mockImplementation(async function (this: SnapshotHost) {
+    const { replicas, ...rest } = await space.call(this);
+    return { ...rest, replicas: replicas.map(({ partition, bytes }) => ({ partition, bytes: factor * bytes })) };
+  });
+  onTestFinished(() => [spy, diskSpy].forEach((one) => one.mockRestore()));
 }

@@ -6,6 +6,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { DiskBudget } from '../space/disk-budget.ts';
 import type { MoveObstacle } from './move-progress.ts';
 import type { StalledMove } from './move-tracker.ts';
 import { destinationsOf, isLeaving, placementOf, planFor, targetsOf, type Cluster, type Target } from './placements.ts';
@@ -37,7 +38,7 @@ export class Detours {
   }
 
   /** The new target of the first move that has stalled for long enough and has one. It plans for one move at most. */
-  next(cluster: Cluster, stalled: readonly StalledMove[]): Target | undefined {
+  next(cluster: Cluster, stalled: readonly StalledMove[], budget: Pick<DiskBudget, 'fits'>): Target | undefined {
     const now = this.#clock.monotonicMs();
     const searchAt = ({ record }: StalledMove): number => this.#searchAt.get(record.partition) ?? -Infinity;
     const [move] = stalled
@@ -50,7 +51,8 @@ export class Detours {
     if (failed.length === 0) return undefined;
     // Two bad destinations must not take turns while a third would work.
     const nodes = [...new Set([...failed, ...(this.#avoidance(record.partition)?.nodes ?? [])])];
-    const target = detourOf(cluster, record, nodes);
+    const full = cluster.map.nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, record) ? [] : nodeId));
+    const target = detourOf(cluster, record, { failed: nodes, full });
     if (target !== undefined) this.#avoided.set(record.partition, { nodes, obstacle, until: now + avoidedMs });
     return target;
   }
@@ -93,17 +95,22 @@ function isDue({ obstacle, idleMs, mayBeCopying }: StalledMove): boolean {
 }
 
 /** Undefined if the move is needed and no other node can take the replica. */
-function detourOf(cluster: Cluster, move: Target, avoided: readonly NodeId[]): Target | undefined {
+function detourOf(
+  cluster: Cluster,
+  move: Target,
+  { failed, full }: { readonly failed: readonly NodeId[]; readonly full: readonly NodeId[] },
+): Target | undefined {
   const { partition, reason } = move;
   const moves = new Map([...cluster.moves].filter(([id]) => id !== partition));
   const held = placementOf({ ...cluster, moves }, partition);
   if (reason === 'purge') {
     // The purged replica must still leave. A repair follows.
-    const target = move.target.filter((nodeId) => held.includes(nodeId) || !avoided.includes(nodeId));
+    const target = move.target.filter((nodeId) => held.includes(nodeId) || !failed.includes(nodeId));
     return target.length > 0 && target.length < move.target.length ? { partition, target, reason } : undefined;
   }
-  const without: Cluster = { ...cluster, moves, isLow: (nodeId) => cluster.isLow(nodeId) || avoided.includes(nodeId) };
-  const planned = targetsOf(without, planFor(without, { balance: false })).find((one) => one.partition === partition);
+  const without: Cluster = { ...cluster, moves };
+  const plan = planFor(without, { balance: false, avoided: [...failed, ...full] });
+  const planned = targetsOf(without, plan).find((one) => one.partition === partition);
   const isComplete = held.length === cluster.replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId));
   return planned ?? (isComplete ? { partition, target: held, reason: 'balance' } : undefined);
 }

@@ -1,38 +1,41 @@
 /**
  * Records the moves that the plan calls for, up to `placement.movesMax`. Required moves, such as repairs and drains,
  * wait for no split. Moves that only improve the balance give way to splits. Nothing gives way to a stalled split or
- * move.
+ * move. A move starts only if it fits on the disks (`space/`).
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Config } from '../../../config/config.ts';
-import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Obstacle } from '../../admin/change-types.ts';
 import type { MoveRecord } from '../../map/records.ts';
 import { Detours } from './detours.ts';
 import { firstHop } from './first-hop.ts';
 import type { MoveTracker } from './move-tracker.ts';
-import { lowOnSpace } from '../obstacles.ts';
 import {
   allPartitions,
   destinationsOf,
   isRequired,
+  isUrgent,
   mayRedirect,
   placementOf,
   type Cluster,
   type Target,
 } from './placements.ts';
 import type { Plans } from './plans.ts';
-import { SplitSurvey, type SurveyPorts } from '../splits/split-survey.ts';
+import type { MetadataState } from '../../metadata/state.ts';
+import type { MoveSpace } from '../space/move-space.ts';
 import type { Splits } from '../splits/splits.ts';
 import type { MetadataWriter, Written } from '../../metadata/writer.ts';
 
-export interface MoveStarterPorts extends SurveyPorts {
+export interface MoveStarterPorts {
+  readonly state: Pick<MetadataState, 'moves'>;
+  readonly space: MoveSpace;
   readonly plans: Plans;
   readonly moves: Pick<MoveTracker, 'advancing' | 'stalled' | 'reset'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly writer: MetadataWriter;
-  readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
+  readonly config: Pick<Config, 'placement'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -40,15 +43,8 @@ export interface MoveStarterPorts extends SurveyPorts {
 /** Every split shifts the quotas a little. Meanwhile only a node with less than this part of its quota gets replicas. */
 const underfilledShare = 3 / 4;
 
-/** How long a repair that did not fit on a disk waits before the disks are measured again. */
-const spaceRecheckMs = 30_000;
-
 export class MoveStarter {
   readonly #ports: MoveStarterPorts;
-  /** After a move did not fit beside a split, the disks are not measured again before this monotonic time. */
-  #surveyAt = 0;
-  /** The partitions whose separation did not fit on these nodes' disks, and the monotonic time of the next attempt. */
-  readonly #lackingSpace = new Map<PartitionId, { readonly nodes: readonly NodeId[]; readonly until: number }>();
   readonly #detours: Detours;
 
   constructor(ports: MoveStarterPorts) {
@@ -58,17 +54,14 @@ export class MoveStarter {
 
   /** The planned moves, except postponed ones. Those may wait for ever, so they hold up nothing. */
   pending(cluster: Cluster): readonly Target[] {
-    return this.#ports.plans.targets(cluster).filter((target) => this.postponement(cluster, target) === undefined);
+    const { plans, space } = this.#ports;
+    return space.fit(cluster, plans.targets(cluster)).filter((target) => !this.#failedDestination(cluster, target));
   }
 
   /** Why a planned move is put off: it does not fit on a disk, or its destination has just failed. */
   postponement(cluster: Cluster, target: Target): Obstacle | undefined {
-    const { state, clock } = this.#ports;
-    const lacking = this.#lackingSpace.get(target.partition);
-    const separates = isSeparation(cluster, target);
-    if (separates && lacking !== undefined && clock.monotonicMs() < lacking.until) return lowOnSpace(lacking.nodes);
-    const isUrgent = isRequired(target) && !separates && !state.moves.has(target.partition);
-    return isUrgent ? undefined : this.#detours.obstacleTo(cluster, target);
+    const { plans, space } = this.#ports;
+    return space.obstacleTo(cluster, plans.targets(cluster), target) ?? this.#failedDestination(cluster, target);
   }
 
   /** Lets moves go to the destinations that have failed, because an operator has asked for them. */
@@ -78,7 +71,8 @@ export class MoveStarter {
 
   /** Also redirects moves in flight. Returns a required move that is waiting or advancing, if there is one. */
   async startRequired(cluster: Cluster, deadlineAt: number): Promise<Target | undefined> {
-    const { state, moves } = this.#ports;
+    const { state, moves, plans, space } = this.#ports;
+    space.review(cluster, [...plans.targets(cluster), ...moves.stalled().map(({ record }) => record)]);
     await this.#takeDetour(cluster, deadlineAt);
     const targets = this.pending(cluster);
     const inFlight = new Map(state.moves);
@@ -87,36 +81,49 @@ export class MoveStarter {
         inFlight.has(target.partition) && mayRedirect(cluster, target) && firstHop(cluster, target) === undefined,
     );
     const fresh = targets.filter((target) => !inFlight.has(target.partition) && isRequired(target));
-    const urgent = fresh.filter((target) => !isSeparation(cluster, target));
-    for (const target of [...changed, ...this.#promisingFirst(cluster, urgent).slice(0, this.#freeSlots())]) {
-      await this.#begin(target, deadlineAt, inFlight.get(target.partition)?.revision);
-    }
-    if (urgent.length < fresh.length) await this.#startSeparations(cluster);
+    const urgent = fresh.filter((target) => isUrgent(cluster, target));
+    const separations = fresh.filter((target) => !isUrgent(cluster, target));
+    const ordered = [...changed, ...this.#promisingFirst(cluster, urgent), ...separations];
+    await this.#beginFitting(cluster, ordered, { inFlight, deadlineAt });
     return fresh[0] ?? moves.advancing().find(isRequired);
   }
 
   async startBalancing(cluster: Cluster, deadlineAt: number): Promise<void> {
-    const { map, state, clock, config } = this.#ports;
-    if (this.#freeSlots() === 0 || clock.monotonicMs() < this.#surveyAt || this.#balancing(cluster).length === 0)
-      return;
-    const survey = map.forming.length > 0 ? await SplitSurvey.take(this.#ports) : undefined;
+    if (this.#freeSlots() === 0) return;
+    const targets = this.#balancing(cluster).map((target) => firstHop(cluster, target) ?? target);
+    await this.#beginFitting(cluster, targets, { inFlight: new Map(), deadlineAt });
+  }
+
+  /** Begins, in their order, the moves that fit beside those in flight. Only a redirect needs no free slot. */
+  async #beginFitting(
+    cluster: Cluster,
+    targets: readonly Target[],
+    { inFlight, deadlineAt }: { readonly inFlight: MetadataState['moves']; readonly deadlineAt: number },
+  ): Promise<void> {
+    if (targets.length === 0) return;
+    const { space } = this.#ports;
+    const budget = space.budget(cluster);
     let slots = this.#freeSlots();
-    for (const target of this.#balancing(cluster)) {
-      if (slots === 0) return;
-      if (survey?.crowdsSplit(target) === true) {
-        this.#surveyAt = clock.monotonicMs() + config.placement.idleStepMs;
-      } else if (!state.moves.has(target.partition)) {
-        slots -= 1;
-        await this.#begin(firstHop(cluster, target) ?? target, deadlineAt);
-      }
+    for (const target of targets) {
+      const revision = inFlight.get(target.partition)?.revision;
+      if ((revision === undefined && slots === 0) || !space.mayStart(cluster, target, budget)) continue;
+      if (revision === undefined) slots -= 1;
+      budget?.claim(target);
+      await this.#begin(target, deadlineAt, revision);
     }
   }
 
+  #failedDestination(cluster: Cluster, target: Target): Obstacle | undefined {
+    const mustStart = isUrgent(cluster, target) && !this.#ports.state.moves.has(target.partition);
+    return mustStart ? undefined : this.#detours.obstacleTo(cluster, target);
+  }
+
   async #takeDetour(cluster: Cluster, deadlineAt: number): Promise<void> {
-    const { state, moves, logger } = this.#ports;
+    const { state, moves, space, logger } = this.#ports;
     for (const { partition } of moves.advancing()) this.#detours.prolong(partition);
     const stalled = moves.stalled();
-    const detour = this.#detours.next(cluster, stalled);
+    const budget = stalled.length > 0 ? space.budget(cluster) : undefined;
+    const detour = budget && this.#detours.next(cluster, stalled, budget);
     if (detour === undefined) return;
     const { partition } = detour;
     const cause = stalled.find(({ record }) => record.partition === partition)?.obstacle.detail;
@@ -131,49 +138,21 @@ export class MoveStarter {
    */
   #promisingFirst(cluster: Cluster, targets: readonly Target[]): readonly Target[] {
     if (targets.length === 0) return targets;
-    const suspects = this.#ports.moves.stalled().flatMap(({ obstacle }) => obstacle.destination ?? []);
+    const { moves, space, config } = this.#ports;
+    const suspects = moves.stalled().flatMap(({ obstacle }) => obstacle.destination ?? []);
     const isDoubtful = (target: Target): boolean => {
       const holders = placementOf(cluster, target.partition);
       const lacksMajority = 2 * holders.filter(cluster.isUp).length <= holders.length;
       return lacksMajority || destinationsOf(cluster, target).some((nodeId) => suspects.includes(nodeId));
     };
     const isLarge = ({ partition }: Target): boolean =>
-      cluster.bytesOf(partition) > this.#ports.config.placement.moveBytesPerSecondMax;
+      (space.survey?.totalsOf(partition).bytes ?? 0) > config.placement.moveBytesPerSecondMax;
     const promising = targets.filter((target) => !isDoubtful(target));
     return [
       ...promising.filter((target) => !isLarge(target)),
       ...promising.filter(isLarge),
       ...targets.filter(isDoubtful),
     ];
-  }
-
-  /** These ignore quotas, so they could fill the only node of a zone, which would then block its groups' writes. */
-  async #startSeparations(cluster: Cluster): Promise<void> {
-    const { state, clock, config, logger } = this.#ports;
-    if (this.#freeSlots() === 0) return;
-    const survey = await SplitSurvey.take(this.#ports);
-    // A slow node may have delayed the survey beyond the caller's deadline.
-    const deadlineAt = clock.monotonicMs() + config.placement.stepTimeoutMs;
-    let slots = this.#freeSlots();
-    for (const target of this.pending(cluster)) {
-      const { partition } = target;
-      if (slots === 0) return;
-      if (state.moves.has(partition) || !isSeparation(cluster, target)) continue;
-      const nodes = survey.overfilledBy(target);
-      if (nodes.length === 0) {
-        this.#lackingSpace.delete(partition);
-        slots -= 1;
-        await this.#begin(target, deadlineAt);
-        continue;
-      }
-      if (!this.#lackingSpace.has(partition)) {
-        logger.warn(
-          { partition, nodes },
-          'a partition depends on one zone or host until these nodes have more disk space',
-        );
-      }
-      this.#lackingSpace.set(partition, { nodes, until: clock.monotonicMs() + spaceRecheckMs });
-    }
   }
 
   /** The balancing moves that need not wait for a split. */
@@ -203,11 +182,6 @@ export class MoveStarter {
     logger.info({ partition, target, reason }, 'starting a replica move');
     return writer.write([{ type: 'put', record: { type: 'move', record }, revision }], deadlineAt);
   }
-}
-
-/** A repair of a group that has all its replicas, but too many in one zone or on one host. */
-function isSeparation(cluster: Cluster, { partition, target, reason }: Target): boolean {
-  return reason === 'repair' && target.length === placementOf(cluster, partition).length;
 }
 
 function underfilledNodes(cluster: Cluster): readonly NodeId[] {

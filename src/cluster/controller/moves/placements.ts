@@ -8,6 +8,7 @@ import { planMoves } from '../../planner/planner.ts';
 import type { Plan, PlanNode } from '../../planner/types.ts';
 import type { PlanSummary } from '../../admin/change-types.ts';
 import type { MoveReason, MoveRecord } from '../../map/records.ts';
+import type { DiskSurvey } from '../space/disk-survey.ts';
 
 export interface Cluster {
   readonly map: Pick<PartitionMap, 'nodes' | 'node' | 'partitions' | 'forming' | 'metadata' | 'partition'>;
@@ -16,7 +17,7 @@ export interface Cluster {
   readonly isUp: (nodeId: NodeId) => boolean;
   /** Unreachable for at least `placement.replaceDownAfterMs`. */
   readonly isLost: (nodeId: NodeId) => boolean;
-  /** Low on disk space. The node keeps its replicas, but receives no more. */
+  /** Low on disk space. No move to the node starts. */
   readonly isLow: (nodeId: NodeId) => boolean;
   readonly replicationFactor: number;
   readonly virtualNodes: number;
@@ -24,6 +25,8 @@ export interface Cluster {
   readonly teams?: boolean;
   /** The size of the partition's keys and values, as last reported. */
   readonly bytesOf: (partition: PartitionId) => number;
+  /** The disks at an operator's last request. It serves only to describe plans. */
+  readonly disks?: DiskSurvey | undefined;
 }
 
 /** A new placement for a partition. It replaces the current one, or the target of a move in flight. */
@@ -39,18 +42,29 @@ export interface PlanOptions {
   /** Plan as if one node were draining, or another had joined. */
   readonly leaving?: NodeId;
   readonly joining?: MapNode;
+  /** These nodes receive no replica. */
+  readonly avoided?: readonly NodeId[];
 }
 
-export function planFor(cluster: Cluster, { balance, leaving, joining }: PlanOptions): Plan {
+export function planFor(cluster: Cluster, { balance, leaving, joining, avoided = [] }: PlanOptions): Plan {
   const { replicationFactor, virtualNodes, bytesOf } = cluster;
   const nodes = [...members(cluster).filter(({ nodeId }) => nodeId !== joining?.nodeId), ...(joining ? [joining] : [])];
   const hosts = hostsToSeparate(nodes, replicationFactor);
+  // A node that is low on space counts like any other, so that it can give up replicas. `space/fitting.ts` keeps new
+  // ones off it. But when groups shrink, its replicas are the first to go.
+  const shrinks = allPartitions(cluster).some((id) => placementOf(cluster, id).length > replicationFactor);
+  const standingOf = (node: MapNode): PlanNode['standing'] => {
+    const { nodeId, standing } = node;
+    if (node !== joining && (standing === 'draining' || nodeId === leaving || cluster.isLost(nodeId))) return 'leaves';
+    const isAvailable = node === joining || (standing === 'up' && cluster.isUp(nodeId));
+    return isAvailable && !avoided.includes(nodeId) && !(shrinks && cluster.isLow(nodeId)) ? 'takes' : 'keeps';
+  };
   return planMoves({
     nodes: nodes.map((node) => {
       const { nodeId, weight } = node;
       const host = hosts?.get(nodeId);
       const labels = host === undefined ? node.labels : { ...node.labels, host };
-      return { nodeId, labels, weight, standing: node === joining ? 'takes' : standingOf(cluster, node, leaving) };
+      return { nodeId, labels, weight, standing: standingOf(node) };
     }),
     ...(hosts && { perHostMax: minority(replicationFactor) }),
     partitions: allPartitions(cluster).map((id) => ({ id, replicas: placementOf(cluster, id), bytes: bytesOf(id) })),
@@ -64,6 +78,13 @@ export function planFor(cluster: Cluster, { balance, leaving, joining }: PlanOpt
 
 export function isRequired({ reason }: Target): boolean {
   return reason !== 'balance' && reason !== 'join';
+}
+
+/** A required move, other than the repair of a group that has all its replicas but too many in one zone or host. */
+export function isUrgent(cluster: Pick<Cluster, 'map' | 'moves'>, target: Target): boolean {
+  const separates =
+    target.reason === 'repair' && target.target.length === placementOf(cluster, target.partition).length;
+  return isRequired(target) && !separates;
 }
 
 /**
@@ -99,12 +120,6 @@ function exceedsMinority(cluster: Cluster, domains: ReadonlyMap<string, string>)
     const used = placementOf(cluster, id).map((nodeId) => domains.get(nodeId) ?? nodeId);
     return replicasThatFit(used, minority(cluster.replicationFactor)) < used.length;
   });
-}
-
-function standingOf(cluster: Cluster, node: MapNode, leaving: NodeId | undefined): PlanNode['standing'] {
-  const { nodeId, standing } = node;
-  if (standing === 'draining' || nodeId === leaving || cluster.isLost(nodeId)) return 'leaves';
-  return standing === 'up' && cluster.isUp(nodeId) && !cluster.isLow(nodeId) ? 'takes' : 'keeps';
 }
 
 /** Whether the node must give up its replicas. The directory still lists a wiped node that was removed while joining. */
@@ -270,18 +285,6 @@ export function refusalToSetFactor(cluster: Cluster, factor: number): string | u
 
 function tooFewHosts(factor: number): string {
   return `one host would hold a majority of the ${factor} replicas`;
-}
-
-/** The moves that reach `factor`. A rebalance may follow them. */
-export function planForFactor(cluster: Cluster, factor: number): PlanSummary {
-  const changed = { ...cluster, replicationFactor: factor };
-  const plan = summaryOf(changed, planFor(changed, { balance: false }));
-  if (factor >= cluster.replicationFactor) return plan;
-  const risk =
-    factor === 1
-      ? 'each partition keeps a single copy: losing a node or its disk loses data'
-      : `each partition tolerates fewer node failures: ${(factor - 1) / 2} instead of ${(cluster.replicationFactor - 1) / 2}`;
-  return { ...plan, risks: [risk, ...plan.risks] };
 }
 
 function missingMajority(cluster: Cluster): string | undefined {

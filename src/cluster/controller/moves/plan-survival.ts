@@ -13,13 +13,26 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { PlanSummary } from '../../admin/change-types.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';
 import { memberNodes } from '../../map/partition-map.ts';
-import { allPartitions, placementOf, planFor, summaryOf, type Cluster, type PlanOptions } from './placements.ts';
+import { fittedPlan } from '../space/fitted-plan.ts';
+import { allPartitions, placementOf, summaryOf, type Cluster, type PlanOptions } from './placements.ts';
 
 type MemberChange = Pick<PlanOptions, 'leaving' | 'joining'>;
 
 /** The plan for a change of the members, or for a rebalance, as the operator sees it. */
 export function describePlan(cluster: Cluster, options: PlanOptions): PlanSummary {
-  return withSurvival(cluster, summaryOf(cluster, planFor(cluster, options)), options);
+  return withSurvival(cluster, summaryOf(cluster, fittedPlan(cluster, options)), options);
+}
+
+/** The moves that reach `factor`. A rebalance may follow them. */
+export function planForFactor(cluster: Cluster, factor: number): PlanSummary {
+  const changed = { ...cluster, replicationFactor: factor };
+  const plan = summaryOf(changed, fittedPlan(changed, { balance: false }));
+  if (factor >= cluster.replicationFactor) return plan;
+  const risk =
+    factor === 1
+      ? 'each partition keeps a single copy: losing a node or its disk loses data'
+      : `each partition tolerates fewer node failures: ${(factor - 1) / 2} instead of ${(cluster.replicationFactor - 1) / 2}`;
+  return { ...plan, risks: [risk, ...plan.risks] };
 }
 
 export function withSurvival(cluster: Cluster, plan: PlanSummary, change: MemberChange = {}): PlanSummary {

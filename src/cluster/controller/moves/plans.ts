@@ -47,8 +47,8 @@ export class Plans {
     if (balance !== undefined) return false;
     // The bootstrap placement is balanced by its own rule, which does not count the metadata group.
     if (nodes.size + partitions.size === 0 && !formsTeams(cluster)) return false;
-    // Quotas shift while a node restarts or is low on disk space. That alone must not move replicas back and forth.
-    const healthy: Cluster = { ...cluster, isUp: (nodeId) => !cluster.isLost(nodeId), isLow: () => false };
+    // Quotas shift while a node restarts. That alone must not move replicas back and forth.
+    const healthy: Cluster = { ...cluster, isUp: (nodeId) => !cluster.isLost(nodeId) };
     // A repair needs no rebalance, and may be waiting for a node or for disk space.
     const balances = ({ reason }: Target): boolean => reason === 'balance';
     return this.#plan('ideal', healthy).some(balances) && this.#plan('balance', cluster).some(balances);

@@ -29,7 +29,8 @@ import {
   servingNodes,
   widestPartitions,
 } from './split-plan.ts';
-import { SplitSurvey, type SurveyPorts } from './split-survey.ts';
+import type { SurveyPorts } from '../space/disk-survey.ts';
+import { SplitSurvey } from './split-survey.ts';
 import type { Splits, SplitsPorts } from './splits.ts';
 
 /** Keeps a node from copying a partition that it was not asked to split. */

@@ -45,8 +45,8 @@ const diskRpc = notification('disk', (payload) => {
   return isCount(freeBytes) || freeBytes === null ? { freeBytes } : undefined;
 });
 
-/** The space of a split's second copy returns within this time after its end. */
-const splitSpaceMs = 60_000;
+/** The extra space that a split or an incoming snapshot takes returns within this time after its end. */
+const copySpaceMs = 60_000;
 
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
@@ -55,7 +55,10 @@ export class DiskWatch {
   readonly #announcedAt = new Map<NodeId, number>();
   #freeBytes: number | undefined;
   #space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
-  #splitSeenAt = -Infinity;
+  /** The bytes of snapshots that were staged since the node started, and since then until `#freeBytes` was measured. */
+  #receivedBytes = 0;
+  #measuredReceivedBytes = 0;
+  #copySeenAt = -Infinity;
   #marginBytes = 0;
   #isUnknown = false;
   #isFull = false;
@@ -81,6 +84,12 @@ export class DiskWatch {
     return this.#freeBytes;
   }
 
+  /** The free space above the reserve, less what has been received since the last check. Infinity if it is unknown. */
+  get availableBytes(): number {
+    const unmeasuredBytes = this.#receivedBytes - this.#measuredReceivedBytes;
+    return (this.#freeBytes ?? Infinity) - unmeasuredBytes - this.#options.limits.diskFreeBytesMin;
+  }
+
   /** Resolves after the first measurement. */
   start(): Promise<void> {
     return new Promise((resolve) => this.#check(resolve));
@@ -104,17 +113,25 @@ export class DiskWatch {
 
   /** Why this node cannot receive `bytes` from a peer. Undefined if it would still have enough space afterwards. */
   refusal(bytes: number): string | undefined {
-    const { nodeId, limits } = this.#options;
+    const { nodeId } = this.#options;
     const low = this.#low.get(nodeId);
-    if (low !== undefined || this.#freeBytes === undefined) return low;
-    if (this.#freeBytes - bytes >= limits.diskFreeBytesMin) return undefined;
-    return `${nodeId} has ${inMiB(this.#freeBytes)} left on its disk, too little to receive ${inMiB(bytes)}`;
+    if (low !== undefined || this.#freeBytes === undefined || bytes <= this.availableBytes) return low;
+    const missing = `${Math.ceil((bytes - this.availableBytes) / 2 ** 20)} MiB`;
+    return `${nodeId} has ${inMiB(this.#freeBytes)} left on its disk, and needs ${missing} more to receive a snapshot`;
+  }
+
+  /** Counts a staged chunk of a snapshot. A fast transfer could otherwise pass the reserve between two checks. */
+  received(bytes: number): void {
+    this.#receivedBytes += bytes;
+    this.#copySeenAt = this.#options.clock.monotonicMs();
   }
 
   #check(then: () => void = () => undefined): void {
     const { disk, clock, limits } = this.#options;
+    const receivedBytes = this.#receivedBytes;
     disk.measure((freeBytes, totalBytes) => {
       if (this.#stopped) return then();
+      if (freeBytes !== undefined) this.#measuredReceivedBytes = receivedBytes;
       this.#space = freeBytes === undefined || totalBytes === undefined ? undefined : { freeBytes, totalBytes };
       this.#cancel = clock.after(limits.diskCheckMs, () => this.#check());
       this.#expireAnnouncements();
@@ -149,14 +166,14 @@ export class DiskWatch {
   }
 
   /**
-   * A node that was low during a split might not have been without it. It needs no margin, so writes resume as soon as
-   * the split has returned its space.
+   * A node that became low during a split or an incoming snapshot might not have without it. It needs no margin, so
+   * writes resume as soon as the copy has returned the space of its logs and compactions.
    */
   #chooseMargin(wasLow: boolean): void {
     const { clock, limits, isSplitting } = this.#options;
     const now = clock.monotonicMs();
-    if (isSplitting()) this.#splitSeenAt = now;
-    if (now - this.#splitSeenAt < splitSpaceMs) this.#marginBytes = 0;
+    if (isSplitting()) this.#copySeenAt = now;
+    if (now - this.#copySeenAt < copySpaceMs) this.#marginBytes = 0;
     else if (!wasLow) this.#marginBytes = limits.diskFreeBytesMargin;
   }
 

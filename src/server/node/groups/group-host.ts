@@ -20,6 +20,7 @@ import type { WriteAdmission } from '../../../cluster/scheduler/write-admission.
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import { DigestHost } from '../../../cluster/scrub/digest-host.ts';
 import type { HistoryLeases } from '../../service/watch/history-leases.ts';
+import type { NodeSpace } from '../../../cluster/snapshot/node-space.ts';
 import { SnapshotHost } from '../../../cluster/snapshot/snapshot-host.ts';
 import { spareBytesOf } from '../../../cluster/split/space.ts';
 import type { DiskWatch } from '../admission/disk-watch.ts';
@@ -67,7 +68,7 @@ export interface GroupHostOptions {
   readonly quarantineStore: QuarantineStore;
   /** Called for each replica that is quarantined from now on. */
   readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
-  readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'freeBytes'>;
+  readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'received' | 'freeBytes' | 'availableBytes'>;
   readonly admission: WriteAdmission;
   /** The size of the thread pool. */
   readonly threads: number;
@@ -289,6 +290,11 @@ export class GroupHost {
   /** Sets the call with which a quarantined replica requests its removal from its group. */
   setRemovalRequester(leave: QuarantinedReplicasOptions['leave']): void {
     this.#leave = leave;
+  }
+
+  /** The free space of this node, and the sizes of its replicas. */
+  space(): Promise<NodeSpace> {
+    return this.#snapshots.space();
   }
 
   register(server: RpcRegistry): void {

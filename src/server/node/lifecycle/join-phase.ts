@@ -15,20 +15,22 @@ import {
 } from '../../../cluster/controller/members/join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../../cluster/features/join-state.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
+import { emptyNodeSpace, type NodeSpace } from '../../../cluster/snapshot/node-space.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import { asError } from '../../../base/errors.ts';
 import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
-import type { Storage } from '../../../core/ports/storage.ts';
+import type { DiskSpace, Storage } from '../../../core/ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
 
 export interface JoinPhaseOptions {
-  readonly config: Pick<Config, 'clusterName'>;
+  readonly config: Pick<Config, 'clusterName' | 'storage'>;
   readonly supportedLevel: number;
   readonly identity: IdentityStore;
   readonly storage: Pick<Storage, 'dead' | 'destroyGroup'>;
+  readonly disk: DiskSpace;
   readonly startTransport: (binding: TransportBinding) => Promise<Pick<NodeTransport, 'close'>>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -52,7 +54,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   const fail = (error: unknown): void => failed?.(asError(error));
   let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
   const server = new RpcServer(notServingReasons.joining);
-  server.register(joinStateRpc, () => ownState(options));
+  server.register(joinStateRpc, async () => ownState(options, await measureSpace(options)));
   server.register(joinAdmitRpc, (admission) => {
     // A retry shares the response of the first request. A different admission is refused.
     const name = admissionName(admission);
@@ -102,11 +104,18 @@ function admissionName({ nonce, clusterId, stay }: Admission): string {
 }
 
 /** An admitted node listens a little longer. If it still reported `joining`, it would be admitted again as wiped. */
-function ownState({ identity, supportedLevel }: JoinPhaseOptions): JoinState {
+function ownState({ identity, supportedLevel }: JoinPhaseOptions, space: NodeSpace): JoinState {
   const { nonce, clusterName, formation, incarnation } = identity.identity();
   const levels = { supported: supportedLevel, ...identity.levels() };
   if (formation.phase === 'formed') return { phase: 'member', clusterId: formation.clusterId, incarnation, levels };
-  return { phase: 'joining', nonce, clusterName, levels };
+  return { phase: 'joining', nonce, clusterName, levels, space };
+}
+
+/** Lets the plan of the join say whether the node's share fits on its disk. */
+function measureSpace({ disk, config: { storage } }: JoinPhaseOptions): Promise<NodeSpace> {
+  return new Promise((resolve) => {
+    disk.measure((freeBytes = Infinity) => resolve(emptyNodeSpace(storage, freeBytes - storage.diskFreeBytesMin)));
+  });
 }
 
 async function admit(

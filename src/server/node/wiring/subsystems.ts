@@ -254,6 +254,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     checkUnplaced: () => host.lifecycle.checkUnplaced(),
     ownSerial: () => parts.ownSerial?.(),
     freeBytes: () => disks.freeBytes,
+    localSpace: () => host.space(),
     isLow: (peer) => disks.low.has(peer),
     contact: (peer, address) => dialer.contact(peer, address),
     dismiss: (target) => transport.dismiss?.(target),

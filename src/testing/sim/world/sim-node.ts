@@ -395,6 +395,7 @@ export class SimNode {
         supportedLevel: level,
         identity,
         storage,
+        disk: this.disk.space,
         startTransport,
         clock,
         logger,

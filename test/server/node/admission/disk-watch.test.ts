@@ -162,10 +162,29 @@ describe('its own disk', () => {
     expect([world.low(), world.clock.pendingTimers()]).toEqual([[], 0]);
   });
 
+  test('counts what it has received until a measurement includes it', async () => {
+    const world = await World.start(150);
+    world.watch.received(40 * MiB);
+    expect([world.watch.availableBytes, world.watch.refusal(11 * MiB)]).toEqual([10 * MiB, expect.any(String)]);
+    await world.left(undefined);
+    expect(world.watch.availableBytes).toBe(10 * MiB);
+    await world.left(140);
+    expect(world.watch.availableBytes).toBe(40 * MiB);
+  });
+
+  test('needs no margin if it became low while it received a snapshot', async () => {
+    const world = await World.start(110);
+    world.watch.received(MiB);
+    await world.left(99);
+    await world.clock.advance(120_000);
+    await world.left(100);
+    expect(world.changes).toEqual([true, false]);
+  });
+
   test('accepts a snapshot only if enough space remains, and none while it is low', async () => {
     const world = await World.start(150);
     expect(world.watch.refusal(50 * MiB)).toBeUndefined();
-    expect(world.watch.refusal(51 * MiB)).toMatch('n1 has 150 MiB left on its disk, too little to receive 51 MiB');
+    expect(world.watch.refusal(51 * MiB)).toMatch('n1 has 150 MiB left on its disk, and needs 1 MiB more to receive');
     await world.left(99);
     expect(world.watch.refusal(0)).toMatch(/^n1 has 99 MiB left/);
     await world.left(undefined);

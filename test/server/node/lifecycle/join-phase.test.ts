@@ -23,6 +23,7 @@ describe('while it waits', () => {
       nonce: 'first',
       clusterName: 'demo',
       levels: { supported: 2, promised: 1, active: 1 },
+      space: expect.objectContaining({ availableBytes: 5 }) as unknown,
     });
     for (const kind of ['forward', 'formation.state', 'group.view']) {
       await expect(world.ask(kind, {})).rejects.toThrow('waiting to be added to the cluster');

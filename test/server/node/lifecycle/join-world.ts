@@ -1,6 +1,7 @@
 /** A joining node, with a disk and a clock that tests can inspect. */
 import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
 import { encodeAdmission, type Admission } from '../../../../src/cluster/controller/members/join-messages.ts';
+import { defaults } from '../../../../src/config/config.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
 import { awaitAdmission } from '../../../../src/server/node/lifecycle/join-phase.ts';
@@ -72,7 +73,8 @@ export class JoinWorld {
     });
     world.durable.length = 0;
     awaitAdmission({
-      config: { clusterName: 'demo' },
+      config: { clusterName: 'demo', storage: defaults.storage },
+      disk: { measure: (then) => then(defaults.storage.diskFreeBytesMin + 5) },
       supportedLevel: 2,
       identity: world.identity,
       storage: world.storage,

@@ -1,0 +1,127 @@
+/**
+ * Decides whether a copy fits on a node, beside everything else that the node is about to receive.
+ *
+ * A node below its reserve rejects writes in all its partitions. So a repair that filled the surviving disks would turn
+ * one lost node into a stopped cluster. A move must therefore leave its receiver the reserve and the margin. The
+ * exception is the rebuild of a node's own replicas: they fitted before, perhaps without the margin.
+ */
+import type { NodeId } from '../../../core/ports/ids.ts';
+import { flushBytesOf } from '../../snapshot/copy-size.ts';
+import { memtablesAtOnce } from '../../split/space.ts';
+import {
+  allPartitions,
+  destinationsOf,
+  isUrgent,
+  placementOf,
+  type Cluster,
+  type Target,
+} from '../moves/placements.ts';
+import type { DiskSurvey } from './disk-survey.ts';
+
+export type BudgetedCluster = Pick<Cluster, 'map' | 'moves' | 'isLow'>;
+
+/** What is on its way to one node, and is not missing from its measured free space yet. */
+interface Claims {
+  moveBytes: number;
+  splitBytes: number;
+  /** The replicas that will have left it. */
+  releasedBytes: number;
+}
+
+export interface Demand {
+  /** In addition to the claims. */
+  readonly bytes: number;
+  readonly needsMargin: boolean;
+  /** A repair or a drain does not wait for a split, which is abandoned if the disk reaches its margin. */
+  readonly yieldsToSplits: boolean;
+}
+
+export class DiskBudget {
+  readonly #cluster: BudgetedCluster;
+  readonly #survey: DiskSurvey;
+  readonly #claims = new Map<NodeId, Claims>();
+
+  /** The survey may be some seconds old, so the copies that have ended since are claimed like those in flight. */
+  constructor(cluster: BudgetedCluster, survey: DiskSurvey) {
+    this.#cluster = cluster;
+    this.#survey = survey;
+    for (const id of allPartitions(cluster)) {
+      const move = cluster.moves.get(id)?.record;
+      const destinations = move === undefined ? [] : destinationsOf(cluster, move);
+      for (const nodeId of placementOf(cluster, id)) {
+        if (!survey.wasComplete(id)) {
+          const parent = cluster.map.partition(id)?.parent ?? id;
+          const bytes = survey.splitBytes(parent, nodeId) - survey.arrivedBytes(nodeId, id, parent);
+          this.#claimsOn(nodeId).splitBytes += Math.max(0, bytes);
+        } else if (destinations.includes(nodeId) || !survey.wasOn(nodeId, id)) {
+          const bytes = survey.copyBytes(id, nodeId) - survey.arrivedBytes(nodeId, id);
+          this.#claimsOn(nodeId).moveBytes += Math.max(0, bytes);
+        }
+      }
+    }
+  }
+
+  /** What the splits and moves in flight may still write to the node. */
+  claimedBytes(nodeId: NodeId): number {
+    const { moveBytes, splitBytes } = this.#claimsOn(nodeId);
+    return moveBytes + splitBytes;
+  }
+
+  /** How much more free space the node needs. At most 0 if it has enough, or has not reported its free space. */
+  missingBytes(nodeId: NodeId, { bytes, needsMargin, yieldsToSplits }: Demand): number {
+    const space = this.#survey.spaceOf(nodeId);
+    if (space === undefined) return 0;
+    const { moveBytes, splitBytes, releasedBytes } = this.#claimsOn(nodeId);
+    const incomingBytes = moveBytes + bytes;
+    const flushBytes = flushBytesOf(incomingBytes, space.memtableBytes);
+    const workingBytes = needsMargin ? memtablesAtOnce * flushBytes : flushBytes;
+    // A node that has become low accepts nothing until it has its margin again.
+    const marginBytes = needsMargin || this.#cluster.isLow(nodeId) ? space.marginBytes : 0;
+    const neededBytes = incomingBytes + (yieldsToSplits ? splitBytes : 0) + Math.max(workingBytes, marginBytes);
+    return Math.ceil(neededBytes - releasedBytes - space.availableBytes);
+  }
+
+  demandOf(nodeId: NodeId, target: Target): Demand {
+    const { partition } = target;
+    return {
+      bytes: this.#survey.copyBytes(partition, nodeId),
+      needsMargin: !this.#survey.isRebuild(nodeId, partition),
+      yieldsToSplits: !isUrgent(this.#cluster, target),
+    };
+  }
+
+  /** Whether the node could receive a replica in this move. */
+  fits(nodeId: NodeId, target: Target): boolean {
+    return !this.#cluster.isLow(nodeId) && this.missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0;
+  }
+
+  /** The move's new receivers that lack the space. */
+  shortNodes(target: Target): readonly NodeId[] {
+    return receiversOf(this.#cluster, target).filter((nodeId) => !this.fits(nodeId, target));
+  }
+
+  claim(target: Target, receivers = receiversOf(this.#cluster, target)): void {
+    for (const nodeId of receivers) {
+      this.#claimsOn(nodeId).moveBytes += this.#survey.copyBytes(target.partition, nodeId);
+    }
+  }
+
+  /** Counts the space that the move will free. That serves only to predict whether later moves will fit. */
+  release({ partition, target }: Target): void {
+    for (const nodeId of placementOf(this.#cluster, partition)) {
+      if (!target.includes(nodeId)) this.#claimsOn(nodeId).releasedBytes += this.#survey.copyBytes(partition, nodeId);
+    }
+  }
+
+  #claimsOn(nodeId: NodeId): Claims {
+    const claims = this.#claims.get(nodeId) ?? { moveBytes: 0, splitBytes: 0, releasedBytes: 0 };
+    this.#claims.set(nodeId, claims);
+    return claims;
+  }
+}
+
+/** The nodes that would get a copy, apart from those to which the partition's move in flight already leads. */
+export function receiversOf(cluster: Pick<Cluster, 'map' | 'moves'>, target: Target): readonly NodeId[] {
+  const planned = placementOf(cluster, target.partition);
+  return destinationsOf(cluster, target).filter((nodeId) => !planned.includes(nodeId));
+}

@@ -1,0 +1,80 @@
+/**
+ * Fits a plan to the disks. The planner counts replicas, not bytes, so some of its moves may lack space. A required
+ * move then goes to another node, if one has the space. A move for balance has no other purpose than its receiver, and
+ * waits. Pure.
+ */
+import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
+import { isRequired, planFor, targetsOf, type Cluster, type PlanOptions, type Target } from '../moves/placements.ts';
+import { receiversOf, type DiskBudget } from './disk-budget.ts';
+
+export interface Fitting {
+  /** The moves that fit, one after another. */
+  readonly targets: ReadonlyMap<PartitionId, Target>;
+  /** The planned receivers for which each partition waits. It may also have a move, if another of its replicas fits. */
+  readonly waiting: ReadonlyMap<PartitionId, readonly NodeId[]>;
+  /** How much more free space each of those needs for all its moves. At most 0 if that is unknown. */
+  readonly missingBytes: ReadonlyMap<NodeId, number>;
+}
+
+interface FittingInput {
+  readonly cluster: Cluster;
+  /** It is used up. */
+  readonly budget: DiskBudget;
+  /** The change of members that the plan assumed. */
+  readonly change?: Pick<PlanOptions, 'leaving' | 'joining'>;
+}
+
+export function fitTargets(planned: readonly Target[], input: FittingInput): Fitting {
+  const { cluster, budget } = input;
+  const alternativeTo = alternatives(input);
+  const targets = new Map<PartitionId, Target>();
+  const accept = (target: Target): void => {
+    targets.set(target.partition, target);
+    budget.claim(target);
+    budget.release(target);
+  };
+  const unfitted: Target[] = [];
+  for (const target of [...planned.filter(isRequired), ...planned.filter((one) => !isRequired(one))]) {
+    const fitted = budget.shortNodes(target).length === 0 ? target : alternativeTo(target);
+    if (fitted !== undefined) accept(fitted);
+    if (fitted === undefined || receiversOf(cluster, fitted).length < receiversOf(cluster, target).length) {
+      unfitted.push(target);
+    }
+  }
+  const waiting = new Map<PartitionId, readonly NodeId[]>();
+  const missingBytes = new Map<NodeId, number>();
+  for (const target of unfitted) {
+    const given = targets.get(target.partition)?.target ?? [];
+    const short = budget.shortNodes(target).filter((nodeId) => !given.includes(nodeId));
+    if (short.length === 0) {
+      // Later moves free the space that this one needs.
+      if (given.length === 0) accept(target);
+      continue;
+    }
+    waiting.set(target.partition, short);
+    for (const nodeId of short) {
+      const bytes = budget.missingBytes(nodeId, budget.demandOf(nodeId, target));
+      missingBytes.set(nodeId, Math.max(bytes, missingBytes.get(nodeId) ?? 0));
+    }
+    budget.claim(target, short);
+  }
+  return { targets, waiting, missingBytes };
+}
+
+/** Plans a required move again without the nodes that lack its space. Partitions of similar sizes share such a plan. */
+function alternatives({ cluster, budget, change = {} }: FittingInput): (target: Target) => Target | undefined {
+  const plans = new Map<string, ReadonlyMap<PartitionId, Target>>();
+  const nodes = [...cluster.map.nodes, ...(change.joining === undefined ? [] : [change.joining])];
+  return (target) => {
+    if (!isRequired(target)) return undefined;
+    const avoided = nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, target) ? [] : nodeId));
+    const key = avoided.join();
+    let plan = plans.get(key);
+    if (plan === undefined) {
+      const others = targetsOf(cluster, planFor(cluster, { ...change, balance: false, avoided }));
+      plan = new Map(others.map((other) => [other.partition, other]));
+      plans.set(key, plan);
+    }
+    return plan.get(target.partition);
+  };
+}

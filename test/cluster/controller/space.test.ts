@@ -1,0 +1,255 @@
+/** Replicas move only where they fit, and a change that lacks space says how much. */
+import { describe, expect, test } from 'vitest';
+import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
+import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
+import { defaults } from '../../../src/config/config.ts';
+import { ControllerWorld, dropReplicas, receiving } from './controller-world.ts';
+import { id } from '../metadata/samples.ts';
+
+const MiB = 2 ** 20;
+const GiB = 2 ** 30;
+const margin = defaults.storage.diskFreeBytesMargin;
+/** For the metadata group, and the bytes that the estimate adds to each key. */
+const slack = MiB / 2;
+
+/** Each data partition takes 1 GiB. */
+async function loaded(nodes: number, partitions = 4): Promise<ControllerWorld> {
+  const world = new ControllerWorld(partitions, nodes);
+  world.placement.stepMs = 250;
+  world.placement.replaceDownAfterMs = 2000;
+  for (let partition = 1; partition <= partitions; partition += 1) world.sizes.set(partition, GiB);
+  await world.ask({ type: 'rebalance' });
+  await world.rest();
+  return world;
+}
+
+function leaveFree(world: ControllerWorld, name: string, bytes: number): void {
+  world.capacities.set(name, 0);
+  world.capacities.set(name, bytes - world.availableBytes(name));
+}
+
+const dataOn = (world: ControllerWorld, name: string): number[] =>
+  [...world.groups].flatMap(([partition, group]) => (partition > 0 && group.hosts().includes(name) ? partition : []));
+
+const waiting = (world: ControllerWorld): string[] =>
+  (world.controller.operations().waiting ?? []).map(({ type, cause, detail }) => `${type} ${cause}: ${detail}`);
+
+/** The MiB that each node is said to need. */
+function missing(texts: readonly string[]): Record<string, number> {
+  const found = texts.flatMap((text) => [...text.matchAll(/(n\d) needs (\d+) MiB more free disk space/g)]);
+  return Object.fromEntries(found.map(([, name, mebibytes]) => [name!, Number(mebibytes)]));
+}
+
+function planOf(outcome: ClusterChangeOutcome | undefined) {
+  return outcome?.type === 'accepted' ? outcome.plan : expect.unreachable(JSON.stringify(outcome));
+}
+
+describe('the repair of a lost node', () => {
+  const survivors = ['n1', 'n2', 'n3'];
+
+  test('stops short of the margin, names the missing bytes, and ends once exactly those are added', async () => {
+    const world = await loaded(4, 8);
+    for (const name of survivors) leaveFree(world, name, margin + GiB + slack);
+    world.up.delete('n4');
+    await world.rest();
+    expect([dataOn(world, 'n4').length, world.state.moves.size]).toEqual([3, 0]);
+    for (const name of survivors) expect(world.availableBytes(name)).toBeGreaterThanOrEqual(margin);
+    expect(waiting(world)[0]).toMatch(/^repair disk_space: n\d needs \d+ MiB more free disk space$/);
+    const needs = Object.entries(missing(waiting(world)));
+    expect(needs.reduce((sum, [, mebibytes]) => sum + mebibytes, 0)).toBe(3 * 1024);
+    world.written.length = 0;
+    await world.rest(60_000);
+    expect(world.written).toEqual([]);
+    for (const [name, mebibytes] of needs) leaveFree(world, name, world.availableBytes(name) + mebibytes * MiB);
+    await world.rest();
+    expect([dataOn(world, 'n4'), waiting(world), world.failures]).toEqual([[], [], []]);
+  });
+
+  test('goes to the nodes that have the space', async () => {
+    const world = await loaded(6, 8);
+    const full = ['n1', 'n2'];
+    const before = full.map((name) => dataOn(world, name));
+    for (const name of full) leaveFree(world, name, margin + GiB - 1);
+    world.up.delete('n6');
+    await world.rest();
+    const unplaced = dataOn(world, 'n6').filter((partition) =>
+      ['n3', 'n4', 'n5'].some((name) => !dataOn(world, name).includes(partition)),
+    );
+    expect(unplaced).toEqual([]);
+    for (const [at, name] of full.entries()) expect(before[at]).toEqual(expect.arrayContaining(dataOn(world, name)));
+  });
+
+  test('counts the moves in flight, less what they have delivered', async () => {
+    const world = await loaded(3);
+    for (const partition of [1, 2]) world.group(partition).hinder = () => receiving(1);
+    world.reported.set('n3', { bytes: 0, appliedIndex: 0, role: 'learner' });
+    leaveFree(world, 'n3', margin - GiB / 2);
+    await dropReplicas(world, 'n3', [1, 2]);
+    await world.rest();
+    expect([...world.state.moves.keys()]).toEqual([1]);
+    // Most of the first copy has arrived, and space for the second was added.
+    leaveFree(world, 'n3', margin + 1.2 * GiB);
+    await world.rest(6000);
+    expect([...world.state.moves.keys()]).toEqual([1]);
+    world.spaces.set('n3', { received: [{ partition: id(1), bytes: 0.9 * GiB }] });
+    await world.rest(6000);
+    expect([...world.state.moves.keys()]).toEqual([1, 2]);
+  });
+
+  test('waits for a receiver to report its space, but not for ever', async () => {
+    const world = await loaded(3);
+    world.mute.add('n3');
+    await dropReplicas(world, 'n3', [1]);
+    await world.rest(4000);
+    expect(dataOn(world, 'n3')).not.toContain(1);
+    await world.rest(4000);
+    expect(dataOn(world, 'n3')).toContain(1);
+  });
+
+  test('gives a stalled move no detour to a node without the space', async () => {
+    const world = await loaded(4, 1);
+    const outsider = ['n1', 'n2', 'n3', 'n4'].find((name) => !dataOn(world, name).includes(1))!;
+    const dropped = world
+      .group(1)
+      .hosts()
+      .find((name) => name !== 'n1')!;
+    leaveFree(world, outsider, margin);
+    world.group(1).hinder = () => receiving(1);
+    await dropReplicas(world, dropped, [1]);
+    await world.rest(400_000);
+    expect(world.state.moves.get(id(1))?.record.target).toContain(dropped);
+    world.capacities.clear();
+    await world.rest(30_000);
+    expect(world.state.moves.get(id(1))?.record.target).toContain(outsider);
+  });
+});
+
+describe("the rebuild of a node's own replicas", () => {
+  const oneMemtable = defaults.storage.writeBufferBytes;
+
+  async function wiped(capacity: number, prepare: (world: ControllerWorld) => void = () => undefined) {
+    const world = await loaded(3);
+    world.capacities.set('n3', capacity);
+    prepare(world);
+    world.join('n3');
+    await world.add('n3');
+    await world.rest();
+    return world;
+  }
+
+  test('needs no margin after a wipe', async () => {
+    expect(dataOn(await wiped(4 * GiB + oneMemtable + slack), 'n3')).toHaveLength(4);
+  });
+
+  test('still keeps the reserve', async () => {
+    const world = await wiped(4 * GiB);
+    expect([dataOn(world, 'n3').length, missing(waiting(world))]).toEqual([3, { n3: 25 }]);
+  });
+
+  test('needs no margin after a quarantine, unlike any other replica', async () => {
+    const world = await loaded(3);
+    leaveFree(world, 'n3', oneMemtable + slack);
+    await dropReplicas(world, 'n3', [1]);
+    await world.rest();
+    expect(dataOn(world, 'n3')).not.toContain(1);
+    world.spaces.set('n3', { quarantined: [id(1)] });
+    await world.rest();
+    expect(dataOn(world, 'n3')).toContain(1);
+  });
+
+  test('is not assumed for a replica that was lost after the node had rejoined', async () => {
+    const world = await wiped(4 * GiB + oneMemtable + slack);
+    await dropReplicas(world, 'n3', [1]);
+    await world.rest();
+    expect(dataOn(world, 'n3')).not.toContain(1);
+  });
+
+  test.each([
+    [true, 4],
+    [false, 1],
+  ])("goes by the senders' size on disk if the node compresses too: %s", async (compresses, rebuilt) => {
+    const replicas = [1, 2, 3, 4].map((partition) => ({ partition: id(partition), bytes: GiB / 8 }));
+    const world = await wiped(Infinity, ({ spaces }) => {
+      for (const name of ['n1', 'n2']) spaces.set(name, { compresses: true, replicas });
+    });
+    expect(dataOn(world, 'n3')).toHaveLength(4);
+    world.placement.movesMax = 4;
+    world.spaces.set('n3', { compresses, availableBytes: margin + GiB + slack });
+    for (const partition of [1, 2, 3, 4]) world.group(partition).hinder = () => receiving(1);
+    world.reported.set('n3', { bytes: 0, appliedIndex: 0, role: 'learner' });
+    await dropReplicas(world, 'n3', [1, 2, 3, 4]);
+    await world.rest(10_000);
+    expect(world.state.moves.size).toBe(rebuilt);
+  });
+});
+
+describe('a dry run', () => {
+  test('of a drain names the missing bytes, as the drain then does', async () => {
+    const world = await loaded(4, 8);
+    for (const name of ['n1', 'n2', 'n3']) leaveFree(world, name, margin + slack);
+    const { risks } = planOf(await world.remove('n4', true));
+    expect(risks[0]).toMatch(/^n\d needs \d+ MiB more free disk space: partitions? .* cannot move there/);
+    await world.remove('n4');
+    await world.rest();
+    expect(waiting(world)[0]).toMatch(/^drain disk_space/);
+    expect(missing(waiting(world))).toEqual(missing(risks));
+  });
+
+  test('shows the other receiver, and no risk, if there is one', async () => {
+    const world = await loaded(7, 8);
+    const planned = planOf(await world.remove('n7', true)).moves;
+    const full = planned.find(({ partition }) => partition > 0)!.to!;
+    leaveFree(world, full, 0);
+    const { moves, risks } = planOf(await world.remove('n7', true));
+    expect([moves.map(({ from }) => from), risks]).toEqual([planned.map(() => 'n7'), []]);
+    expect(moves.map(({ to }) => to)).toEqual(planned.map((): unknown => expect.not.stringMatching(full)));
+  });
+
+  test('of a join knows the disk of the new node', async () => {
+    const world = await loaded(3);
+    const joiner = world.join('n4');
+    Object.assign(joiner.state, { space: emptyNodeSpace(defaults.storage, margin + GiB + slack) });
+    expect(Object.keys(missing(planOf(await world.add('n4', true)).risks))).toEqual(['n4']);
+  });
+
+  test('of a higher replication factor names every node that lacks space', async () => {
+    const world = await loaded(5);
+    for (const name of ['n2', 'n3']) leaveFree(world, name, margin + slack);
+    const { risks } = planOf(await world.ask({ type: 'set_replicas', factor: 5 }, true));
+    const lacks = (name: string): number => 1024 * (4 - dataOn(world, name).length);
+    expect(missing(risks)).toEqual({ n2: lacks('n2'), n3: lacks('n3') });
+  });
+});
+
+describe('a join', () => {
+  test('fills a small node only up to its margin, and then rests', async () => {
+    const world = await loaded(3, 8);
+    world.capacities.set('n4', margin + 2 * GiB + slack);
+    world.join('n4');
+    await world.add('n4');
+    await world.rest();
+    expect([dataOn(world, 'n4').length, waiting(world)]).toEqual([2, [expect.stringMatching(/^move disk_space: n4/)]]);
+    world.written.length = 0;
+    await world.rest(60_000);
+    expect(world.written).toEqual([]);
+  });
+
+  test('relieves the nodes that are low on space', async () => {
+    const world = await loaded(3, 7);
+    for (const name of ['n1', 'n2', 'n3']) world.low.add(name);
+    world.join('n4');
+    await world.add('n4');
+    await world.rest();
+    expect(world.loads()).toEqual({ n1: 6, n2: 6, n3: 6, n4: 6 });
+  });
+});
+
+test('a lower replication factor takes replicas off a low node first', async () => {
+  const world = await loaded(5);
+  await world.ask({ type: 'set_replicas', factor: 5 });
+  await world.rest();
+  world.low.add('n2');
+  await world.ask({ type: 'set_replicas', factor: 3 });
+  await world.rest();
+  expect(dataOn(world, 'n2')).toEqual([]);
+});
