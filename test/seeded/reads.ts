@@ -1,4 +1,4 @@
-/** Stories for the seeded bugs in shared and atomic reads. Each returns the values that were read. */
+/** Stories for the seeded bugs in shared, atomic and stale reads. Each returns the values that were read. */
 import { readAtDeposedLeader } from '../cluster/replica/cold-world.ts';
 import {
   readAroundWrite,
@@ -6,6 +6,7 @@ import {
   readMovingToken,
   readPastDeposedLeader,
 } from '../server/node/read-world.ts';
+import { readWhileCatchingUp } from '../server/node/replaying-world.ts';
 import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
@@ -50,5 +51,12 @@ export const stories: readonly Story[] = [
     run: readAtDeposedLeader,
     without: ['not_leader'],
     planted: ['old'],
+  },
+  {
+    bug: 'catching-up-serves-first',
+    title: 'a stale read through a node that has returned misses a key that its peers have',
+    run: () => readWhileCatchingUp({ raft: { appendBytesMax: 1024, inflightBytesMax: 1024 } }),
+    without: ['found at a peer', 'found locally'],
+    planted: ['missing locally', 'found locally'],
   },
 ];

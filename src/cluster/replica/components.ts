@@ -20,6 +20,7 @@ import { MessageStamps } from './message-stamps.ts';
 import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
 import { PrefetchGate } from './prefetch-gate.ts';
 import { readApplied, type AppliedRead } from './read/applied-read.ts';
+import { CommitLag } from './read/commit-lag.ts';
 import { Freshness } from './read/freshness.ts';
 import { LargeValues } from './read/large-values.ts';
 import { LinearizableReads } from './read/linearizable-reads.ts';
@@ -55,6 +56,7 @@ export interface Components {
   readonly gate: PrefetchGate;
   readonly guards: RangeGuards;
   readonly freshness: Freshness;
+  readonly commitLag: CommitLag;
   readonly largeValues: LargeValues;
   readonly readStale: (key: Uint8Array) => StaleRead;
   readonly readApplied: (key: Uint8Array, lease: LeaseId) => AppliedRead | undefined;
@@ -265,6 +267,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     onFailure,
   });
   const freshness = new Freshness({ self: replicaId, state: () => applier.state, logClock, clock });
+  const commitLag = new CommitLag({ appliedIndex: () => applier.state.appliedIndex, clock });
   const staleSources = { raft, reader, applier, leadership, freshness, logClock, clock };
   const writeHold = new WriteHold({
     proposals,
@@ -306,6 +309,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     gate,
     guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
     freshness,
+    commitLag,
     largeValues,
     readStale: (key) => readStale(staleSources, key),
     readApplied: (key, lease) =>
@@ -330,6 +334,6 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
       clock,
       campaignsFirst,
     }),
-    stamps: new MessageStamps({ raft, leadership, hosts, logClock, freshness, reads, termStamps }),
+    stamps: new MessageStamps({ raft, leadership, hosts, logClock, freshness, commitLag, reads, termStamps }),
   };
 }

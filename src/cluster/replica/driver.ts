@@ -228,7 +228,8 @@ export class ReplicaDriver {
   }
 
   #changeLeadership(changed: Leadership): void {
-    const { leadership, reads, freshness, logClock, leases, quotas, locks } = this.#parts;
+    const { leadership, reads, freshness, commitLag, logClock, leases, quotas, locks } = this.#parts;
+    if (leadership.leads) commitLag.led();
     leadership.update(changed);
     reads.leadershipChanged();
     freshness.leadershipChanged();

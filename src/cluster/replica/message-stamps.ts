@@ -12,6 +12,7 @@ import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { MemberHosts } from './member-hosts.ts';
 import type { TermStampService } from '../stamps/term-stamps.ts';
+import type { CommitLag } from './read/commit-lag.ts';
 import type { Freshness } from './read/freshness.ts';
 import type { LinearizableReads } from './read/linearizable-reads.ts';
 
@@ -21,6 +22,7 @@ export interface MessageStampsOptions {
   readonly hosts: Pick<MemberHosts, 'hostOf'>;
   readonly logClock: Pick<LogClock, 'now' | 'reading' | 'follow'>;
   readonly freshness: Pick<Freshness, 'heartbeat' | 'heartbeatAcknowledged' | 'heard'>;
+  readonly commitLag: Pick<CommitLag, 'heard'>;
   readonly reads: Pick<LinearizableReads, 'heard'>;
   readonly termStamps: Pick<TermStampService, 'current' | 'termEntered'> | undefined;
 }
@@ -51,12 +53,17 @@ export class MessageStamps {
 
   /** Reads an incoming message, before the core steps it. */
   observe(message: Message): void {
-    const { logClock, freshness } = this.#options;
+    const { logClock, freshness, commitLag } = this.#options;
     switch (message.type) {
+      case 'AppendEntriesRequest':
+        return commitLag.heard(message.term, message.leaderCommit);
       case 'VoteResponse':
         return logClock.follow(message);
       case 'Heartbeat':
         logClock.follow({ timeTerm: message.term, logTime: message.logTime });
+        // A heartbeat's `leaderCommit` is capped at what this replica holds, so it shows no lag.
+        if (message.freshTime > 0)
+          commitLag.heard(message.term, message.freshIndex, message.logTime - message.freshTime);
         return freshness.heard(message.term, message);
       case 'HeartbeatResponse':
         return this.#observeHeartbeatResponse(message);

@@ -269,6 +269,11 @@ export class Replica implements Driven {
     return this.#parts.raft.isUnverified;
   }
 
+  /** Whether the replica has a state, but one that a stale read should avoid. See `CommitLag`. */
+  get isCatchingUp(): boolean {
+    return !this.leads && this.machineState().appliedIndex > 0 && this.#parts.commitLag.isCatchingUp;
+  }
+
   get logClock(): Pick<LogClock, 'now' | 'advanceTo' | 'openedAt'> {
     return this.#parts.logClock;
   }

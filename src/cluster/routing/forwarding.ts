@@ -356,7 +356,8 @@ function decodeStale(payload: Fields): KvOutcome | undefined {
   const value = decodeValue(payload);
   const { stalenessMs, estimated } = payload;
   if (value?.type !== 'value' || !isCount(stalenessMs) || typeof estimated !== 'boolean') return undefined;
-  return { ...value, type: 'stale_value', stalenessMs, estimated };
+  const catchingUp = payload['catchingUp'] === true && ({ catchingUp: true } as const);
+  return { ...value, type: 'stale_value', stalenessMs, estimated, ...catchingUp };
 }
 
 function decodeValues({ origin, page, logTime }: Fields): KvOutcome | undefined {

@@ -13,6 +13,8 @@ export interface LocalReplicas {
   execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number, account?: Account): Promise<LocalOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined;
+  /** Whether the local replica has a state, but is catching up with its leader. */
+  isCatchingUp?(partition: PartitionId): boolean;
   /** Defined if `staleRead` would block on the disk, or must wait for its turn. Resolves before `deadlineAt`. */
   beforeStaleRead?(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined;
 }

@@ -189,6 +189,8 @@ export interface StaleValue {
   readonly stalenessMs: number;
   /** The replica has not caught up with a leader since it started, so the age comes from wall clocks and is no bound. */
   readonly estimated: boolean;
+  /** The replica is catching up, so another one may be much fresher. Older versions neither send nor read it. */
+  readonly catchingUp?: true;
 }
 
 /** Receives the outcome of a request. Exactly one of the two functions is called, once. */

@@ -66,6 +66,10 @@ export class FakeReplica implements RoutedReplicas {
     return this.stale;
   }
 
+  isCatchingUp(): boolean {
+    return this.stale?.catchingUp === true;
+  }
+
   leader(): LeaderHint | undefined {
     return this.knows;
   }
@@ -113,7 +117,12 @@ interface WorldNode {
 }
 
 /** Intercepts a request. `deliver` sends it and returns the response. */
-export type Fault = (deliver: () => Promise<unknown>, to: NodeId, payload: unknown) => Promise<unknown>;
+export type Fault = (
+  deliver: () => Promise<unknown>,
+  to: NodeId,
+  payload: unknown,
+  timeoutMs: number,
+) => Promise<unknown>;
 
 export class World {
   readonly clock = new VirtualClock();
@@ -139,7 +148,8 @@ export class World {
       const transport = {
         connected: (to: NodeId) => !this.down.has(to) && detourTo(to) === undefined,
         roundTripMs: (to: NodeId) => this.roundTripsMs[to],
-        request: (to: NodeId, kind: string, payload: unknown) => this.#carry(nodeId, to, kind, payload),
+        request: (to: NodeId, kind: string, payload: unknown, timeoutMs: number) =>
+          this.#carry(nodeId, to, kind, payload, timeoutMs),
       };
       const ports = { nodeId, map: this.map, hints, replicas: replica, transport, clock: this.clock };
       const router = new Router({
@@ -175,13 +185,13 @@ export class World {
     return this.clock.until(outcome, timeoutMs + 10_000);
   }
 
-  async #carry(from: string, to: NodeId, kind: string, payload: unknown): Promise<unknown> {
+  async #carry(from: string, to: NodeId, kind: string, payload: unknown, timeoutMs: number): Promise<unknown> {
     if (kind !== 'forward') throw new Error(`unexpected request ${kind}`);
     if (this.down.has(to)) throw failure(false);
     this.asked.push(`${from}>${to}`);
     const deliver = async (): Promise<unknown> =>
       overTheWire(await serve(this.node(to).router, 'forward', overTheWire(payload)));
-    return this.fault(deliver, to, payload);
+    return this.fault(deliver, to, payload, timeoutMs);
   }
 }
 

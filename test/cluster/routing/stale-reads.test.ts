@@ -1,5 +1,6 @@
 /** Stale reads try the local replica and then connected ones, and respect the staleness limit. */
 import { describe, expect, test } from 'vitest';
+import { sleep } from '../../../src/base/clock.ts';
 import type { KvRequest, StaleValue } from '../../../src/cluster/routing/requests.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -74,5 +75,72 @@ describe('a stale read', () => {
     expect(await valueOf(world, asks(30))).toBe('of n3');
     world.fault = () => Promise.resolve({ type: 'nonsense' });
     expect(await valueOf(world, asks())).toBe('no_leader');
+  });
+});
+
+describe('a replica that is catching up', () => {
+  const behind = (nodeId: string, stalenessMs: number): StaleValue => ({
+    ...has(nodeId, stalenessMs),
+    catchingUp: true,
+  });
+
+  function worldOf(...states: readonly StaleValue[]): World {
+    const world = new World();
+    for (const state of states) world.node(state.origin.nodeId).replica.stale = state;
+    return world;
+  }
+
+  test.each([Infinity, 100_000])('passes a read with a limit of %d ms on to a fresh one', async (limitMs) => {
+    const world = worldOf(behind('n1', 60_000), has('n2', 100), has('n3', 0));
+    expect([await valueOf(world, asks(limitMs)), world.asked]).toEqual(['of n2', ['n1>n2']]);
+  });
+
+  test('is the only kind that does so', async () => {
+    const world = worldOf(has('n1', 60_000), has('n2', 100));
+    expect([await valueOf(world, asks()), world.asked]).toEqual(['of n1', []]);
+  });
+
+  test('looks past a peer that is cut off, and takes the freshest result if none is fresh', async () => {
+    const world = worldOf(behind('n1', 60_000), has('n2', 30_000), has('n3', 100));
+    expect(await valueOf(world, asks())).toBe('of n3');
+    world.node('n3').replica.stale = has('n3', 40_000);
+    expect(await valueOf(world, asks())).toBe('of n2');
+    world.node('n1').replica.stale = behind('n1', 20_000);
+    expect(await valueOf(world, asks())).toBe('of n1');
+  });
+
+  test('forms no loop with others that catch up', async () => {
+    const world = worldOf(behind('n1', 60_000), behind('n2', 50_000), behind('n3', 70_000));
+    expect([await valueOf(world, asks()), world.asked]).toEqual(['of n2', ['n1>n2', 'n1>n3']]);
+  });
+
+  test('serves at once if no peer is connected, but only within the limit', async () => {
+    const world = worldOf(behind('n1', 60_000));
+    world.down.add('n2').add('n3');
+    expect([await valueOf(world, asks()), await valueOf(world, asks(59_999))]).toEqual(['of n1', 'too_stale']);
+    expect(world.asked).toEqual([]);
+  });
+
+  test('keeps time for its own state if its peers do not respond', async () => {
+    const world = worldOf(behind('n1', 60_000));
+    world.fault = async (_deliver, _to, _payload, timeoutMs) => {
+      await sleep(world.clock, timeoutMs);
+      throw failure(true);
+    };
+    const startedAt = world.clock.monotonicMs();
+    const { outcome } = await world.run('n1', asks(), { timeoutMs: 400 });
+    expect([outcome, world.asked]).toEqual([behind('n1', 60_000), ['n1>n2', 'n1>n3']]);
+    expect(world.clock.monotonicMs() - startedAt).toBeLessThan(350);
+  });
+
+  test.each([
+    ['says so', behind('n1', 60_000)],
+    ['runs an older release and estimates its age', has('n1', 60_000, true)],
+  ])('is the last resort of a node without a replica, if it %s', async (_, state) => {
+    const world = worldOf(state, has('n2', 100));
+    const servedBy = async () => ((await world.run('n4', asks())).outcome as StaleValue).origin.nodeId;
+    expect([await servedBy(), world.asked]).toEqual(['n2', ['n4>n1', 'n4>n2']]);
+    world.down.add('n2');
+    expect(await servedBy()).toBe('n1');
   });
 });

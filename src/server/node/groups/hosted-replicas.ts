@@ -102,11 +102,16 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
       this.counters.of(partition).reads += 1;
       const { term, ...value } = found;
-      return { type: 'stale_value', origin: this.#origin(replica, term), ...value };
+      const origin = this.#origin(replica, term);
+      return { type: 'stale_value', origin, ...value, ...(replica.isCatchingUp && { catchingUp: true }) };
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
     }
+  }
+
+  isCatchingUp(partition: PartitionId): boolean {
+    return this.readable(partition)?.isCatchingUp === true;
   }
 
   beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {

@@ -1,4 +1,4 @@
-/** Seeded bugs in shared reads, pages with metadata, and atomic reads without locks. */
+/** Seeded bugs in shared reads, pages with metadata, atomic reads without locks, and the routing of stale reads. */
 import type { Mutant } from './patch.ts';
 
 export const readMutants = {
@@ -82,6 +82,14 @@ export const readMutants = {
         find: 'const freshness =',
         replace: 'gate.serve = (read) => responder.answer(read); $&',
       },
+    ],
+  },
+  'catching-up-serves-first': {
+    description:
+      'A replica that is catching up serves stale reads from its own state, although a fresh one is reachable.',
+    edits: [
+      { file: 'cluster/routing/stale-reads', find: 'replicas.isCatchingUp?.(partition.id) === true', replace: 'false' },
+      { file: 'cluster/routing/stale-search', find: 'found.catchingUp === true', replace: 'false' },
     ],
   },
 } satisfies Record<string, Mutant>;

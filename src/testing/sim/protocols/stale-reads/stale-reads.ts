@@ -1,7 +1,8 @@
 /**
  * One client overwrites a few keys, and others read them through any node with `consistency=stale` or `fallback=stale`.
- * `staleness-checker.ts` judges the results. This file checks that the reads are available: a node with a replica serves
- * an unbounded one without a leader, and after the faults every ready node serves the latest value within a bound.
+ * `staleness-checker.ts` judges the results, and `catch-up-checker.ts` their origin. This file checks that the reads are
+ * available: a node with a replica serves an unbounded one without a leader, and after the faults every ready node serves
+ * the latest value within a bound.
  */
 import { keyHash } from '../../../../base/key-hash.ts';
 import { ownsKey } from '../../../../core/kv/range-record.ts';
@@ -17,6 +18,7 @@ import { call, outcomeOf, pickReady, sleep } from '../../workload/client.ts';
 import { clientContext } from '../../workload/context.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { Protocol, ProtocolHooks } from '../protocol.ts';
+import { CatchUpChecker } from './catch-up-checker.ts';
 import { StalenessChecker } from './staleness-checker.ts';
 import { WrittenKey } from './written-key.ts';
 
@@ -37,6 +39,7 @@ class StaleReadClients implements ProtocolHooks {
   readonly #simulation: Simulation;
   readonly #random: Random;
   readonly #checker: StalenessChecker;
+  readonly #catchUps: CatchUpChecker;
   readonly #keys: readonly WrittenKey[];
   readonly #counts = { staleReads: 0, outdatedReads: 0, tooStale: 0 };
   #isRunning = false;
@@ -45,6 +48,7 @@ class StaleReadClients implements ProtocolHooks {
     this.#simulation = simulation;
     this.#random = random;
     this.#checker = new StalenessChecker(simulation);
+    this.#catchUps = new CatchUpChecker(simulation);
     this.#keys = Array.from({ length: random.whole(1, 3) }, (_, index) => new WrittenKey(`~stale/${index}`));
     for (const node of simulation.nodes) node.startHooks.push({ composed: () => this.#readAfterStart(node) });
   }
@@ -144,10 +148,12 @@ class StaleReadClients implements ProtocolHooks {
         consistency.level === 'stale' &&
         consistency.stalenessMsMax === Infinity &&
         holdsKey(this.#simulation, node, key);
+      const checkOrigin = consistency.level === 'stale' ? this.#catchUps.begin(node, key) : undefined;
       const outcome = await outcomeOf((caller) => kv.get(key.bytes, consistency, clientContext(timeoutMs), caller));
       trace.text(outcome.type);
       trace.note(() => `stale read of ${key.name} at ${node.nodeId}: ${JSON.stringify(outcome)}`);
       this.#checker.responded(read, outcome);
+      checkOrigin?.(outcome);
       const isUnavailable = outcome.type === 'no_leader' || outcome.type === 'too_stale';
       if (isUnavailable && mustServe && holdsKey(this.#simulation, node, key)) {
         throw new Violation('stale reads', `${node.nodeId} has a replica of ${key.name}, but says: ${outcome.detail}`);
