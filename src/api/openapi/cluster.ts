@@ -100,7 +100,10 @@ export const nodeRouteDescriptions: readonly RouteDescription[] = [
     path: '/readyz',
     operations: {
       get: withResponse(
-        jsonGet('readyz', 'readyz', 'Check readiness to serve all hosted partitions, and list warnings'),
+        {
+          ...jsonGet('readyz', 'readyz', 'Check readiness to serve all hosted partitions, and list warnings'),
+          parameters: ['readyPartitions', 'requestId'],
+        },
         {
           status: 503,
           description: 'The node is not ready. The body lists the reasons.',

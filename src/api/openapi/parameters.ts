@@ -167,6 +167,12 @@ export const parameters = {
     example: '500ms',
   },
   fallback: inQuery('fallback', 'Falls back to a stale read if no leader responds in time.', { enum: ['stale'] }),
+  readyPartitions: inQuery(
+    'partitions',
+    'With `any`, the node is ready if it can serve at least one partition, itself or by forwarding. Use it for a load ' +
+      'balancer, and never for a rolling restart. Other values are ignored, and earlier releases ignore this one too.',
+    { enum: ['any'] },
+  ),
   prefix: { ...inQuery('prefix', 'Only keys with this prefix.'), example: 'user/' },
   prefixBase64: inQuery('prefixBase64', '`prefix` in standard base64, for bytes that are not UTF-8.'),
   watchedKey: {

@@ -78,6 +78,9 @@ export interface KeyLocation {
   readonly replicas: readonly NodeId[];
 }
 
+/** `hosted`: every replica of the node works, as a rollout needs. `any`: it can serve some key, as a balancer needs. */
+export type ReadinessScope = 'hosted' | 'any';
+
 export interface Readiness {
   readonly ready: boolean;
   /** Why the node is not ready, one line each. Empty when it is ready. */

@@ -1,12 +1,15 @@
 /** Decides whether the node is ready, and explains why not. */
-import type { Readiness } from '../../cluster/admin/status-types.ts';
+import type { Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { DiskStall } from './admission/storage-watch.ts';
 import type { GroupHost } from './groups/group-host.ts';
 
 export interface NodeHealthOptions {
-  /** Reasons for not being ready other than missing leaders, such as data that is not rebuilt. */
-  readonly missing: () => readonly string[];
+  /** The data that the node lacks, such as replicas that are not rebuilt. It forwards their requests meanwhile. */
+  readonly missing: () => readonly (string | undefined)[];
+  /** Why the node should get no request for any partition, such as a token policy that is too old. */
+  readonly unfit: () => readonly (string | undefined)[];
+  readonly reachesAnyPartition: () => boolean;
   /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
   readonly connectivity: () => readonly string[];
   readonly host: GroupHost;
@@ -28,11 +31,11 @@ export class NodeHealth {
     return this.#isShutDown;
   }
 
-  readiness(): Readiness {
+  readiness(scope: ReadinessScope = 'hosted'): Readiness {
     if (this.#leaving !== undefined) return { ready: false, reasons: [this.#leaving] };
-    const { host, missing, connectivity, disks, diskStall } = this.#options;
+    const { unfit, connectivity, disks, diskStall } = this.#options;
     const stall = diskStall?.();
-    const reasons = [...(stall === undefined ? [] : [stall.reason]), ...host.readiness.check().reasons, ...missing()];
+    const reasons = [stall?.reason, ...this.#partitionReasons(scope), ...unfit()].filter((one) => one !== undefined);
     const warnings = [...disks.low.values()];
     return {
       ready: reasons.length === 0,
@@ -51,5 +54,12 @@ export class NodeHealth {
   shutDown(): void {
     this.leave();
     this.#isShutDown = true;
+  }
+
+  #partitionReasons(scope: ReadinessScope): readonly (string | undefined)[] {
+    const { host, missing, reachesAnyPartition } = this.#options;
+    if (scope === 'any' && reachesAnyPartition()) return [];
+    const hosted = [...host.readiness.check().reasons, ...missing()];
+    return scope === 'any' ? ['this node reaches no partition that has a leader', ...hosted] : hosted;
   }
 }

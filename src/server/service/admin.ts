@@ -4,7 +4,7 @@ import { featureRefusal, type Deployment, type Feature } from '../../base/featur
 import type { ChangeOptions, ClusterChange, ClusterChangeOutcome } from '../../cluster/admin/change-types.ts';
 import type { LeaderTransfers } from '../../cluster/admin/leader-transfer.ts';
 import type { ClusterMonitor } from '../../cluster/admin/monitor.ts';
-import type { PartitionStatus, Readiness } from '../../cluster/admin/status-types.ts';
+import type { PartitionStatus, Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
 import {
   clusterStatus,
   locateKey,
@@ -37,7 +37,7 @@ export interface AdminParts {
   readonly clock: Clock;
   readonly leaderZones: readonly string[];
   readonly leaderOf: (partition: PartitionId) => NodeId | undefined;
-  readonly health: { readiness(): Readiness; readonly isShutDown: boolean };
+  readonly health: { readiness(scope?: ReadinessScope): Readiness; readonly isShutDown: boolean };
 }
 
 /** It authorizes nothing, so only code that runs the node may hold it. A call with a `deadlineAt` responds by then. */
@@ -59,7 +59,7 @@ export function createAdmin(parts: AdminParts) {
     clusterId,
     /** Monotonic ms, the clock of `deadlineAt`. */
     nowMs: () => clock.monotonicMs(),
-    readiness: () => health.readiness(),
+    readiness: (scope?: ReadinessScope) => health.readiness(scope),
     membersDigest: () => membersDigest(map),
 
     locate: (key: Uint8Array) => locateKey(map, key, parts.leaderOf),

@@ -45,7 +45,7 @@ export function guardAdmin(admin: Admin, access: AccessControl, audit: AuditLog)
     nodeId: admin.nodeId,
     clusterId: () => admin.clusterId(),
     nowMs: () => admin.nowMs(),
-    readiness: () => admin.readiness(),
+    readiness: (scope) => admin.readiness(scope),
     membersDigest: () => admin.membersDigest(),
     ...calls,
     // Any token may read the ranges and leaders. Key counts and sizes need `monitor`.

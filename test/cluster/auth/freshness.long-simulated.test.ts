@@ -129,6 +129,9 @@ describe('a node that is cut off from the metadata leader', () => {
     expect(world.services(pair[1] ?? '').admin.readiness().reasons).toContain(
       'tokens and roles are not confirmed by the metadata group',
     );
+    expect(world.services(pair[1] ?? '').admin.readiness('any').reasons).toContain(
+      'tokens and roles are not confirmed by the metadata group',
+    );
     world.nodes.network.heal();
     await world.pass(5000);
     expect([...inPair(reader), ...inPair(world.admin)]).toEqual([

@@ -14,6 +14,7 @@ import type {
   KeyLocation,
   PartitionStatus,
   Readiness,
+  ReadinessScope,
 } from '../../../src/cluster/admin/status-types.ts';
 import type { StopOutcome } from '../../../src/cluster/admin/stop-guard.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
@@ -100,7 +101,7 @@ export class FakeNode implements KvBackend, Admin {
   upgradeStatus: Admin['upgradeStatus'] = () => Promise.resolve(finalized);
   finalizeUpgrade: Admin['finalizeUpgrade'] = () => Promise.resolve({ type: 'finalized', status: finalized });
   clusterId: () => string | undefined = () => 'c'.repeat(32);
-  readiness: () => Readiness = () => ({ ready: true, reasons: [] });
+  readiness: (scope?: ReadinessScope) => Readiness = () => ({ ready: true, reasons: [] });
   membersDigest: () => string = () => 'd1';
   checksBodyLength: (peer: NodeId) => boolean | undefined = () => false;
   readonly #partition = new Partition();

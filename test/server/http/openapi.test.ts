@@ -136,6 +136,8 @@ describe('the input of an operation', () => {
     routes.find((route) => route.path === registeredPath(path))?.endpoints?.get(method)?.input;
   /** Accepted only to tell the client that they belong to `/v1/watch`. */
   const undocumented: Record<string, readonly string[]> = { '/v1/watch/cursor': ['from', 'initial'] };
+  /** Read by an endpoint that refuses no query. */
+  const neverRefused: Record<string, readonly string[]> = { '/readyz': ['partitions'] };
 
   it.each(operations.filter(inputOf))('is what its endpoint declares: $method $path', (one) => {
     const { query = {}, body, mayBeEmpty = false, timed = false } = inputOf(one) ?? {};
@@ -152,7 +154,7 @@ describe('the input of an operation', () => {
         schemas: Object.values(requestBody.content).map(({ schema }) => schema),
       },
     }).toEqual({
-      query: query === 'ignored' ? [] : namesOf(query).toSorted(),
+      query: query === 'ignored' ? (neverRefused[one.path] ?? []) : namesOf(query).toSorted(),
       timed,
       body: body === undefined || body === 'none' ? undefined : declaredBody,
     });

@@ -230,6 +230,20 @@ describe.each([
     expect((await send(front.baseUrl, { path: '/livez' })).status).toBe(200);
   });
 
+  it.each([
+    ['?partitions=any', 200],
+    ['/?probe=%&partitions=any', 200],
+    ['', 503],
+    ['?partitions=all', 503],
+    ['?partitions', 503],
+    ['?other=any&other=%zz', 503],
+  ])('responds to /readyz%s with %i if it can serve only some partitions', async (query, status) => {
+    front.node.readiness = (scope) => ({ ready: scope === 'any', reasons: [] });
+    for (const method of ['GET', 'HEAD']) {
+      expect((await send(front.baseUrl, { method, path: `/readyz${query}` })).status).toBe(status);
+    }
+  });
+
   it('is ready and lists its warnings', async () => {
     front.node.readiness = () => ({ ready: true, reasons: [], warnings: ['n2 has little room left'] });
     const answer = await send(front.baseUrl, { path: '/readyz' });

@@ -158,8 +158,10 @@ test('with a removal delay, a drained node is not ready but serves for that long
   await nodes.done(
     admin.changeCluster({ type: 'remove_node', nodeId: n2 }, { dryRun: false, deadlineAt: admin.nowMs() + 5000 }),
   );
-  expect(reasons()).toEqual([]);
+  const isBalanced = () => nodes.node(n2).admin()!.readiness('any').ready;
+  expect([reasons(), isBalanced()]).toEqual([[], true]);
   await nodes.until(() => reasons().includes('this node is drained, and is about to be removed'), 30_000);
+  expect(isBalanced()).toBe(false);
   await nodes.run(24_000);
   const read = async (name: string) => (await nodes.done(nodes.get(name))).outcome.type;
   expect(await read(n2)).toBe(await read('n1'));

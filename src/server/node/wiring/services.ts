@@ -19,6 +19,7 @@ import { createServices, type Services } from '../../service/services.ts';
 import { Resolver } from '../../service/transactions/resolver.ts';
 import { WatchBalance } from '../../service/watch/balance.ts';
 import { streamCountRpc, surveyStreams } from '../../service/watch/stream-counts.ts';
+import { reachesAnyPartition } from '../groups/reachable-partitions.ts';
 import { NodeHealth } from '../health.ts';
 import { NodeKvBackend } from '../kv-backend.ts';
 import { connectivityProblems } from '../lifecycle/connectivity.ts';
@@ -88,10 +89,10 @@ export function buildServices(
   const reaper = new LeaseReaper(servicePorts);
   const { auth } = metadata;
   const health = new NodeHealth({
-    missing: () =>
-      [rebuilding?.reason(), host.quarantined.reason(), auth.unreadyReason(), drainedReason(subsystems)].filter(
-        (reason) => reason !== undefined,
-      ),
+    missing: () => [rebuilding?.reason(), host.quarantined.reason()],
+    unfit: () => [auth.unreadyReason(), drainedReason(subsystems)],
+    reachesAnyPartition: () =>
+      reachesAnyPartition({ ...ports, replicas: host.replicas, replication: host.replication }),
     connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
     host,
     disks,
