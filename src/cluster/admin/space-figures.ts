@@ -6,15 +6,15 @@
  */
 import type { OutgoingBody } from '../../api/schemas.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { StorageConfig } from '../../config/config.ts';
 import { measureReplicas, plainBytesOf, type DiskSizePorts } from '../snapshot/copy-size.ts';
 
 export type SpaceStats = NonNullable<OutgoingBody<'clusterStats'>['nodes'][number]['space']>;
 
 export interface SpaceFiguresPorts {
   readonly storage: DiskSizePorts['storage'];
-  readonly config: DiskSizePorts['config'] & Pick<StorageConfig, 'diskFreeBytesMin' | 'diskFreeBytesMargin'>;
+  readonly config: DiskSizePorts['config'];
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
+  readonly spareBytesOf: (freeBytes: number) => number;
   readonly totals: () => DiskSizePorts['totals'];
 }
 
@@ -37,7 +37,7 @@ export class SpaceFigures {
   }
 
   async current(freeBytes: number): Promise<SpaceStats> {
-    const { config, clock } = this.#ports;
+    const { config, clock, spareBytesOf } = this.#ports;
     if (clock.monotonicMs() >= this.#measureAt) {
       this.#measuredOrLate = new Promise((resolve) => {
         const cancel = clock.after(waitMsMax, resolve);
@@ -45,10 +45,8 @@ export class SpaceFigures {
       });
     }
     await this.#measuredOrLate;
-    const { diskFreeBytesMin, diskFreeBytesMargin, writeBufferBytes, compression } = config;
-    const spareBytes = freeBytes - diskFreeBytesMin - Math.max(diskFreeBytesMargin, writeBufferBytes);
     const replicaBytes = Math.round(this.#storedShare * plainBytesOfAll(this.#ports.totals()));
-    return { spareBytes, replicaBytes, compression };
+    return { spareBytes: spareBytesOf(freeBytes), replicaBytes, compression: config.compression };
   }
 
   async #measure(): Promise<void> {

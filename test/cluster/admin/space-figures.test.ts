@@ -9,7 +9,7 @@ import { VirtualClock } from '../virtual-clock.ts';
 const MiB = 2 ** 20;
 
 /** A node with one replica of 100 MiB, whose tables take 19 MiB. One memtable holds the rest. */
-function node(diskFreeBytesMargin = 32 * MiB) {
+function node() {
   const clock = new VirtualClock();
   const state = { bytes: 100 * MiB, measureMs: 1, measurements: 0, fails: false };
   const tableBytes = async () => {
@@ -20,17 +20,16 @@ function node(diskFreeBytesMargin = 32 * MiB) {
   };
   const figures = new SpaceFigures({
     storage: { tableBytes },
-    config: { diskFreeBytesMin: 1000 * MiB, diskFreeBytesMargin, writeBufferBytes: MiB, compression: true },
+    config: { writeBufferBytes: MiB, compression: true },
     clock,
+    spareBytesOf: (freeBytes) => freeBytes - 1032 * MiB,
     totals: () => new Map([[1 as PartitionId, { keys: 0, bytes: state.bytes }]]),
   });
-  return { clock, state, ask: (freeBytes = 1100 * MiB) => clock.until(figures.current(freeBytes), 1000) };
+  return { clock, state, ask: () => clock.until(figures.current(1100 * MiB), 1000) };
 }
 
-test('a node spares what exceeds its reserve, and its margin or a memtable', async () => {
+test('a replica counts with its tables and its share of a memtable', async () => {
   expect((await node().ask()).outcome).toEqual({ spareBytes: 68 * MiB, replicaBytes: 20 * MiB, compression: true });
-  expect((await node().ask(1010 * MiB)).outcome.spareBytes).toBe(-22 * MiB);
-  expect((await node(0).ask()).outcome.spareBytes).toBe(99 * MiB);
 });
 
 test('polling reuses a measurement for 100 times its duration, and follows the growth of the data', async () => {
