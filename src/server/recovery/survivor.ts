@@ -178,12 +178,21 @@ class StoppedNode implements Survivor {
       cluster: clusterName,
       clusterId,
       node: nodeId,
-      user: os.userInfo().username,
+      user: userName(),
       host: os.hostname(),
       confirmed,
       lost: decision.lost,
       partitions: decision.verdicts.flatMap((verdict) => auditOf(verdict, nodeId)),
     };
+  }
+}
+
+/** A container may run under a user id that has no name, for which `userInfo` throws. */
+function userName(): string {
+  try {
+    return os.userInfo().username;
+  } catch {
+    return `uid ${process.geteuid?.() ?? 'unknown'}`;
   }
 }
 

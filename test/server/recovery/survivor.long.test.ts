@@ -1,7 +1,8 @@
 /** Surveying and recovering a stopped node's directory, including crashes along the way. */
 import fs from 'node:fs';
+import os from 'node:os';
 import path from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { decodeMapChange, givenUpNonce, incarnationOf } from '../../../src/cluster/map/records.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
@@ -159,6 +160,16 @@ test('a directory with its log in LevelDB is recovered, and keeps that store', a
   await survivor.recover(decisionOf(survivor), 'typed');
   expect(readAudit(directory).map(({ event }) => event)).toEqual(['begun', 'done']);
   expect(logStoreIn(directory)).toBe('leveldb');
+});
+
+test('a user without a name, as in a container, recovers, and the audit has the user id', async () => {
+  const userInfo = vi.spyOn(os, 'userInfo').mockImplementation(() => {
+    throw new Error('uv_os_get_passwd returned ENOENT');
+  });
+  onTestFinished(() => userInfo.mockRestore());
+  const survivor = await open();
+  await survivor.recover(decisionOf(survivor), 'typed');
+  expect(readAudit(directory)).toMatchObject([{ user: `uid ${process.geteuid!()}` }, { event: 'done' }]);
 });
 
 test('a directory that is empty, has no member or is in use is refused, the last with advice', async () => {
