@@ -1,5 +1,6 @@
 # docs/operations/kubernetes.md has the procedures. No value is secret: certificates and tokens come from Secrets that you
-# create. Null removes a default. In a parent chart's values.yaml, Helm may ignore null: use '' for a field there.
+# create. Null removes a default. Helm may drop a null in a parent chart's values, or with --reuse-values, so '' also
+# removes a field of the resources or of a security context.
 
 # The objects are named NAME, which is the name of the release, or RELEASE-nameOverride, or fullnameOverride. It has at
 # most 52 characters, and cannot change later. Set one of these if the chart is a dependency of another.

@@ -32,7 +32,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   beforeAll(async () => {
     plane = new ControlPlane();
     await plane.start();
-    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(40)]);
+    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(48)]);
   });
   afterAll(() => plane.close());
 
@@ -58,7 +58,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await expect.poll(placed, patience).toEqual(['Unschedulable', 'Unschedulable', 'm1']);
     const notes = await plane.run(`helm -n few upgrade db ${chart} --reuse-values --set oneNodePerMachine=false`);
     await plane.run('kubectl -n few wait statefulset/db --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
-    await plane.run(/kubectl .* delete .*/.exec(notes)![0]);
+    await plane.run(`${/kubectl .* delete .*/.exec(notes)![0]} --wait=false`);
     await expect.poll(placed, patience).toEqual(['m1', 'm1', 'm1']);
   });
 
@@ -102,6 +102,9 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     await plane.run(`helm -n same install shop ${shopChart(releasedChart('b23f8b3b'))} --create-namespace`);
     const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
     expect(await plane.run(`${upgrade} --render-subchart-notes`)).toContain('WARNING: Flotilla and the chart shop');
+    await plane.run('kubectl -n same wait statefulset/shop --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
+    // No kubelet ends the pod that the rollout replaces.
+    await plane.run('kubectl -n same delete pod shop-2 --force --ignore-not-found');
     const labelled = async () => (await podsIn('same')).map(({ metadata }) => metadata.labels);
     await expect
       .poll(labelled, patience)
@@ -118,6 +121,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     expect(await plane.run('kubectl -n same get service shop -o jsonpath={..port}')).toBe('7001');
     await plane.run('kubectl -n same create secret generic store-0');
     await plane.run(rename);
+    await expect(plane.run(`${upgrade} --reset-values`)).rejects.toThrow('The cluster store cannot be renamed to shop');
   });
 
   test('the claim for backups is bound before the first backup, by a Job that a later upgrade removes', async () => {

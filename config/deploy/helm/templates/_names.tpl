@@ -21,11 +21,14 @@ claims contain it, so it is never shortened, and its default must not change.
 {{- if gt (len $name) 52 }}
 {{- fail (printf "The name %s has over 52 characters, so Kubernetes would refuse its pods. Set a shorter fullnameOverride." $name) }}
 {{- end }}
-{{- if and .Release.IsUpgrade (ne $name .Release.Name) }}
-{{- $old := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
-{{- $isCluster := eq (dig "spec" "serviceName" "" $old) (print .Release.Name "-peer") }}
-{{- if and $isCluster (not (lookup "v1" "Secret" .Release.Namespace (print $name "-0"))) }}
-{{- fail (printf "The cluster %s cannot be renamed to %s: the new nodes would have none of its data. Remove fullnameOverride and nameOverride. If you do want an empty cluster, first create its Secrets, from %s-0 on." .Release.Name $name $name) }}
+{{- /* With a changed or forgotten override, Helm would delete the nodes, and create others that cannot start. */}}
+{{- $namespace := .Release.Namespace }}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" $namespace $name)) (not (lookup "v1" "Secret" $namespace (print $name "-0"))) }}
+{{- range (lookup "apps/v1" "StatefulSet" $namespace "").items }}
+{{- $isOfRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name }}
+{{- if and $isOfRelease (eq (first .spec.template.spec.containers).name "flotilla") }}
+{{- fail (printf "The cluster %s cannot be renamed to %s: the new nodes would have none of its data. Keep fullnameOverride and nameOverride as they were. If you do want a new cluster, first create its Secrets, from %s-0 on." .metadata.name $name $name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}
