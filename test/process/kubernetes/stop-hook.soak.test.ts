@@ -6,6 +6,7 @@ import { hasKubernetes } from './support/control-plane.ts';
 import { Site } from './support/site.ts';
 
 const page = new ManualPage('docs/operations/kubernetes.md');
+const authentication = new ManualPage('docs/operations/authentication.md');
 const patience = { timeout: 120_000, interval: 500 };
 let site: Site;
 
@@ -20,6 +21,15 @@ describe.skipIf(!hasKubernetes)('the preStop hook', { timeout: 600_000 }, () => 
     await run(page.block('Connect'));
   }, 300_000);
   afterAll(() => site.close());
+
+  test('gets a rotated join token without a restart, and doctor warns until then', async () => {
+    const findings = async () => (await site.shell.attempt('flotilla doctor')).stdout;
+    await run(authentication.block('Rotate the join token').replace('1h', '0'));
+    await expect.poll(findings, patience).toContain('the join token of flotilla-0, flotilla-1, flotilla-2 is refused');
+    await run(page.block('Renew certificates').replace(/^flotilla cert renew.*/, ''));
+    for (const pod of site.machines.pods) await pod.writeSecrets();
+    await expect.poll(findings, patience).toMatch(/^ok +tokens/m);
+  });
 
   test('holds two deleted pods beside a dead node, until the release is uninstalled', async () => {
     await run('kubectl cordon -l kubernetes.io/hostname; kubectl delete pod flotilla-2');

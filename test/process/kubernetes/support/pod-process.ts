@@ -69,6 +69,31 @@ export class PodProcess {
     await this.#report(false);
   }
 
+  /** A kubelet also does this within a minute or so of a change. Returns false if a Secret is missing. */
+  async writeSecrets(): Promise<boolean> {
+    for (const { name, mountPath } of this.pod.spec.containers[0].volumeMounts) {
+      const { secret, projected } = this.pod.spec.volumes.find((volume) => volume.name === name)!;
+      const sources = secret ? [{ secret: { ...secret, name: secret.secretName, items: undefined } }] : [];
+      for (const { secret: source } of projected?.sources ?? sources) {
+        const found = await this.#api<{ data: Record<string, string> }>('GET', `secrets/${source.name}`);
+        if (found === undefined && source.optional !== true) return false;
+        for (const [key, text] of Object.entries(found?.data ?? {})) {
+          const file = source.items ? source.items.find((item) => item.key === key)?.path : key;
+          if (file === undefined) continue;
+          const path = join(this.#root + mountPath, file);
+          writeFileSync(`${path}.new`, Buffer.from(text, 'base64'), { mode: 0o440 });
+          renameSync(`${path}.new`, path);
+        }
+      }
+    }
+    return true;
+  }
+
+  /** The container's file system, with its volumes and the image's `flotilla`. */
+  get root(): string {
+    return this.#root;
+  }
+
   /** Stops the node, but not a command that wraps it. */
   freeze(): void {
     process.kill(-this.#main!.pid!, 'SIGSTOP');
@@ -111,8 +136,7 @@ export class PodProcess {
   async #mount(): Promise<boolean> {
     rmSync(this.#root, { recursive: true, force: true });
     for (const { name, mountPath } of this.pod.spec.containers[0].volumeMounts) {
-      const volume = this.pod.spec.volumes.find((one) => one.name === name)!;
-      const { secret, projected, persistentVolumeClaim: claim } = volume;
+      const { persistentVolumeClaim: claim } = this.pod.spec.volumes.find((volume) => volume.name === name)!;
       const path = this.#root + mountPath;
       mkdirSync(claim ? dirname(path) : path, { recursive: true });
       if (claim) {
@@ -124,16 +148,8 @@ export class PodProcess {
         mkdirSync(disk, { recursive: true });
         symlinkSync(disk, path);
       }
-      const sources = secret ? [{ secret: { ...secret, name: secret.secretName, items: undefined } }] : [];
-      for (const { secret: source } of projected?.sources ?? sources) {
-        const found = await this.#api<{ data: Record<string, string> }>('GET', `secrets/${source.name}`);
-        if (found === undefined && source.optional !== true) return false;
-        for (const [key, text] of Object.entries(found?.data ?? {})) {
-          const file = source.items ? source.items.find((item) => item.key === key)?.path : key;
-          if (file !== undefined) writeFileSync(join(path, file), Buffer.from(text, 'base64'), { mode: 0o440 });
-        }
-      }
     }
+    if (!(await this.writeSecrets())) return false;
     writeFileSync(join(this.#root, 'resolv.conf'), `search ${this.pod.metadata.namespace}.${serviceZone}\n`);
     const script = `#!/bin/sh\nexec '${process.execPath}' ${nodeFlags.join(' ')} '${this.#program}' "$@"\n`;
     writeFileSync(join(this.#root, 'flotilla'), script, { mode: 0o755 });
