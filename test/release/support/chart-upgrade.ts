@@ -1,6 +1,6 @@
 /** A release that the chart of b23f8b3b has installed, with that version's nodes, under steady writes. */
 import { join } from 'node:path';
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { releasedChart } from '../../deploy/support/charts.ts';
 import { Site } from '../../process/kubernetes/support/site.ts';
 import { ManualPage } from '../../process/support/page-shell.ts';
@@ -16,6 +16,8 @@ export async function installReleasedChart(build: string, values: string): Promi
     page.block('Install').replace('config/deploy/helm', `${releasedChart('b23f8b3b')} --set '${values}'`),
   );
   await site.shell.run(page.block('Connect'));
+  // The Service gets its endpoints after the pods are ready.
+  await vi.waitFor(() => site.shell.run('flotilla status'), { timeout: 60_000, interval: 500 });
   site.machines.fewestRunning = Infinity;
   site.startWrites();
   return site;
