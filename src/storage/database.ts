@@ -16,6 +16,8 @@ export interface StateDatabase extends Database {
   snapshot(): DatabaseSnapshot;
   /** A faster `get` for a caller that knows which version it must find, and checks that. */
   getUnverified?(key: Buffer): Buffer | undefined;
+  /** Deletes the compacted tables that scans have kept. They otherwise stay until the next compaction. */
+  deleteObsolete?(): Promise<void>;
 }
 
 export interface DatabaseReader {

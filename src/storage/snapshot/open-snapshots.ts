@@ -22,6 +22,7 @@ export class OpenSnapshots {
   readonly #open = new Set<{ close(): void }>();
   /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
+  #isClosing = false;
 
   readonly #onCorruption: (error: StorageCorruption) => void;
 
@@ -30,8 +31,15 @@ export class OpenSnapshots {
     this.#onCorruption = onCorruption;
   }
 
+  /** The tables that its scans have kept are deleted after it, because they could keep the next copy from fitting. */
   open(partition: PartitionId): StateSnapshot {
-    return this.#openReader(partition, (options) => new DurableSnapshot(options));
+    const freeTables = async (): Promise<void> => {
+      // A failure of the database also fails its next write, which reports it.
+      if (!this.#isClosing) await this.#database.deleteObsolete?.().catch(() => undefined);
+    };
+    return this.#openReader(partition, (options) => {
+      return new DurableSnapshot({ ...options, onClose: (closed) => options.onClose(closed.then(freeTables)) });
+    });
   }
 
   openReading(partition: PartitionId): StateReading {
@@ -43,6 +51,7 @@ export class OpenSnapshots {
   }
 
   async close(): Promise<void> {
+    this.#isClosing = true;
     for (const snapshot of this.#open) snapshot.close();
     await Promise.all(this.#closing);
   }

@@ -16,8 +16,14 @@ import { StateScan } from '../state/state-scan.ts';
 const readAhead = { atOnce: 1024, bulkBytes: 256 * 1024 };
 
 /**
+ * An open scan keeps every table that LevelDB compacts meanwhile, so one for a whole transfer could double the size of
+ * a busy database. The database snapshot alone keeps only the records that it needs.
+ */
+const scannedBytesMax = 4 * 1024 * 1024;
+
+/**
  * A point-in-time snapshot of one partition's durable state. The machine state matches the values, because both are
- * written in the same batch and read from the same database snapshot. Consecutive reads share one scan. Only its
+ * written in the same batch and read from the same database snapshot. Consecutive reads share a scan. Only its
  * read-ahead is held here; the caller supplies the memory for each chunk.
  */
 export class DurableSnapshot implements StateSnapshot {
@@ -31,6 +37,7 @@ export class DurableSnapshot implements StateSnapshot {
   #scan: StateScan | undefined;
   /** The last key that was taken from `#scan`, if any was. */
   #scannedThrough: Buffer | undefined;
+  #scannedBytes = 0;
   /** The number of records up to and including `#countedThrough`, whether they were sent once, twice or never. */
   #counted = 0;
   #countedThrough: Buffer | undefined;
@@ -102,6 +109,7 @@ export class DurableSnapshot implements StateSnapshot {
       scan.take();
       last = name;
       this.#scannedThrough = name;
+      this.#scannedBytes += key.length + value.length;
       this.#count(name);
     }
     return { records: chunk.finish(), last, done: false };
@@ -137,10 +145,12 @@ export class DurableSnapshot implements StateSnapshot {
     const open = this.#scan;
     this.#scan = undefined;
     if (open !== undefined) {
-      if (after !== undefined && this.#scannedThrough?.equals(after) === true) return (this.#scan = open);
+      const continues = after !== undefined && this.#scannedThrough?.equals(after) === true;
+      if (continues && this.#scannedBytes < scannedBytesMax) return (this.#scan = open);
       await open.close();
     }
     this.#scannedThrough = undefined;
+    this.#scannedBytes = 0;
     if (after !== undefined) await this.#countThrough(after);
     if (this.#closed) throw new Error('the snapshot was closed during a read');
     const from = this.#keyAfter(after);

@@ -1,0 +1,68 @@
+/** A snapshot that is being sent must not keep the tables that LevelDB compacts meanwhile. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { Scratch } from '../../../src/base/bytes.ts';
+import { afterAllKeys } from '../../../src/storage/format/keys.ts';
+import { openLevelStorage } from '../../../src/storage/level-storage.ts';
+import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
+import { OpenSnapshots } from '../../../src/storage/snapshot/open-snapshots.ts';
+import { smallCacheConfig as config } from '../../../src/testing/sim/memory-storage.ts';
+import { append, entries, hardState, logWrite, p1, p2, put, settled, stateOf } from '../building.ts';
+
+const MiB = 2 ** 20;
+const onFailure = (error: unknown) => expect.unreachable(String(error));
+
+function after(delayMs: number, callback: () => void): () => void {
+  const timer = setTimeout(callback, delayMs);
+  return () => clearTimeout(timer);
+}
+
+/** A data directory in which partition 1 has 8 MiB. */
+async function filled(): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-sender-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const storage = await openLevelStorage({ directory, config, incarnation: 1, onFailure });
+  const values = Object.fromEntries(Array.from({ length: 128 }, (_, n) => [`k${n}`, 'x'.repeat(MiB / 16)]));
+  await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));
+  storage.stageState(
+    p1,
+    Object.entries(values).map(([key, value]) => put(key, value)),
+    stateOf(values, 1),
+  );
+  await settled(storage);
+  await storage.close();
+  return directory;
+}
+
+test('the size on disk is that of the tables of one partition', async () => {
+  const storage = await openLevelStorage({ directory: await filled(), config, incarnation: 2, onFailure });
+  const sizes = [await storage.tableBytes(p1), await storage.tableBytes(p2)];
+  await storage.close();
+  expect(sizes.map((bytes) => Math.round(bytes / MiB))).toEqual([8, 0]);
+});
+
+test('compacted tables are deleted during a transfer and at its end', async () => {
+  const directory = join(await filled(), 'state');
+  const database = await openLevelDatabase({ directory, config, mayCreate: false, after, onFailure });
+  onTestFinished(() => database.close());
+  const keptTables = () =>
+    readdirSync(directory).filter((name) => name.endsWith('.ldb')).length - database.tables().size;
+  const compact = () => database.rewriteRange(Buffer.alloc(5), afterAllKeys);
+  const snapshot = new OpenSnapshots(database, onFailure).open(p1);
+  let last: Uint8Array | undefined;
+  const read = async (): Promise<void> => void ({ last } = await snapshot.read(last, MiB, new Scratch()));
+
+  await read();
+  await compact();
+  expect(keptTables()).toBeGreaterThan(0);
+  for (let chunk = 0; chunk < 5; chunk += 1) await read();
+  await database.flush();
+  expect(keptTables()).toBe(0);
+
+  await compact();
+  expect(keptTables()).toBeGreaterThan(0);
+  snapshot.close();
+  await expect.poll(keptTables).toBe(0);
+});
