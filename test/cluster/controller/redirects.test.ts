@@ -13,7 +13,8 @@ test.each([
   ['a purge is not rebalanced', 'abe', 'purge', 'abc', 'balance', 'abd', false],
   ['the purge of an unlisted replica ends before a repair', 'ab', 'purge', 'ab', 'repair', 'abd', false],
   ['the purge of a listed replica ends before its node returns', 'abc', 'purge', 'ab', 'repair', 'abc', false],
-  ['the purge of a listed replica may add another node', 'abc', 'purge', 'ab', 'repair', 'abd', true],
+  ['a purge ends before a copy is added to it', 'abc', 'purge', 'ab', 'repair', 'abd', false],
+  ['the purge of a listed replica may change its destination', 'abc', 'purge', 'abe', 'repair', 'abd', true],
   ['another move may be rebalanced', 'abe', 'balance', 'abc', 'balance', 'abd', true],
 ])('%s', (_, ...[listed, moveReason, current, reason, target, isAllowed]) => {
   const cluster = {

@@ -195,6 +195,8 @@ export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, t
   const isPurge = moves.get(partition)?.record.reason === 'purge';
   // The quarantined replica may be a new one that the directory does not list, so any node may be the one that returns.
   if (isPurge && (reason === 'balance' || reason === 'join')) return false;
+  // A wiped node rejoins only once its purges have ended, and a copy that is added to one could stall it for good.
+  if (isPurge && current.every((nodeId) => isUp(nodeId) && target.includes(nodeId))) return false;
   const purgesUnlisted = isPurge && held.every((nodeId) => current.includes(nodeId));
   const returns = target.some((nodeId) => (purgesUnlisted || held.includes(nodeId)) && !current.includes(nodeId));
   const abandoned = current.filter((nodeId) => !held.includes(nodeId) && !target.includes(nodeId));
