@@ -21,7 +21,7 @@ export function lowOnSpace(nodes: readonly NodeId[]): Obstacle {
   };
 }
 
-/** `missingBytes` is at most 0 for a node that is only known to be low. */
+/** `missingBytes` is 0 for a node that is only known to be low. */
 export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): Obstacle {
   const nodes = [...missingBytes.keys()];
   const needs = [...missingBytes].map(([nodeId, bytes]) =>

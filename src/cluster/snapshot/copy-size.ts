@@ -30,6 +30,12 @@ export interface DiskSizePorts {
 /** What storage adds to a key and its value, with the entries of its indexes. */
 const storedRowBytes = 64;
 
+/**
+ * A compaction of level 0 rewrites four flushed memtables and the tables below them, and keeps its inputs until its
+ * outputs are verified. It then takes up to this many flushed memtables of extra space.
+ */
+export const compactedMemtablesMax = 5;
+
 /** The size of a state in storage, without compression. */
 export function plainBytesOf({ keys, bytes }: StateTotals): number {
   return bytes + keys * storedRowBytes;

@@ -4,6 +4,7 @@ import type { StorageConfig } from '../../config/config.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
+import { compactedMemtablesMax } from './copy-size.ts';
 
 export interface PartitionBytes {
   readonly partition: PartitionId;
@@ -29,6 +30,12 @@ export interface NodeSpace {
 export function emptyNodeSpace(config: StorageConfig, availableBytes: number): NodeSpace {
   const { diskFreeBytesMargin: marginBytes, writeBufferBytes: memtableBytes, compression: compresses } = config;
   return { availableBytes, marginBytes, memtableBytes, compresses, replicas: [], received: [], quarantined: [] };
+}
+
+/** What a node with much data can receive in moves. `controller/space/disk-budget.ts` has the exact rule. */
+export function spareBytesForMoves(config: StorageConfig, freeBytes: number): number {
+  const workingBytes = (1 + compactedMemtablesMax) * config.writeBufferBytes;
+  return freeBytes - config.diskFreeBytesMin - Math.max(config.diskFreeBytesMargin, workingBytes);
 }
 
 export const nodeSpaceRpc: Rpc<null, NodeSpace> = {

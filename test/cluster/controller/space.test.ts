@@ -8,6 +8,7 @@ import { id } from '../metadata/samples.ts';
 
 const MiB = 2 ** 20;
 const GiB = 2 ** 30;
+const memtableMiB = defaults.storage.writeBufferBytes / MiB;
 const margin = defaults.storage.diskFreeBytesMargin;
 /** For the metadata group, and the bytes that the estimate adds to each key. */
 const slack = MiB / 2;
@@ -47,7 +48,7 @@ function planOf(outcome: ClusterChangeOutcome | undefined) {
 describe('the repair of a lost node', () => {
   const survivors = ['n1', 'n2', 'n3'];
 
-  test('stops short of the margin, names the missing bytes, and ends once exactly those are added', async () => {
+  test('stops short of the margin, names the missing bytes, and ends once those are added', async () => {
     const world = await loaded(4, 8);
     for (const name of survivors) leaveFree(world, name, margin + GiB + slack);
     world.up.delete('n4');
@@ -56,13 +57,29 @@ describe('the repair of a lost node', () => {
     for (const name of survivors) expect(world.availableBytes(name)).toBeGreaterThanOrEqual(margin);
     expect(waiting(world)[0]).toMatch(/^repair disk_space: n\d needs \d+ MiB more free disk space$/);
     const needs = Object.entries(missing(waiting(world)));
-    expect(needs.reduce((sum, [, mebibytes]) => sum + mebibytes, 0)).toBe(3 * 1024);
+    expect(needs.reduce((sum, [, mebibytes]) => sum + mebibytes, 0)).toBe(3 * 1024 + needs.length * memtableMiB);
     world.written.length = 0;
     await world.rest(60_000);
     expect(world.written).toEqual([]);
     for (const [name, mebibytes] of needs) leaveFree(world, name, world.availableBytes(name) + mebibytes * MiB);
     await world.rest();
     expect([dataOn(world, 'n4'), waiting(world), world.failures]).toEqual([[], [], []]);
+  });
+
+  test.each([
+    { bytes: GiB, copyMiB: 100, workingMiB: 6 * memtableMiB },
+    { bytes: 10 * MiB, copyMiB: 1, workingMiB: 12 },
+  ])('leaves a node without a margin $workingMiB MiB for compactions', async ({ bytes, copyMiB, workingMiB }) => {
+    const world = await loaded(3, 1);
+    world.sizes.set(1, copyMiB * MiB);
+    const space = { marginBytes: 0, replicas: [{ partition: id(0), bytes }] };
+    world.spaces.set('n3', { ...space, availableBytes: (copyMiB + workingMiB) * MiB - slack });
+    await dropReplicas(world, 'n3', [1]);
+    await world.rest();
+    expect(dataOn(world, 'n3')).toEqual([]);
+    world.spaces.set('n3', { ...space, availableBytes: (copyMiB + workingMiB) * MiB + slack });
+    await world.rest();
+    expect(dataOn(world, 'n3')).toEqual([1]);
   });
 
   test('goes to the nodes that have the space', async () => {
@@ -125,7 +142,7 @@ describe('the repair of a lost node', () => {
 });
 
 describe("the rebuild of a node's own replicas", () => {
-  const oneMemtable = defaults.storage.writeBufferBytes;
+  const working = 6 * memtableMiB * MiB;
 
   async function wiped(capacity: number, prepare: (world: ControllerWorld) => void = () => undefined) {
     const world = await loaded(3);
@@ -138,17 +155,39 @@ describe("the rebuild of a node's own replicas", () => {
   }
 
   test('needs no margin after a wipe', async () => {
-    expect(dataOn(await wiped(4 * GiB + oneMemtable + slack), 'n3')).toHaveLength(4);
+    expect(dataOn(await wiped(4 * GiB + working + slack), 'n3')).toHaveLength(4);
+  });
+
+  test('needs less space for compactions if its tables are compressed', async () => {
+    const world = await loaded(3, 1);
+    world.sizes.set(1, 180 * MiB);
+    for (const name of ['n1', 'n2']) {
+      world.spaces.set(name, { compresses: true, replicas: [{ partition: id(1), bytes: 60 * MiB }] });
+    }
+    world.spaces.set('n3', { compresses: true, availableBytes: 125 * MiB });
+    world.join('n3');
+    await world.add('n3');
+    await world.rest();
+    expect(dataOn(world, 'n3')).toEqual([1]);
+  });
+
+  test('does not wait for a repair on another node that stalls', async () => {
+    const world = await loaded(4);
+    for (const group of world.groups.values()) group.hinder = (host) => (host === 'n4' ? undefined : receiving(1));
+    world.join('n4');
+    await world.add('n4');
+    await world.rest(90_000);
+    expect(world.standing('n4')).toBe('up');
   });
 
   test('still keeps the reserve', async () => {
     const world = await wiped(4 * GiB);
-    expect([dataOn(world, 'n3').length, missing(waiting(world))]).toEqual([3, { n3: 25 }]);
+    expect([dataOn(world, 'n3').length, missing(waiting(world))]).toEqual([3, { n3: 7 * memtableMiB + 1 }]);
   });
 
   test('needs no margin after a quarantine, unlike any other replica', async () => {
     const world = await loaded(3);
-    leaveFree(world, 'n3', oneMemtable + slack);
+    leaveFree(world, 'n3', working + slack);
     await dropReplicas(world, 'n3', [1]);
     await world.rest();
     expect(dataOn(world, 'n3')).not.toContain(1);
@@ -158,7 +197,7 @@ describe("the rebuild of a node's own replicas", () => {
   });
 
   test('is not assumed for a replica that was lost after the node had rejoined', async () => {
-    const world = await wiped(4 * GiB + oneMemtable + slack);
+    const world = await wiped(4 * GiB + working + slack);
     await dropReplicas(world, 'n3', [1]);
     await world.rest();
     expect(dataOn(world, 'n3')).not.toContain(1);
@@ -216,7 +255,7 @@ describe('a dry run', () => {
     const world = await loaded(5);
     for (const name of ['n2', 'n3']) leaveFree(world, name, margin + slack);
     const { risks } = planOf(await world.ask({ type: 'set_replicas', factor: 5 }, true));
-    const lacks = (name: string): number => 1024 * (4 - dataOn(world, name).length);
+    const lacks = (name: string): number => 1024 * (4 - dataOn(world, name).length) + memtableMiB;
     expect(missing(risks)).toEqual({ n2: lacks('n2'), n3: lacks('n3') });
   });
 });

@@ -180,6 +180,8 @@ test('splits and moves do not count on the same space', async () => {
   expect(await shortNodes(1.5e11, { ...move, reason: 'repair' })).toEqual([]);
   const forTwo = await SplitSurvey.take(portsWith(2.5e11));
   expect([await shortNodes(2.5e11, move), forTwo.shortage(third, 'now')]).toEqual([[], undefined]);
+  const forNone = await SplitSurvey.take(portsWith(0));
+  expect(forNone.shortage(third, 'alone')).toMatch(/^n\d needs \d+ MiB .*, and n\d needs \d+ MiB more, and n\d needs/);
   await world.record({ type: 'move', record: move });
   expect([forTwo.shortage(third, 'alone'), forTwo.shortage(third, 'now')]).toEqual([
     undefined,

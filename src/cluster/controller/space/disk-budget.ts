@@ -3,11 +3,11 @@
  *
  * A node below its reserve rejects writes in all its partitions. So a repair that filled the surviving disks would turn
  * one lost node into a stopped cluster. A move must therefore leave its receiver the reserve and the margin. The
- * exception is the rebuild of a node's own replicas: they fitted before, perhaps without the margin.
+ * exception is the rebuild of a node's own replicas: they fitted before, perhaps without the margin. Any copy must leave
+ * the space that LevelDB takes for a while to flush and compact it, if that exceeds the margin.
  */
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { flushBytesOf } from '../../snapshot/copy-size.ts';
-import { memtablesAtOnce } from '../../split/space.ts';
+import { compactedMemtablesMax, flushBytesOf } from '../../snapshot/copy-size.ts';
 import {
   allPartitions,
   destinationsOf,
@@ -67,14 +67,25 @@ export class DiskBudget {
     return moveBytes + splitBytes;
   }
 
-  /** How much more free space the node needs. At most 0 if it has enough, or has not reported its free space. */
-  missingBytes(nodeId: NodeId, { bytes, needsMargin, yieldsToSplits }: Demand): number {
+  /**
+   * The space that an operator should add to the node, or 0 if it has enough. It includes one more memtable, because
+   * the free space varies by that much while clients write, and the exact amount would never be enough.
+   */
+  advisedBytes(nodeId: NodeId, demand: Demand): number {
+    const bytes = this.#missingBytes(nodeId, demand);
+    return bytes > 0 ? bytes + (this.#survey.spaceOf(nodeId)?.memtableBytes ?? 0) : 0;
+  }
+
+  /** At most 0 if the node has enough, or has not reported its free space. */
+  #missingBytes(nodeId: NodeId, { bytes, needsMargin, yieldsToSplits }: Demand): number {
     const space = this.#survey.spaceOf(nodeId);
     if (space === undefined) return 0;
     const { moveBytes, splitBytes, releasedBytes } = this.#claimsOn(nodeId);
     const incomingBytes = moveBytes + bytes;
-    const flushBytes = flushBytesOf(incomingBytes, space.memtableBytes);
-    const workingBytes = needsMargin ? memtablesAtOnce * flushBytes : flushBytes;
+    const storedBytes = this.#survey.storedBytes(nodeId) + incomingBytes;
+    const flushedTableBytes = space.memtableBytes * this.#survey.tableShare(nodeId);
+    const compactionBytes = Math.min(storedBytes, compactedMemtablesMax * flushedTableBytes);
+    const workingBytes = flushBytesOf(incomingBytes, space.memtableBytes) + compactionBytes;
     // A node that has become low accepts nothing until it has its margin again.
     const marginBytes = needsMargin || this.#cluster.isLow(nodeId) ? space.marginBytes : 0;
     const neededBytes = incomingBytes + (yieldsToSplits ? splitBytes : 0) + Math.max(workingBytes, marginBytes);
@@ -92,7 +103,7 @@ export class DiskBudget {
 
   /** Whether the node could receive a replica in this move. */
   fits(nodeId: NodeId, target: Target): boolean {
-    return !this.#cluster.isLow(nodeId) && this.missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0;
+    return !this.#cluster.isLow(nodeId) && this.#missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0;
   }
 
   /** The move's new receivers that lack the space. */

@@ -6,7 +6,7 @@ import type { StatusReports } from '../../admin/status.ts';
 import type { LiveMap } from '../../map/live-map.ts';
 import { memberNodes } from '../../map/partition-map.ts';
 import type { MetadataState } from '../../metadata/state.ts';
-import { copyBytesOf, type StateTotals } from '../../snapshot/copy-size.ts';
+import { copyBytesOf, plainBytesOf, type StateTotals } from '../../snapshot/copy-size.ts';
 import type { NodeSpace, PartitionBytes } from '../../snapshot/node-space.ts';
 import { spaceToSplit } from '../../split/space.ts';
 
@@ -32,6 +32,8 @@ export class DiskSurvey {
   readonly #measured: Measurements;
   /** The report of each group's most advanced replica, so that a group without a leader has a size too. */
   readonly #newest = new Map<PartitionId, ReplicaStatus>();
+  readonly #storedBytes = new Map<NodeId, number>();
+  readonly #tableShares = new Map<NodeId, number>();
   // These are indexed by `keyOf`.
   readonly #replicas = new Map<string, ReplicaStatus>();
   readonly #diskBytes = new Map<string, number>();
@@ -59,6 +61,7 @@ export class DiskSurvey {
     }
     for (const [nodeId, space] of measured.spaces) {
       addAll(this.#diskBytes, nodeId, space?.replicas);
+      this.#storedBytes.set(nodeId, space?.replicas.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0);
       addAll(this.#receivedBytes, nodeId, space?.received);
     }
   }
@@ -89,6 +92,22 @@ export class DiskSurvey {
     const bytes = this.#diskBytes.get(keyOf(sender, id));
     const size = bytes === undefined ? undefined : { bytes, isCompressed: this.spaceOf(sender)?.compresses === true };
     return copyBytesOf(this.totalsOf(id), size, this.spaceOf(to)?.compresses === true);
+  }
+
+  /** What all replicas of the node take on its disk. */
+  storedBytes(nodeId: NodeId): number {
+    return this.#storedBytes.get(nodeId) ?? 0;
+  }
+
+  /** The size of the cluster's data in the node's tables, as a share of its size without compression. */
+  tableShare(nodeId: NodeId): number {
+    const known = this.#tableShares.get(nodeId);
+    if (known !== undefined) return known;
+    const ids = [...this.#newest.keys()];
+    const plainBytes = ids.reduce((sum, id) => sum + plainBytesOf(this.totalsOf(id)), 0);
+    const share = plainBytes === 0 ? 1 : ids.reduce((sum, id) => sum + this.copyBytes(id, nodeId), 0) / plainBytes;
+    this.#tableShares.set(nodeId, share);
+    return share;
   }
 
   /** The most that a split of the partition adds to the node. */

@@ -12,7 +12,7 @@ export interface Fitting {
   readonly targets: ReadonlyMap<PartitionId, Target>;
   /** The planned receivers for which each partition waits. It may also have a move, if another of its replicas fits. */
   readonly waiting: ReadonlyMap<PartitionId, readonly NodeId[]>;
-  /** How much more free space each of those needs for all its moves. At most 0 if that is unknown. */
+  /** How much more free space each of those needs for all its moves. It is 0 if that is unknown. */
   readonly missingBytes: ReadonlyMap<NodeId, number>;
 }
 
@@ -53,7 +53,7 @@ export function fitTargets(planned: readonly Target[], input: FittingInput): Fit
     }
     waiting.set(target.partition, short);
     for (const nodeId of short) {
-      const bytes = budget.missingBytes(nodeId, budget.demandOf(nodeId, target));
+      const bytes = budget.advisedBytes(nodeId, budget.demandOf(nodeId, target));
       missingBytes.set(nodeId, Math.max(bytes, missingBytes.get(nodeId) ?? 0));
     }
     budget.claim(target, short);

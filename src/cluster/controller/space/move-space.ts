@@ -95,7 +95,7 @@ export class MoveSpace {
   /** The obstacle of a stalled move whose receiver cannot take the rest of its copies and keep its reserve. */
   obstacleToStalled(cluster: Cluster, { obstacle: { cause, destination } }: StalledMove): Obstacle | undefined {
     if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return undefined;
-    const bytes = this.budget(cluster)?.missingBytes(destination, {
+    const bytes = this.budget(cluster)?.advisedBytes(destination, {
       bytes: 0,
       needsMargin: false,
       yieldsToSplits: false,

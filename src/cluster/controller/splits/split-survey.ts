@@ -31,20 +31,22 @@ export class SplitSurvey {
     return leader === undefined || !this.#disks.reports.has(leader) || this.#disks.newest(id)?.restoring === true;
   }
 
-  /** Names a node that lacks the space to split the partition, either alone or beside the splits and moves in flight. */
+  /** Names the nodes that lack the space to split the partition, either alone or beside the splits and moves in flight. */
   shortage({ id, replicas }: PartitionDescriptor, when: 'alone' | 'now'): string | undefined {
     const { map, state } = this.#ports;
     const cluster = { map, moves: state.moves, isLow: () => false };
     const budget = when === 'now' ? new DiskBudget(cluster, this.#disks) : undefined;
-    for (const { nodeId } of replicas) {
+    const needs = replicas.flatMap(({ nodeId }) => {
       const space = this.#disks.spaceOf(nodeId);
-      if (space === undefined) continue;
+      if (space === undefined) return [];
       const claimedBytes = budget?.claimedBytes(nodeId) ?? 0;
       const lackingBytes = this.#disks.splitBytes(id, nodeId) + claimedBytes - spareBytesAbove(space);
-      if (lackingBytes <= 0) continue;
-      const beside = claimedBytes > 0 ? ' while other splits or moves are running' : '';
-      return `${nodeId} needs ${Math.ceil(lackingBytes / 2 ** 20)} MiB more free disk space to split partition ${id}${beside}`;
-    }
-    return undefined;
+      return lackingBytes > 0 ? { text: `${nodeId} needs ${Math.ceil(lackingBytes / 2 ** 20)} MiB`, claimedBytes } : [];
+    });
+    const [first, ...others] = needs;
+    if (first === undefined) return undefined;
+    const beside = first.claimedBytes > 0 ? ' while other splits or moves are running' : '';
+    const rest = others.map(({ text }) => `, and ${text} more`).join('');
+    return `${first.text} more free disk space to split partition ${id}${beside}${rest}`;
   }
 }

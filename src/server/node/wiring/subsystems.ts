@@ -22,7 +22,7 @@ import type { ReplicaOptions } from '../../../cluster/replica/options.ts';
 import { LeaderHints } from '../../../cluster/routing/hints.ts';
 import { Router } from '../../../cluster/routing/router.ts';
 import { SharedReads } from '../../../cluster/routing/shared-reads.ts';
-import { spareBytesOf } from '../../../cluster/split/space.ts';
+import { spareBytesForMoves } from '../../../cluster/snapshot/node-space.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Caller } from '../../../network/rpc/rpc.ts';
 import { requestingTables } from '../../../network/rpc/tables.ts';
@@ -217,7 +217,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     storage: parts.storage,
     config: config.storage,
     clock,
-    spareBytesOf: (freeBytes) => spareBytesOf(config, freeBytes),
+    spareBytesOf: (freeBytes) => spareBytesForMoves(config.storage, freeBytes),
     totals: () => new Map(Array.from(host.replicas.all(), (replica) => [replica.partition, replica.machineState()])),
   });
   const monitor = new ClusterMonitor({
