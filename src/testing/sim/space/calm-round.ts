@@ -9,10 +9,8 @@
  *   This is checked again after an operator has enlarged some disks, or asked for a rebalance.
  * - Once all disks are large, every group gets its replicas without any further request.
  */
-import { decodeRecord, metadataPartition } from '../../../cluster/map/records.ts';
 import { assert } from '../../../base/assert.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
-import type { StateWrite } from '../../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { findWrongWait, shortGroups, takersOf } from '../checkers/blocked-moves.ts';
 import type { ReserveChecker } from '../checkers/reserve-checker.ts';
@@ -45,6 +43,8 @@ export interface RoundOptions extends Setting {
   readonly checker: ReserveChecker;
   readonly kind: EventKind;
   readonly event: SpaceEvent;
+  /** When a move was last recorded or redirected. */
+  readonly movedAt: () => number;
 }
 
 export class CalmRound {
@@ -53,7 +53,7 @@ export class CalmRound {
   #mayShrink: boolean;
   #shrunk: SimNode | undefined;
   readonly #copiedAt = new Map<SimNode, number>();
-  /** When a copy last advanced, a move was recorded, or the operator acted. */
+  /** When a copy last advanced, or the operator acted. */
   #activeAt = 0;
 
   constructor(options: RoundOptions) {
@@ -92,13 +92,6 @@ export class CalmRound {
       return short && `partition ${short.id} lacks a replica`;
     });
     event.end?.();
-  }
-
-  /** Call it for every applied entry. */
-  applied(partition: PartitionId, writes: readonly StateWrite[]): void {
-    const isMove = (write: StateWrite): boolean =>
-      write.type === 'put' && decodeRecord(write.key, write.record.value)?.type === 'move';
-    if (partition === metadataPartition && writes.some(isMove)) this.#touch();
   }
 
   #floorBytes(nodeId: NodeId, partition: PartitionId): number {
@@ -144,7 +137,7 @@ export class CalmRound {
     this.#touch();
     while (!hasFailed()) {
       await run(pollMs);
-      const idleMs = world.scheduler.now() - this.#activeAt;
+      const idleMs = world.scheduler.now() - Math.max(this.#activeAt, this.#options.movedAt());
       if (idleMs < watchedMs) {
         if (world.scheduler.now() > endsAt) throw this.#violation(`the moves do not stop ${event.situation}`);
         continue;

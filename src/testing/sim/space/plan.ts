@@ -59,6 +59,7 @@ export function drawSmallDisks(seed: number): Partial<Swarm> {
     snapshotChunkBytes: random.whole(4 * KiB, 12 * KiB),
     snapshotBytesPerSecondMax: Math.floor(random.magnitude(128 * KiB, 2048 * KiB)),
     appendBytesMax: Math.floor(random.magnitude(4096, 512 * KiB)),
+    scrubEveryMs: random.chance(0.2) ? 30_000 : 0,
     scrubBytesPerSecondMax: 1024 * KiB,
     scrubPieceBytes: 64 * KiB,
     rot: false,
