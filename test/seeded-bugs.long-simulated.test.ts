@@ -22,6 +22,7 @@ const storyFiles = [
   () => import('./seeded/access.ts'),
   () => import('./seeded/splits.ts'),
   () => import('./seeded/liveness.ts'),
+  () => import('./seeded/space.ts'),
   () => import('./seeded/scheduler.ts'),
   () => import('./seeded/upgrades.ts'),
 ];

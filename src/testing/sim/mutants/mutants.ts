@@ -16,6 +16,7 @@ import { renewalMutants } from './renewals.ts';
 import { replicaMutants } from './replica.ts';
 import { restoreMutants } from './restore.ts';
 import { schedulerMutants } from './scheduler.ts';
+import { spaceMutants } from './space.ts';
 import { splitMutants } from './splits.ts';
 import { storageMutants } from './storage.ts';
 import { transactionMutants } from './transactions.ts';
@@ -43,6 +44,7 @@ export const mutants = {
   ...accessMutants,
   ...splitMutants,
   ...livenessMutants,
+  ...spaceMutants,
   ...schedulerMutants,
   ...upgradeMutants,
 };

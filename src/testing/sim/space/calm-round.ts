@@ -59,7 +59,7 @@ export class CalmRound {
   constructor(options: RoundOptions) {
     this.#options = options;
     // The loads of a split are log entries, which no follower can refuse.
-    this.#mayShrink = options.kind !== 'split' && options.event.wiped?.fits !== true && options.random.chance(0.4);
+    this.#mayShrink = options.kind !== 'split' && options.random.chance(options.plan.shrinkChance);
   }
 
   async run(): Promise<void> {
@@ -110,7 +110,8 @@ export class CalmRound {
 
   /** Between two measurements, a fast copy could use the reserve before the node can know. */
   #maybeShrink(node: SimNode): void {
-    const { simulation, plan, random } = this.#options;
+    const { simulation, plan, random, event } = this.#options;
+    if (event.wiped?.fits === true && event.wiped.node === node) return;
     const isCopying = simulation.world.scheduler.now() - (this.#copiedAt.get(node) ?? -Infinity) < copyingMs;
     if (!this.#mayShrink || !isCopying) return;
     this.#mayShrink = false;

@@ -21,6 +21,8 @@ export interface SpacePlan {
   /** The number of calm rounds after the faults. Each takes the next of `events` that the cluster allows. */
   readonly rounds: number;
   readonly events: readonly EventKind[];
+  /** The chance that a disk shrinks during a round's copies. */
+  readonly shrinkChance: number;
 }
 
 const KiB = 1024;
@@ -43,6 +45,7 @@ export function drawSmallDisks(seed: number): Partial<Swarm> {
       resizeEveryMs: random.magnitude(1000, 20_000),
       rounds: 2,
       events: random.shuffle(eventKinds),
+      shrinkChance: 0.4,
     },
     nodes,
     replicationFactor: 3,
