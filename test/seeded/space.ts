@@ -12,7 +12,9 @@ async function outcomeOf(seed: number, plan: Partial<SpacePlan>, swarm: Partial<
   return violation?.message.replaceAll(/\d+/g, 'N') ?? 'holds';
 }
 
-const notRebuilt: unknown = expect.stringMatching(/^after nN was wiped, partition N is not rebuilt, although it fitted/);
+const notRebuilt: unknown = expect.stringMatching(
+  /^after nN was wiped, partition N is not rebuilt, although it fitted/,
+);
 const reserveUsed = 'a snapshot leaves nN N bytes of its reserve of N';
 
 export const stories: readonly Story[] = [

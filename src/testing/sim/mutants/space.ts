@@ -31,7 +31,8 @@ export const spaceMutants = {
     edits: [{ file: 'cluster/snapshot/copy-size', find: 'isComparable ? size.bytes : Infinity', replace: 'Infinity' }],
   },
   'transfer-unwatched': {
-    description: 'The receiver of a snapshot checks that it fits when it begins, and then takes chunks until it is low.',
+    description:
+      'The receiver of a snapshot checks that it fits when it begins, and then takes chunks until it is low.',
     edits: [
       {
         file: 'cluster/snapshot/snapshot-receiver',

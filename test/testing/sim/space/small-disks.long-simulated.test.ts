@@ -4,7 +4,10 @@ import { simulate } from '../../../../src/testing/sim/simulation.ts';
 import { calmRound } from './calm-round.ts';
 
 test('a raised factor waits for space, and is reached once there is some', async () => {
-  const { violation, happened } = await simulate({ seed: 1, swarm: { ...calmRound({ events: ['factor'] }), nodes: 5 } });
+  const { violation, happened } = await simulate({
+    seed: 1,
+    swarm: { ...calmRound({ events: ['factor'] }), nodes: 5 },
+  });
   expect(violation?.message).toBeUndefined();
   expect(happened.blockedChanges).toBe(1);
 });
