@@ -34,9 +34,14 @@ const MiB = 2 ** 20;
 /** A controller may overestimate a copy by this factor. */
 const estimateFactor = 1.25;
 
-/** A node may leave this much unused: a memtable on either side of a transfer, and a chunk that ends in a large value. */
+/** A real LevelDB holds six memtables twice while it compacts, and the sender's size includes up to one more. */
+const spareMemtables = 7;
+
+/** A node may need this much beside a copy: those memtables, and a chunk that ends in a large value. */
 export function slackBytes({ world: { config }, swarm }: Simulation): number {
-  return 2 * config.storage.writeBufferBytes + config.snapshots.chunkBytes + (swarm.space?.valueBytes ?? 0);
+  return (
+    spareMemtables * config.storage.writeBufferBytes + config.snapshots.chunkBytes + (swarm.space?.valueBytes ?? 0)
+  );
 }
 
 /** Describes a rule that does not hold. Undefined if all do. */

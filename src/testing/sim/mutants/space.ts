@@ -6,7 +6,7 @@ const budget = 'cluster/controller/space/disk-budget';
 export const spaceMutants = {
   'moves-ignore-space': {
     description: 'The controller starts a move to any node that is not low on space yet.',
-    edits: [{ file: budget, find: '&& this.missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0', replace: '' }],
+    edits: [{ file: budget, find: '&& this.#missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0', replace: '' }],
   },
   'moves-in-flight-uncounted': {
     description: 'Each move is fitted to the measured free space alone, so several take the same space.',

@@ -55,7 +55,7 @@ export function drawSmallDisks(seed: number): Partial<Swarm> {
     emptyEveryMs: random.chance(0.5) ? random.magnitude(5000, 30_000) : 0,
     memberChangeEveryMs: 0,
     // Memtables, logs and chunks are small beside the margin.
-    logBytes: random.whole(4 * KiB, 12 * KiB),
+    logBytes: random.whole(2 * KiB, 6 * KiB),
     logBytesMax: Math.floor(random.magnitude(2 * KiB, 16 * KiB)),
     logKeepEntries: Math.floor(random.magnitude(1, 300)),
     compactEntriesMin: Math.floor(random.magnitude(1, 30)),
