@@ -30,12 +30,6 @@ export interface DiskSizePorts {
 /** What storage adds to a key and its value, with the entries of its indexes. */
 const storedRowBytes = 64;
 
-/**
- * A compaction of level 0 rewrites four flushed memtables and the tables below them, and keeps its inputs until its
- * outputs are verified. It then takes up to this many flushed memtables of extra space.
- */
-export const compactedMemtablesMax = 5;
-
 /** The size of a state in storage, without compression. */
 export function plainBytesOf({ keys, bytes }: StateTotals): number {
   return bytes + keys * storedRowBytes;
@@ -56,6 +50,15 @@ export function flushBytesOf(copyBytes: number, memtableBytes: number): number {
 }
 
 /**
+ * The most extra space that a compaction takes, because it keeps its inputs until its outputs are verified. Those are
+ * four flushed memtables and about a dozen ordinary tables. With the default settings, the measured peak of a flush and
+ * a compaction together is 124 MiB, and this allows 144.
+ */
+export function compactionBytesOf(flushedTableBytes: number, tableBytes: number): number {
+  return 4 * flushedTableBytes + 12 * tableBytes;
+}
+
+/**
  * Measures some of a node's replicas. The newest records are in no table yet, so each replica counts its share of one
  * memtable too. A replica whose tables cannot be measured is omitted.
  */
@@ -70,7 +73,10 @@ export async function measureReplicas(
     const plainBytes = plainBytesOf(totals.get(partition) ?? { keys: 0, bytes: 0 });
     const tableBytes = await storage.tableBytes(partition).catch(() => undefined);
     if (tableBytes === undefined) return;
-    const bytes = Math.ceil(Math.min(plainBytes, tableBytes + unflushedShare * plainBytes));
+    // Once most records are in tables, the rest can be expected to compress as well as those.
+    const isExtrapolated = config.compression && unflushedShare <= 1 / 2;
+    const flushedBytes = isExtrapolated ? tableBytes / (1 - unflushedShare) : tableBytes + unflushedShare * plainBytes;
+    const bytes = Math.ceil(Math.min(plainBytes, flushedBytes));
     sizes.set(partition, { bytes, isCompressed: config.compression });
   };
   await Promise.all([...partitions].map(measure));

@@ -4,7 +4,7 @@ import type { StorageConfig } from '../../config/config.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { isPartitionId } from '../../network/rpc/shapes.ts';
-import { compactedMemtablesMax } from './copy-size.ts';
+import { compactionBytesOf } from './copy-size.ts';
 
 export interface PartitionBytes {
   readonly partition: PartitionId;
@@ -17,6 +17,7 @@ export interface NodeSpace {
   readonly availableBytes: number;
   readonly marginBytes: number;
   readonly memtableBytes: number;
+  readonly tableBytes: number;
   readonly compresses: boolean;
   /** What each replica takes on this disk. */
   readonly replicas: readonly PartitionBytes[];
@@ -28,13 +29,21 @@ export interface NodeSpace {
 
 /** The space of a node that reports no replica. */
 export function emptyNodeSpace(config: StorageConfig, availableBytes: number): NodeSpace {
-  const { diskFreeBytesMargin: marginBytes, writeBufferBytes: memtableBytes, compression: compresses } = config;
-  return { availableBytes, marginBytes, memtableBytes, compresses, replicas: [], received: [], quarantined: [] };
+  return {
+    availableBytes,
+    marginBytes: config.diskFreeBytesMargin,
+    memtableBytes: config.writeBufferBytes,
+    tableBytes: config.tableBytesMax,
+    compresses: config.compression,
+    replicas: [],
+    received: [],
+    quarantined: [],
+  };
 }
 
 /** What a node with much data can receive in moves. `controller/space/disk-budget.ts` has the exact rule. */
 export function spareBytesForMoves(config: StorageConfig, freeBytes: number): number {
-  const workingBytes = (1 + compactedMemtablesMax) * config.writeBufferBytes;
+  const workingBytes = config.writeBufferBytes + compactionBytesOf(config.writeBufferBytes, config.tableBytesMax);
   return freeBytes - config.diskFreeBytesMin - Math.max(config.diskFreeBytesMargin, workingBytes);
 }
 
@@ -46,13 +55,14 @@ export const nodeSpaceRpc: Rpc<null, NodeSpace> = {
 
 export function decodeNodeSpace(payload: unknown): NodeSpace | undefined {
   const fields = fieldsOf(payload);
-  const { availableBytes, marginBytes, memtableBytes, compresses, quarantined } = fields;
+  const { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, quarantined } = fields;
   const replicas = decodeAll(fields['replicas'], decodePartitionBytes);
   const received = decodeAll(fields['received'], decodePartitionBytes);
   if (typeof availableBytes !== 'number' || Number.isNaN(availableBytes)) return undefined;
-  if (!isCount(marginBytes) || !isCount(memtableBytes) || typeof compresses !== 'boolean') return undefined;
+  if (!isCount(marginBytes) || !isCount(memtableBytes) || !isCount(tableBytes)) return undefined;
+  if (typeof compresses !== 'boolean') return undefined;
   if (replicas === undefined || received === undefined || !isListOf(quarantined, isPartitionId)) return undefined;
-  return { availableBytes, marginBytes, memtableBytes, compresses, replicas, received, quarantined };
+  return { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, replicas, received, quarantined };
 }
 
 function decodePartitionBytes(payload: unknown): PartitionBytes | undefined {

@@ -35,6 +35,8 @@ function baseConfig(swarm: Swarm): SimConfig {
     storage: {
       ...defaults.storage,
       writeBufferBytes: swarm.logBytes,
+      // Placement leaves space for a number of tables, so they keep their proportion to a memtable.
+      tableBytesMax: Math.ceil((swarm.logBytes * defaults.storage.tableBytesMax) / defaults.storage.writeBufferBytes),
       batchBytesMax: swarm.logBytes,
       // Small enough to be reached on slow disks, which refuses writes and delays applying committed entries.
       pendingBytesMax: swarm.logBytes,

@@ -8,7 +8,7 @@ import { VirtualClock } from '../virtual-clock.ts';
 
 const MiB = 2 ** 20;
 
-/** A node with one replica of 100 MiB, whose tables take 19 MiB. One memtable holds the rest. */
+/** A node with one replica of 100 MiB, whose tables take 19 MiB. One memtable holds the last 5%. */
 function node() {
   const clock = new VirtualClock();
   const state = { bytes: 100 * MiB, measureMs: 1, measurements: 0, fails: false };
@@ -20,7 +20,7 @@ function node() {
   };
   const figures = new SpaceFigures({
     storage: { tableBytes },
-    config: { writeBufferBytes: MiB, compression: true },
+    config: { writeBufferBytes: 5 * MiB, compression: true },
     clock,
     spareBytesOf: (freeBytes) => freeBytes - 1032 * MiB,
     totals: () => new Map([[1 as PartitionId, { keys: 0, bytes: state.bytes }]]),

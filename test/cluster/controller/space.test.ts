@@ -57,7 +57,7 @@ describe('the repair of a lost node', () => {
     for (const name of survivors) expect(world.availableBytes(name)).toBeGreaterThanOrEqual(margin);
     expect(waiting(world)[0]).toMatch(/^repair disk_space: n\d needs \d+ MiB more free disk space$/);
     const needs = Object.entries(missing(waiting(world)));
-    expect(needs.reduce((sum, [, mebibytes]) => sum + mebibytes, 0)).toBe(3 * 1024 + needs.length * memtableMiB);
+    expect(needs.reduce((sum, [, mebibytes]) => sum + mebibytes, 0)).toBe(3 * 1024 + needs.length * 2 * memtableMiB);
     world.written.length = 0;
     await world.rest(60_000);
     expect(world.written).toEqual([]);
@@ -164,7 +164,7 @@ describe("the rebuild of a node's own replicas", () => {
     for (const name of ['n1', 'n2']) {
       world.spaces.set(name, { compresses: true, replicas: [{ partition: id(1), bytes: 60 * MiB }] });
     }
-    world.spaces.set('n3', { compresses: true, availableBytes: 125 * MiB });
+    world.spaces.set('n3', { compresses: true, availableBytes: 141 * MiB });
     world.join('n3');
     await world.add('n3');
     await world.rest();
@@ -182,7 +182,7 @@ describe("the rebuild of a node's own replicas", () => {
 
   test('still keeps the reserve', async () => {
     const world = await wiped(4 * GiB);
-    expect([dataOn(world, 'n3').length, missing(waiting(world))]).toEqual([3, { n3: 7 * memtableMiB + 1 }]);
+    expect([dataOn(world, 'n3').length, missing(waiting(world))]).toEqual([3, { n3: 8 * memtableMiB + 1 }]);
   });
 
   test('needs no margin after a quarantine, unlike any other replica', async () => {
@@ -255,7 +255,7 @@ describe('a dry run', () => {
     const world = await loaded(5);
     for (const name of ['n2', 'n3']) leaveFree(world, name, margin + slack);
     const { risks } = planOf(await world.ask({ type: 'set_replicas', factor: 5 }, true));
-    const lacks = (name: string): number => 1024 * (4 - dataOn(world, name).length) + memtableMiB;
+    const lacks = (name: string): number => 1024 * (4 - dataOn(world, name).length) + 2 * memtableMiB;
     expect(missing(risks)).toEqual({ n2: lacks('n2'), n3: lacks('n3') });
   });
 });

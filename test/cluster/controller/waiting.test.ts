@@ -65,7 +65,7 @@ test('a repair of zones that does not fit on a disk', async () => {
   const records = Object.entries(zones).map(([name, zone]) => nodeRecord(name, { standing: 'up', labels: { zone } }));
   await world.record(...records.map((record) => ({ type: 'node', record }) as const));
   expect((await after(world, 3000))[0]).toMatch(
-    /^repair disk_space: a repair waits in .* needs 280 MiB more free disk space\. Free/,
+    /^repair disk_space: a repair waits in .* needs 304 MiB more free disk space\. Free/,
   );
 });
 

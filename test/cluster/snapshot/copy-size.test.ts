@@ -14,12 +14,12 @@ test.each([
   expect(copyBytesOf(totals, size, receiverCompresses)).toBe(bytes);
 });
 
-async function measured(tables: readonly (number | Error)[], writeBufferBytes: number) {
+async function measured(tables: readonly (number | Error)[], writeBufferBytes: number, compression = false) {
   const tableBytes = (id: number) =>
     tables[id] instanceof Error ? Promise.reject(tables[id]) : Promise.resolve(tables[id] as number);
   const sizes = await measureReplicas({
     storage: { tableBytes },
-    config: { compression: true, writeBufferBytes },
+    config: { compression, writeBufferBytes },
     totals: new Map(tables.map((_, id) => [id as PartitionId, totals])),
   });
   return [...sizes].map(([id, { bytes }]) => [id, bytes]);
@@ -31,6 +31,11 @@ test('the replicas of a node share one memtable, which no table holds yet', asyn
     [1, 1250],
   ]);
   expect(await measured([0], 1e6)).toEqual([[0, 10_000]]);
+});
+
+test('a memtable is expected to compress like the tables, if those hold most of the data', async () => {
+  expect(await measured([1500], 2500, true)).toEqual([[0, 2000]]);
+  expect(await measured([0], 7500, true)).toEqual([[0, 7500]]);
 });
 
 test('a replica that cannot be measured is omitted', async () => {

@@ -7,7 +7,7 @@
  * the space that LevelDB takes for a while to flush and compact it, if that exceeds the margin.
  */
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { compactedMemtablesMax, flushBytesOf } from '../../snapshot/copy-size.ts';
+import { compactionBytesOf, flushBytesOf } from '../../snapshot/copy-size.ts';
 import {
   allPartitions,
   destinationsOf,
@@ -68,12 +68,12 @@ export class DiskBudget {
   }
 
   /**
-   * The space that an operator should add to the node, or 0 if it has enough. It includes one more memtable, because
+   * The space that an operator should add to the node, or 0 if it has enough. It includes two more memtables, because
    * the free space varies by that much while clients write, and the exact amount would never be enough.
    */
   advisedBytes(nodeId: NodeId, demand: Demand): number {
     const bytes = this.#missingBytes(nodeId, demand);
-    return bytes > 0 ? bytes + (this.#survey.spaceOf(nodeId)?.memtableBytes ?? 0) : 0;
+    return bytes > 0 ? bytes + 2 * (this.#survey.spaceOf(nodeId)?.memtableBytes ?? 0) : 0;
   }
 
   /** At most 0 if the node has enough, or has not reported its free space. */
@@ -84,7 +84,7 @@ export class DiskBudget {
     const incomingBytes = moveBytes + bytes;
     const storedBytes = this.#survey.storedBytes(nodeId) + incomingBytes;
     const flushedTableBytes = space.memtableBytes * this.#survey.tableShare(nodeId);
-    const compactionBytes = Math.min(storedBytes, compactedMemtablesMax * flushedTableBytes);
+    const compactionBytes = Math.min(storedBytes, compactionBytesOf(flushedTableBytes, space.tableBytes));
     const workingBytes = flushBytesOf(incomingBytes, space.memtableBytes) + compactionBytes;
     // A node that has become low accepts nothing until it has its margin again.
     const marginBytes = needsMargin || this.#cluster.isLow(nodeId) ? space.marginBytes : 0;
