@@ -50,15 +50,17 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
   const joinModule = import('./cli/cluster/join.ts');
   const ask =
     (waits: StartupWaits): NodeOptions['askToJoin'] =>
-    async (addresses, { http, peer }) => {
+    async ({ own: { http, peer }, addresses, announced, isQuarantined }) => {
       const own = { ...config, http: { ...config.http, advertise: http }, peer: { ...config.peer, advertise: peer } };
       const onWaiting = (reason: string): void => {
         if (findRemovalNotice(reason)) return waits.onWaiting(removalAdvice(config.nodeId));
         logger.info(reason);
         waits.onJoining(reason);
       };
+      waits.onEmpty(() => ({ members: [...addresses, ...(announced?.() ?? [])], quarantined: isQuarantined }));
       waits.onJoining(`waiting to join: a member must respond, and then reach this node at ${peer}`);
-      await (await joinModule).askToJoin({ config: own, addresses, onWaiting, onRisk: (risk) => logger.warn(risk) });
+      const onRisk = (risk: string): void => logger.warn(risk);
+      await (await joinModule).askToJoin({ config: own, addresses, announced, onWaiting, onRisk });
     };
   const startNode = (joinAt: readonly string[] | undefined): Promise<RunningNode> =>
     reportingWaits({ config, certificates, logger, clock: systemClock }, async (waits) =>
@@ -148,7 +150,7 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
       continue;
     }
     joinAt = node.rejoinAddresses(failure);
-    if (joinAt === undefined || joinAt.length === 0) exitOnFailure(failure, logger);
+    if (joinAt === undefined) exitOnFailure(failure, logger);
     logger.error({ reason: failure.message }, 'stopped serving from this data directory; rejoining the cluster');
     // The node has halted, so there is no point in draining requests.
     ending.ended ??= http.close(0).then(() => node.close());

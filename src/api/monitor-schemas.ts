@@ -10,6 +10,7 @@ const histogram = {
 const nodeStats = object(
   { id: name, reachable: flag },
   {
+    noData: { ...flag, description: 'Present while the node has no data and waits to join.' },
     version: text,
     uptimeMs: count,
     timeMs: { ...count, description: 'The node’s clock, in milliseconds since the Unix epoch.' },
@@ -69,6 +70,11 @@ const nodeStats = object(
     missingConnections: {
       ...object({ to: list(name), from: list(name) }),
       description: 'The members to which the node has no connection, and those that have none to it, if there are any.',
+    },
+    otherClusters: {
+      ...list(object({ nodeId: name, clusterId: text })),
+      description:
+        'The nodes of other clusters that keep dialing the node, or run at a member’s address, if there are any.',
     },
     descriptors: {
       ...object({ open: count, limit: count }),

@@ -135,7 +135,16 @@ export const schemas = {
   livez: object({ status: { const: 'ok' }, nodeId: name }),
   readyz: object(
     { status: { enum: ['ready', 'not_ready'] }, nodeId: name, reasons: list(text) },
-    { warnings: list(text), diskStalledMs: count },
+    {
+      warnings: list(text),
+      diskStalledMs: count,
+      noData: {
+        ...object({ members: list(text), quarantined: { type: 'boolean' } }),
+        description:
+          'Present while the node has no data and waits to join. It asks the `members` at these URLs. With ' +
+          '`quarantined`, its earlier data is in a quarantined directory.',
+      },
+    },
   ),
   /** Only the top level. The OpenAPI specification defines the rest. */
   openApi: object({

@@ -308,7 +308,8 @@ class RunningCluster implements TestCluster {
 
   async start(timeoutMs: number): Promise<void> {
     this.#readyTimeoutMs = Math.max(startTimeoutMs, timeoutMs);
-    await within(timeoutMs, Promise.all(this.nodes.map((node) => node.process.start())), () => this.#lastLogLines());
+    const starts = this.nodes.map((node) => node.process.start({ isNewCluster: true }));
+    await within(timeoutMs, Promise.all(starts), () => this.#lastLogLines());
     await this.waitReady(timeoutMs);
   }
 

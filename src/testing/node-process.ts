@@ -21,6 +21,11 @@ export interface NodeProcessOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
+interface StartOptions {
+  /** No earlier cluster has had this node's address, so the node need not listen for one before it bootstraps. */
+  readonly isNewCluster?: boolean;
+}
+
 /** A process's exit code, or the signal that terminated it. */
 export interface Exit {
   readonly code: number | null;
@@ -82,9 +87,9 @@ export class NodeProcess {
   }
 
   /** Resolves when the process has printed its ready line. Rejects with its last log line if it exits first. */
-  start(): Promise<void> {
+  start({ isNewCluster = false }: StartOptions = {}): Promise<void> {
     if (this.state !== 'exited') throw new Error(`${this.nodeId} is already running as process ${String(this.pid)}`);
-    const child = this.#spawn();
+    const child = this.#spawn(isNewCluster ? { FLOTILLA_LIMITS_BOOTSTRAP_WAIT_MS: '0' } : {});
     const exited = new Promise<Exit>((resolve) => {
       child.once('error', () => resolve({ code: null, signal: null }));
       child.once('exit', (code, signal) => resolve({ code, signal }));
@@ -140,12 +145,12 @@ export class NodeProcess {
     return this.stderr().trimEnd().split('\n').at(-1) ?? '';
   }
 
-  #spawn(): ChildProcess {
+  #spawn(settings: NodeJS.ProcessEnv): ChildProcess {
     const { logFile, configFile, environment } = this.#options;
     const log = openSync(logFile, 'a');
     const child = spawn(process.execPath, [...nodeFlags, program, 'start', '--config', configFile], {
       stdio: ['ignore', 'pipe', log, 'ipc'],
-      env: { ...nodeEnvironment, ...inheritedEnvironment(), ...environment },
+      env: { ...nodeEnvironment, ...inheritedEnvironment(), ...settings, ...environment },
     });
     closeSync(log);
     if (child.pid !== undefined) {

@@ -51,6 +51,13 @@ test('a node that is refused permanently does not retry', async () => {
   expect(member?.requests).toHaveLength(1);
 });
 
+test('a node that knows no member asks one that dials it, and outlasts its refusal', async () => {
+  const dialer = (member = await startStub((_request, count) => (count === 1 ? refusal('change_refused') : accepted)));
+  const said: string[] = [];
+  await askToJoin({ config, addresses: [], announced: () => [dialer.url], onWaiting: (reason) => said.push(reason) });
+  expect([said.at(-1), dialer.requests.length]).toEqual(['waiting to join: The stub says change_refused.', 2]);
+});
+
 test('a member accepts the printed request', async () => {
   skipWithout('a POSIX shell');
   const labels = { rack: "the operator's" };

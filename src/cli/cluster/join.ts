@@ -14,6 +14,8 @@ export interface JoinOptions {
   readonly config: JoinConfig;
   /** The URLs of any members. */
   readonly addresses: readonly string[];
+  /** The URLs of members that have dialed this node. They are asked after `addresses`. */
+  readonly announced?: (() => readonly string[]) | undefined;
   /** Reports what the node is waiting for. */
   readonly onWaiting: (reason: string) => void;
   /** Receives each warning of the cluster about this join, such as the splits that it causes. */
@@ -24,21 +26,27 @@ export interface JoinOptions {
 const retryMs = 1000;
 
 /** Resolves once the cluster has accepted the node. Rejects with the reason if it never will. */
-export async function askToJoin({ config, addresses, onWaiting, onRisk }: JoinOptions): Promise<void> {
+export async function askToJoin({ config, addresses, announced, onWaiting, onRisk }: JoinOptions): Promise<void> {
   const { nodeId, http, peer, labels, placement } = config;
   const node = { nodeId, http: http.advertise, peer: peer.advertise, labels, weight: placement.weight };
-  if (addresses.length === 0) return onWaiting(`waiting to join; add this node with: ${curlCommand(node, config)}`);
-  const groups = addressGroups(addresses, config.tls.http);
-  const reported = groups.map(() => '');
+  if (addresses.length === 0) {
+    onWaiting(`waiting to join; add this node with: ${curlCommand(node, config)}`);
+    if (announced === undefined) return;
+  }
+  const configured = addressGroups(addresses, config.tls.http);
+  const reported: string[] = [];
   for (;;) {
+    const groups = [...configured, ...addressGroups(announced?.() ?? [], config.tls.http)];
     for (const [at, servers] of groups.entries()) {
       try {
         for (const risk of await addNode(node, servers, config)) onRisk?.(risk);
         return;
       } catch (error) {
-        if (!(error instanceof FlotillaError) || isFinal(error)) throw error;
-        if (error.code === 'unauthenticated' || error.code === 'forbidden') throw tokenRefused(error, config);
-        const reason = error.message.replace('tls.ca or --ca', 'tls.caFile');
+        if (!(error instanceof FlotillaError)) throw error;
+        const final = finalError(error, config);
+        // A node that only dialed this one may belong to another cluster, whose refusal must not stop it.
+        if (final !== undefined && at < configured.length) throw final;
+        const reason = (final ?? error).message.replace('tls.ca or --ca', 'tls.caFile');
         if (reason !== reported[at]) onWaiting(`waiting to join: ${reason}`);
         reported[at] = reason;
       }
@@ -96,8 +104,10 @@ async function joinToken({ joinTokenFile }: Config['auth']): Promise<string | un
 }
 
 /** A member marks transient refusals as retryable. Any other kind of failure may be transient too. */
-function isFinal({ code, retryable }: FlotillaError): boolean {
-  return code === 'invalid_argument' || (code === 'change_refused' && !retryable);
+function finalError(error: FlotillaError, config: JoinConfig): Error | undefined {
+  const { code, retryable } = error;
+  if (code === 'unauthenticated' || code === 'forbidden') return tokenRefused(error, config);
+  return code === 'invalid_argument' || (code === 'change_refused' && !retryable) ? error : undefined;
 }
 
 function tokenRefused(cause: FlotillaError, { auth }: JoinConfig): Error {

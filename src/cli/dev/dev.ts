@@ -53,6 +53,7 @@ const chosenByDev = /^(nodeId|dataDir|http|peer|bootstrap\.nodes|labels)(\.|$)/;
 /** Resolves when the cluster is ready. The process then runs until it is asked to stop. */
 export async function runDev(options: DevOptions): Promise<void> {
   const root = options.dataDir ?? mkdtempSync(join(tmpdir(), 'flotilla-dev-'));
+  const isNewCluster = !existsSync(join(root, 'n1.json'));
   const nodes = prepareNodes(options, root);
   if (nodes === undefined) return;
   // Checked before any node starts. A node would otherwise reach whatever holds a peer's port, and report that instead.
@@ -82,7 +83,7 @@ export async function runDev(options: DevOptions): Promise<void> {
     stopAtOnce: end,
   });
   try {
-    const members = (await Promise.all(nodes.map((node) => startIfMember(node, client)))).flat();
+    const members = (await Promise.all(nodes.map((node) => startIfMember(node, client, isNewCluster)))).flat();
     const [first] = members;
     if (first === undefined) throw new Error(`all nodes in ${shortPath(root)} were removed from their cluster`);
     const url = first.config.http.advertise;
@@ -109,8 +110,8 @@ export async function runDev(options: DevOptions): Promise<void> {
 }
 
 /** Resolves with the node once it is ready. A removed node never will be, so it is stopped and omitted. */
-async function startIfMember(node: DevNode, client: HttpClient): Promise<DevNode[]> {
-  const ready = node.process.start().then(() => true);
+async function startIfMember(node: DevNode, client: HttpClient, isNewCluster: boolean): Promise<DevNode[]> {
+  const ready = node.process.start({ isNewCluster }).then(() => true);
   while (!(await Promise.race([ready, delay(removalPollMs, false)]))) {
     if (!(await isRemoved(client, node))) continue;
     await node.process.kill('SIGTERM');

@@ -193,6 +193,8 @@ export interface Histogram {
 export interface NodeStats {
   readonly id: string;
   readonly reachable: boolean;
+  /** Present while the node has no data and waits to join. It then reports no figures. */
+  readonly noData?: boolean;
   readonly version?: string;
   readonly uptimeMs?: number;
   /** The node's clock, in milliseconds since the Unix epoch. */
@@ -240,6 +242,8 @@ export interface NodeStats {
   };
   /** The members to which the node has no connection, and those that have none to it, if there are any. */
   readonly missingConnections?: { readonly to: readonly string[]; readonly from: readonly string[] };
+  /** The nodes of other clusters that keep dialing the node, or run at a member's address, if there are any. */
+  readonly otherClusters?: readonly { readonly nodeId: string; readonly clusterId: string }[];
   readonly descriptors?: { readonly open: number; readonly limit: number };
   /** When the node's certificate or one of its issuers expires, whichever is first. Absent without TLS. */
   readonly certificate?: { readonly expiresAt: Date };

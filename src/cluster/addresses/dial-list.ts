@@ -4,6 +4,7 @@ import type { Config } from '../../config/config.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { memberNodes } from '../map/partition-map.ts';
+import { mayReturn } from '../map/records.ts';
 
 export interface DialTarget extends HostAndPort {
   readonly nodeId: NodeId;
@@ -31,4 +32,17 @@ export function dialList(map: LiveMap, { peer, bootstrap }: Pick<Config, 'peer' 
     return announced === undefined ? [] : [{ nodeId, ...hostAndPort(announced.peer) }];
   });
   return [...members, ...unlisted];
+}
+
+/**
+ * The removed initial members that may rejoin, if no initial member is left, as after a forced recovery from the loss of
+ * all of them. They know only each other, and would bootstrap a second cluster unless a member dialed them.
+ */
+export function returningInitialMembers(map: LiveMap): DialTarget[] {
+  const members = memberNodes(map);
+  if (members.some(({ nodeId }) => map.initial.node(nodeId) !== undefined)) return [];
+  return map.initial.nodes
+    .flatMap(({ nodeId }) => map.nodeRecord(nodeId)?.record ?? [])
+    .filter((record) => mayReturn(record) && members.every(({ peer }) => peer !== record.peer))
+    .map(({ nodeId, peer }) => ({ nodeId, ...hostAndPort(peer) }));
 }

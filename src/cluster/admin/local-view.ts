@@ -18,6 +18,8 @@ interface Connections {
   readonly nodeId: NodeId;
   readonly connected: boolean;
   readonly inbound: boolean;
+  /** The peer runs, but has no data or is still starting. It need not dial this node. */
+  readonly isOutside?: true;
 }
 
 /** A replica counts as healthy if this node is linked to its node, and no node reports that it lags. */
@@ -49,7 +51,7 @@ export function missingConnections(
   // A joining node connects to the others only once it has been admitted.
   const members = new Set(memberNodes(map).flatMap(({ nodeId, standing }) => (standing === 'joining' ? [] : nodeId)));
   const lacking = (direction: 'connected' | 'inbound'): NodeId[] =>
-    peers.filter((peer) => !peer[direction] && members.has(peer.nodeId)).map(({ nodeId }) => nodeId);
+    peers.filter((peer) => !peer[direction] && !peer.isOutside && members.has(peer.nodeId)).map(({ nodeId }) => nodeId);
   const missing = { to: lacking('connected'), from: lacking('inbound') };
   return missing.to.length + missing.from.length === 0 ? undefined : missing;
 }
@@ -59,7 +61,7 @@ export function countBrokenLinks(
   { transport }: LocalView,
   { peers, troubles }: { readonly peers: readonly Connections[]; readonly troubles: ReadonlyMap<NodeId, Trouble> },
 ): number {
-  const oneWay = peers.filter(({ connected, inbound }) => connected !== inbound);
+  const oneWay = peers.filter(({ connected, inbound, isOutside }) => connected !== inbound && !isOutside);
   const betweenPeers = [...troubles].flatMap(([sender, { unlinked }]) =>
     unlinked.filter((peer) => transport.linked(peer)).map((peer) => [sender, peer].sort().join()),
   );

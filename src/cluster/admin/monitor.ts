@@ -94,6 +94,11 @@ export class ClusterMonitor {
     // Every release serves `join.state`, which distinguishes an old node from an unreachable one.
     const remainingMs = Math.floor(deadlineAt - clock.monotonicMs());
     const state = remainingMs > 0 ? await tryCall(transport, id, joinStateRpc, null, remainingMs) : undefined;
-    return { id, reachable: state !== undefined, figures: undefined };
+    return {
+      id,
+      reachable: state !== undefined,
+      ...(state?.phase === 'joining' && { noData: true }),
+      figures: undefined,
+    };
   }
 }

@@ -35,6 +35,7 @@ export interface NodeMeasurements
       | 'transactions'
       | 'roundTripsMs'
       | 'missingConnections'
+      | 'otherClusters'
       | 'unfitToLead'
     > {
   readonly certificateExpiresAtMs?: number | undefined;
@@ -59,6 +60,8 @@ export interface AuthStats {
 export interface NodeStats {
   readonly id: NodeId;
   readonly reachable: boolean;
+  /** The node has no data, and waits to join. */
+  readonly noData?: true;
   /** Undefined for a node that is unreachable, is still joining, or runs a release without this call. */
   readonly figures: NodeMeasurements | undefined;
 }
@@ -96,6 +99,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     roundTripsMs: decodeRoundTrips(fields['roundTripsMs']),
     unfitToLead: decodePenalties(fields['unfitToLead']),
     missingConnections: decodeMissingConnections(fields['missingConnections']),
+    otherClusters: decodeOtherClusters(fields['otherClusters']),
     certificateExpiresAtMs: isWallMs(certificateExpiresAtMs) ? certificateExpiresAtMs : undefined,
     tls: decodeTls(fields['tls']),
     auth: decodeAuth(fields['auth']),
@@ -134,6 +138,15 @@ function decodeOverdueScrubs(payload: unknown): NodeMeasurements['overdueScrubs'
 function decodeMissingConnections(payload: unknown): NodeMeasurements['missingConnections'] {
   const { to, from } = fieldsOf(payload);
   return isListOf(to, isNodeId) && isListOf(from, isNodeId) ? { to, from } : undefined;
+}
+
+function decodeOtherClusters(payload: unknown): NodeMeasurements['otherClusters'] {
+  if (!Array.isArray(payload)) return undefined;
+  return payload
+    .map(fieldsOf)
+    .flatMap(({ nodeId, clusterId }) =>
+      isNodeId(nodeId) && typeof clusterId === 'string' ? { nodeId, clusterId } : [],
+    );
 }
 
 function decodeTls(payload: unknown): TlsStats | undefined {

@@ -6,7 +6,7 @@ import { bootstrapListDifference, describesSameCluster } from '../map/bootstrap-
 import type { LevelReport } from '../features/level-report.ts';
 
 export type BootstrapDecision =
-  /** `mayJoin`: this data directory is empty and the cluster is formed, so the node may rejoin. */
+  /** `mayJoin`: this data directory holds no data and the cluster is formed, so the node may rejoin. */
   | { readonly type: 'quarantine'; readonly message: string; readonly mayJoin: boolean }
   | { readonly type: 'refused'; readonly message: string }
   | { readonly type: 'wait'; readonly reason: string }
@@ -26,6 +26,12 @@ interface Unprepared {
   readonly nonce: string;
 }
 
+/** A member of a formed cluster. */
+export interface Witness {
+  readonly nodeId: NodeId;
+  readonly clusterId: string;
+}
+
 export interface BootstrapView {
   readonly own: FormationState;
   /** This node's bootstrap list. Once the node is prepared, it is the stored one. */
@@ -34,10 +40,16 @@ export interface BootstrapView {
   readonly others: readonly NodeId[];
   /** The states of the members that responded. */
   readonly states: ReadonlyMap<NodeId, InitialMemberState>;
+  /** The members of an existing cluster have not had the time to dial this node yet. */
+  readonly isListening: boolean;
+  /** Has dialed this node, and belongs to another cluster than the one that this node may have prepared. */
+  readonly witness: Witness | undefined;
 }
 
+export const listeningReason = 'listening for the members of an existing cluster';
+
 export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
-  const { own, founding, coordinates, others, states } = view;
+  const { own, founding, coordinates, others, states, isListening, witness } = view;
   for (const [nodeId, state] of states) {
     const dataLoss = findDataLoss({ own, coordinates, nodeId, state });
     const difference = bootstrapListDifference(founding, state.founding);
@@ -45,7 +57,9 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
       // A different list may mean a different cluster, which an operator must resolve. A node that joins takes the
       // cluster's list, so the schemes and labels in its own do not matter.
       const isSameCluster = describesSameCluster(founding, state.founding);
-      const mayJoin = own.phase === 'unformed' && state.phase === 'formed' && isSameCluster;
+      // A node that has only prepared another cluster has never voted, and holds no data.
+      const hasNoData = own.phase === 'unformed' || (own.phase === 'prepared' && own.clusterId !== state.clusterId);
+      const mayJoin = hasNoData && state.phase === 'formed' && isSameCluster;
       return { type: 'quarantine', message: difference ? `${dataLoss} (and ${difference})` : dataLoss, mayJoin };
     }
     if (difference === undefined) continue;
@@ -53,6 +67,9 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
   }
   const responses = [...states.values()];
   if (own.phase === 'prepared' && responses.some(({ phase }) => phase === 'formed')) return form(own);
+  // A witness waits too, because an initial member that responds meanwhile may show a different bootstrap list.
+  if (isListening) return { type: 'wait', reason: listeningReason };
+  if (witness !== undefined) return { type: 'quarantine', message: describeWitness(witness), mayJoin: true };
   const absent = others.filter((nodeId) => !states.has(nodeId));
   if (absent.length > 0) return { type: 'wait', reason: `waiting for the initial members ${absent.join(', ')}` };
   if (!coordinates) return { type: 'wait', reason: 'waiting for the coordinator to form the cluster' };
@@ -76,6 +93,10 @@ export function initialLevel(own: LevelReport, others: readonly InitialMemberSta
 
 export function refusal(nodeId: NodeId, difference: string): Extract<BootstrapDecision, { type: 'refused' }> {
   return { type: 'refused', message: `${nodeId} has a different bootstrap section: ${difference}` };
+}
+
+export function describeWitness({ nodeId, clusterId }: Witness): string {
+  return `${nodeId} is a member of cluster ${clusterId} and dials this node, whose data directory is empty: it was wiped or replaced`;
 }
 
 function form({ clusterId, founding }: Agreement): BootstrapDecision {

@@ -18,6 +18,11 @@
  * 5. A prepared F that sees X formed has not been wiped since it prepared (3), and has not voted, because Raft starts
  *    only after `formed`. It may become formed.
  *
+ * These steps see only the initial members. If all of those were wiped, the data may still be on nodes that joined
+ * later. Such a node keeps dialing every member. So each start first listens for longer than the pause between two
+ * dials, and neither prepares nor forms a cluster once a member of another one has dialed it. One such initial member
+ * is enough, because forming needs them all.
+ *
  * A crash at any point only causes a delay: each start resumes from the durable state.
  *
  * The coordinator also picks the highest feature level that all members support. Each promises it in the write that
@@ -28,13 +33,22 @@ import type { Clock } from '../../base/clock.ts';
 import type { FormationState, IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
+import { Countdown } from './countdown.ts';
 import {
   formationPrepareRpc,
   formationStateRpc,
   type InitialMemberState,
   type PrepareRequest,
 } from './formation-messages.ts';
-import { initialLevel, decideBootstrapStep, refusal, type BootstrapDecision } from './formation-rules.ts';
+import {
+  initialLevel,
+  decideBootstrapStep,
+  describeWitness,
+  listeningReason,
+  refusal,
+  type BootstrapDecision,
+  type Witness,
+} from './formation-rules.ts';
 import { bootstrapListDifference } from '../map/bootstrap-list.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -51,6 +65,8 @@ export interface FormationPorts {
   /** 32 lower-case hex digits from a cryptographic source. */
   readonly drawClusterId: () => string;
   readonly limits: Pick<LimitsConfig, 'formationRetryDelayMs' | 'formationRequestTimeoutMs'>;
+  /** How long a start listens for the members of an existing cluster. With 0 it ignores them. */
+  readonly listenMs: number;
   /** Called with a description of what the node is waiting for, whenever that changes. */
   readonly onWaiting: (reason: string) => void;
 }
@@ -78,9 +94,12 @@ export class Formation {
   #lastWaiting = '';
   /** Set when a request from another initial member carried a different bootstrap list. */
   #refused: FormationResult | undefined;
+  #witness: Witness | undefined;
+  readonly #listening: Countdown;
 
   constructor(ports: FormationPorts) {
     this.#ports = ports;
+    this.#listening = new Countdown(ports.clock, ports.listenMs);
     this.#nodeId = ports.store.identity().nodeId;
     const members = ports.initialMembers.toSorted();
     this.#coordinator = members[0] ?? this.#nodeId;
@@ -89,6 +108,7 @@ export class Formation {
 
   /** Resolves once this node is formed or cannot be. Waits indefinitely for absent members. */
   async start(): Promise<FormationResult> {
+    if (!this.#stopped && this.#formation().phase !== 'formed') this.#listening.start();
     while (!this.#stopped) {
       const result = this.#formedResult() ?? (await this.#round());
       if (typeof result === 'object') return result;
@@ -102,8 +122,22 @@ export class Formation {
     return this.#hasBootstrapped;
   }
 
+  /** A member of a formed cluster has dialed this node. That never affects a node that is formed itself. */
+  memberDialed(witness: Witness): void {
+    if (this.#ports.listenMs > 0 && witness.clusterId !== this.#ownState().clusterId) this.#witness ??= witness;
+  }
+
+  /**
+   * A node has asked whether its data directory is stale, before it dials as a member. An initial member asks that
+   * even if it is only prepared, so its word proves nothing.
+   */
+  memberStarting(witness: Witness): void {
+    if (!this.#others.includes(witness.nodeId)) this.memberDialed(witness);
+  }
+
   stop(): void {
     this.#stopped = true;
+    this.#listening.stop();
     this.#endPause();
   }
 
@@ -135,9 +169,9 @@ export class Formation {
     const own = this.#formation();
     const { founding } = this.#ownState();
     const coordinates = this.#nodeId === this.#coordinator;
-    return this.#execute(decideBootstrapStep({ own, founding, coordinates, others: this.#others, states }), [
-      ...states.values(),
-    ]);
+    const view = { own, founding, coordinates, others: this.#others, states };
+    const decision = decideBootstrapStep({ ...view, isListening: !this.#listening.isOver, witness: this.#witness });
+    return this.#execute(decision, [...states.values()]);
   }
 
   #execute(decision: BootstrapDecision, others: readonly InitialMemberState[]): Promise<Next> | FormationResult | Next {
@@ -205,6 +239,9 @@ export class Formation {
     if (difference !== undefined) return difference;
     const own = this.#formation();
     if (own.phase === 'unformed') {
+      // Safety: this may be the only initial member that the existing cluster still dials.
+      if (this.#witness !== undefined) return describeWitness(this.#witness);
+      if (!this.#listening.isOver) return listeningReason;
       const levels = { promised: Math.min(request.level, supportedLevel), active: baseLevel };
       store.saveFormation({ phase: 'prepared', clusterId: request.clusterId, founding: request.founding }, levels);
       return undefined;

@@ -234,6 +234,13 @@ export const limits = section(description, {
     range: [1, minuteMs],
     description: 'Time for a remote replica to serve a stale read before it is skipped.',
   }),
+  bootstrapWaitMs: milliseconds({
+    default: 1000,
+    range: [0, 10 * minuteMs],
+    description:
+      'An empty initial member bootstraps only if no member of an existing cluster dials it within this time plus ' +
+      '`transport.reconnectDelayMsMax`. 0 turns that check off.',
+  }),
   formationRetryDelayMs: milliseconds({
     default: 50,
     range: [1, minuteMs],

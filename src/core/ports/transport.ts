@@ -86,6 +86,13 @@ export interface TransportHandlers {
   onDialFailed?(peer: NodeId, reason: string): void;
   /** A node of this cluster has dialed this one only to deliver a removal notice. */
   onDismissed?(peer: NodeId, notice: string): void;
+  /**
+   * This node named no cluster, and a member of one has dialed it and uses the connection. A member that dials only to
+   * deliver a removal notice does not count. May be called many times.
+   */
+  onMemberDialed?(peer: NodeId, clusterId: string): void;
+  /** A handshake failed, in either direction, because the peer belongs to this other cluster. */
+  onOtherCluster?(peer: NodeId, clusterId: string): void;
 }
 
 /** The peers that a node refuses. Each function returns the reason, or undefined. The result may change at any time. */

@@ -73,6 +73,13 @@ export function refusalOf(
   return context.exclusions?.ofNode(hello) ?? context.verifyHello(hello);
 }
 
+/** Tells the owner if `refusal`, from either end, names two clusters. Every release words it as `refusalOf` does. */
+export function maybeReportOtherCluster({ self, handlers }: TransportContext, peer: NodeId, refusal: string): void {
+  const [, ...ids] = /this node belongs to cluster ([0-9a-f]{32}), \S+ to cluster ([0-9a-f]{32})$/.exec(refusal) ?? [];
+  const other = ids.find((id) => id !== self().clusterId);
+  if (other !== undefined) handlers.onOtherCluster?.(peer, other);
+}
+
 /**
  * Safety: terms and votes are meaningful only within one cluster. A connection carries Raft messages only if both ends
  * sent the same cluster id in its handshake. If either had none, it never does, even once the id is known.

@@ -10,7 +10,7 @@ import type { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Hello, Lane } from '../../core/ports/transport.ts';
 import { PeerConnection } from './connection.ts';
-import { carriesRaft, helloTo, refusalOf, type TransportContext } from './context.ts';
+import { carriesRaft, helloTo, maybeReportOtherCluster, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { congestionReasons } from '../../core/ports/failure-reasons.ts';
 import { encodePayload } from './payloads.ts';
@@ -198,6 +198,7 @@ export class PeerListener {
       const reason = refusal ?? '';
       this.#context.warnings.warn('handshake_failed', 'peer refused', { peer: hello?.nodeId, remote, reason });
       connection.refuse(reason);
+      if (hello !== undefined) maybeReportOtherCluster(this.#context, hello.nodeId, reason);
       return undefined;
     }
     return this.#establish(connection, hello);
@@ -270,8 +271,10 @@ export class PeerListener {
         for (const { partition, message } of frame.envelopes) handlers.onMessage(peer, partition, message);
         return;
       case 'request':
+        this.#maybeReportMember(inbound);
         return this.#onRequest(inbound, frame, body);
       case 'ping':
+        this.#maybeReportMember(inbound);
         inbound.confirmedAtMs = this.#context.clock.monotonicMs();
         connection.sendPong();
         connection.flush();
@@ -289,6 +292,11 @@ export class PeerListener {
       case 'failure':
         return this.#closeForBadFrame(inbound, `unexpected ${frame.type} frame`);
     }
+  }
+
+  /** The hello alone does not show a member that wants this node: a removal notice begins with the same one. */
+  #maybeReportMember({ peer, clusterId, carriesRaft }: Inbound): void {
+    if (!carriesRaft && clusterId !== undefined) this.#context.handlers.onMemberDialed?.(peer, clusterId);
   }
 
   /** The dialer's pings wait behind its other frames, so on a thin link it would hear nothing and close. */

@@ -6,7 +6,7 @@ import { formatAddress } from '../../base/addresses.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Lane, PeerMessage } from '../../core/ports/transport.ts';
 import { BulkLane } from './bulk-lane.ts';
-import type { TransportContext } from './context.ts';
+import { maybeReportOtherCluster, type TransportContext } from './context.ts';
 import { Outbound, type OutboundEnd, type PeerAddress } from './outbound.ts';
 import { dialsTls } from './peer-tls.ts';
 import { encodeRequest, requestFailure } from './requests.ts';
@@ -78,6 +78,11 @@ export class Peer {
   get delivers(): boolean {
     const outbound = this.#established;
     return outbound !== undefined && outbound.carriesRaft && !outbound.isOverdue;
+  }
+
+  /** See `PeerStatistics`. */
+  get isOutside(): boolean {
+    return this.#established?.carriesRaft === false && this.#context.self().clusterId !== undefined;
   }
 
   get isBackedUp(): boolean {
@@ -184,7 +189,9 @@ export class Peer {
         },
         onEnded: (end) => {
           this.#onEnded(end);
-          if (end.type === 'failed') this.#context.handlers.onDialFailed?.(this.#address.nodeId, end.reason);
+          if (end.type !== 'failed') return;
+          this.#context.handlers.onDialFailed?.(this.#address.nodeId, end.reason);
+          maybeReportOtherCluster(this.#context, this.#address.nodeId, end.reason);
         },
       },
     });

@@ -44,6 +44,8 @@ export interface PeerStatistics {
   readonly connected: boolean;
   /** The peer has a connection to this node. */
   readonly inbound: boolean;
+  /** The peer is connected, but unlike this node named no cluster: it has no data, or is still starting. */
+  readonly isOutside?: true;
   /** Why the peer cannot be reached, as `host:port (reason)` for each address tried. */
   readonly failures: readonly string[];
   readonly queuedBytes: number;
@@ -222,10 +224,11 @@ class TcpNodeTransport implements TcpTransport {
 
   statistics(): readonly PeerStatistics[] {
     const inbound = this.#listener.callers();
-    return [...this.#peers].map(([nodeId, { up, queuedBytes, bulk, droppedMessages, dialFailures }]) => ({
+    return [...this.#peers].map(([nodeId, { up, isOutside, queuedBytes, bulk, droppedMessages, dialFailures }]) => ({
       nodeId,
       connected: up,
       inbound: inbound.has(nodeId),
+      ...(isOutside && { isOutside }),
       failures: dialFailures,
       queuedBytes,
       bulkConnected: bulk.up,
@@ -279,6 +282,12 @@ class TcpNodeTransport implements TcpTransport {
       },
       onDismissed: (peer, notice) => {
         if (!this.#closed) handlers.onDismissed?.(peer, notice);
+      },
+      onMemberDialed: (peer, clusterId) => {
+        if (!this.#closed) handlers.onMemberDialed?.(peer, clusterId);
+      },
+      onOtherCluster: (peer, clusterId) => {
+        if (!this.#closed) handlers.onOtherCluster?.(peer, clusterId);
       },
       onDialFailed: (peer, reason) => {
         if (!this.#closed) handlers.onDialFailed?.(peer, reason);

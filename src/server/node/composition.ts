@@ -44,7 +44,9 @@ import type { DiskStall } from './admission/storage-watch.ts';
 import { withAutoLimits } from './auto-limits.ts';
 import { partitionLimits } from './groups/partition-limits.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
+import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
+import { OtherClusters } from './lifecycle/other-clusters.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
 import { transportBinding, type PeerListeners } from './wiring/peers.ts';
 import { nodeReadings } from './wiring/readings.ts';
@@ -192,7 +194,7 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
   const subsystems = buildBackups(buildControl(buildRouting(groups), () => wired.health.readiness()));
   const { map, announcements, disks, host, dialer, metadata, formation, sharedReads, changes } = subsystems;
   const server = serveSubsystems(subsystems);
-  attached.listeners = { host, server, metadata, announcements, sharedReads, changes };
+  attached.listeners = { host, server, metadata, formation, announcements, sharedReads, changes };
   dialer.connect();
 
   const rebuilding = followRebuild(base);
@@ -240,7 +242,8 @@ function loadBase(parts: NodeParts): NodeBase {
   const isAuto = bootstrap.partitions === 'auto';
   const replicaLimits = partitionLimits({ config, isAuto, map, activeLevel: () => levels.active() });
   const limited = isAuto ? { ...parts, config: withAutoLimits(config) } : parts;
-  return { parts: limited, nodeId, founding, map, levels, events, replicaLimits };
+  const otherClusters = new OtherClusters({ clock, logger, config: config.transport });
+  return { parts: limited, nodeId, founding, map, levels, events, otherClusters, replicaLimits };
 }
 
 function serveSubsystems(subsystems: Subsystems): RpcServer {
@@ -259,6 +262,10 @@ function serveSubsystems(subsystems: Subsystems): RpcServer {
   announcements?.register(server);
   registerTable(server, statusRpc, () => host.statuses());
   registerRelay(server, subsystems.ports.transport);
+  server.register(memberSeenRpc, ({ clusterId }, from) => {
+    if (clusterId !== null) formation.memberStarting({ nodeId: from, clusterId });
+    return seenResponse(parts.identity, from);
+  });
   registerLeaving(server, parts.identity, (peer) => host.peers.markLeaving(peer));
   return server;
 }

@@ -28,7 +28,6 @@ import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { clusterIdOf } from './lifecycle/exclusions.ts';
-import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { RemovalNotices, type RemovalNoticesPorts } from './lifecycle/removal-notices.ts';
 import { joinStateRpc } from '../../cluster/features/join-state.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -220,7 +219,6 @@ export class MetadataHost {
     this.splits.register(server);
     this.#largeTags.register(server);
     this.revocations.register(server);
-    server.register(memberSeenRpc, (_request, from) => seenResponse(identity, from));
     server.register(joinStateRpc, () => {
       const { incarnation } = identity.identity();
       return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };

@@ -52,7 +52,13 @@ import { reviewLabels } from './lifecycle/own-labels.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
-import { planJoin, reviewQuarantined, unquarantineCommand, warnIfOnlyInitialMember } from './lifecycle/rejoin.ts';
+import {
+  noteMembers,
+  planJoin,
+  reviewQuarantined,
+  unquarantineCommand,
+  warnIfOnlyInitialMember,
+} from './lifecycle/rejoin.ts';
 import { StorageWatch } from './admission/storage-watch.ts';
 import { asError } from '../../base/errors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
@@ -70,8 +76,8 @@ export interface NodeOptions {
   readonly certificates?: Certificates | undefined;
   /** HTTP addresses of members, through which a node with an empty directory joins. Undefined for an initial member. */
   readonly joinAt: readonly string[] | undefined;
-  /** Asks the members at these addresses to admit this node, which is listening. Rejects on a final refusal. */
-  readonly askToJoin: (addresses: readonly string[], own: NodeAddresses) => Promise<void>;
+  /** Asks the members to admit this node, which is listening. Rejects on a final refusal. */
+  readonly askToJoin: (request: JoinRequest) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
   /** See `lifecycle/standalone.ts`. */
@@ -83,6 +89,16 @@ export interface NodeOptions {
   readonly meter?: StorageMeter;
   readonly figures?: NodeParts['figures'];
   readonly activity?: NodeParts['activity'];
+}
+
+export interface JoinRequest {
+  readonly own: NodeAddresses;
+  /** The HTTP addresses of members, from the configuration and the data directory. */
+  readonly addresses: readonly string[];
+  /** Those of the members that have dialed this node since. Undefined if the node waits for an operator to add it. */
+  readonly announced: (() => readonly string[]) | undefined;
+  /** The node's earlier data is in a quarantined directory. */
+  readonly isQuarantined: boolean;
 }
 
 export interface RunningNode {
@@ -294,8 +310,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       failed: failure.failed,
       full: full.failed,
       rejoinAddresses: (error) => {
-        if (!isMarked && !(error instanceof EmptiedDirectory)) return undefined;
-        return addressesOfOthers({ config, identity, joinAt });
+        const addresses = addressesOfOthers({ config, identity, joinAt });
+        // A sole initial member knows no other, until the member that dials it announces its address.
+        return error instanceof EmptiedDirectory || (isMarked && addresses.length > 0) ? addresses : undefined;
       },
       handOver: () => node.handOver(),
       async close() {
@@ -374,11 +391,17 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   const { config, logger, joinAt } = options;
   const plan = planJoin({ config, identity, joinAt });
   if (plan === undefined) return;
-  const { addresses, advice } = plan;
+  const { addresses, advice, isQuarantined } = plan;
   noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
   if (advice !== undefined) options.onWaiting(advice);
   const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
-  const onListening = (): Promise<void> => options.askToJoin(addresses, advertisedOf(options, identity).addresses);
+  let announced: readonly string[] = [];
+  const request = {
+    own: advertisedOf(options, identity).addresses,
+    addresses,
+    announced: advice === undefined && addresses.length === 0 ? undefined : () => announced,
+    isQuarantined,
+  };
   await awaitAdmission({
     config,
     supportedLevel,
@@ -388,7 +411,11 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
     startTransport: listen,
     clock: systemClock,
     logger,
-    onListening,
+    onListening: () => options.askToJoin(request),
+    onAnnounced: (members) => {
+      announced = members.filter((address) => !addresses.includes(address));
+      if (advice !== undefined && announced.length > 0) noteMembers(config.dataDir, [...addresses, ...announced]);
+    },
   });
 }
 

@@ -30,6 +30,8 @@ function baseConfig(swarm: Swarm): SimConfig {
   return {
     ...defaults,
     dataDir: '/none',
+    // Only `protocols/lost-disks/` wipes enough nodes for a second bootstrap.
+    limits: { ...defaults.limits, bootstrapWaitMs: 0 },
     http: { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' },
     peer: { host: '127.0.0.1', port: 1, advertise: '127.0.0.1:1' },
     storage: {

@@ -39,5 +39,5 @@ test.each([
 ])('a %s that is %s, and hears %j from the two others, takes the step %s', (role, own, heard, step) => {
   const states = new Map(heard.map((text, at) => [others[at]!, stateOf(text)]));
   const view = { own: stateOf(own), founding, coordinates: role === 'coordinator', others, states };
-  expect(decideBootstrapStep(view).type).toBe(step);
+  expect(decideBootstrapStep({ ...view, isListening: false, witness: undefined }).type).toBe(step);
 });

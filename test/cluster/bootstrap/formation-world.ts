@@ -47,6 +47,7 @@ export class FoundingWorld {
   /** Every cluster id that any disk ever held as formed. */
   readonly formedIds = new Set<string>();
   readonly waiting: string[] = [];
+  listenMs = 0;
   wire: Wire = (deliver) => deliver();
   onCrash: (founder: Founder) => void = () => undefined;
   #ids = 0;
@@ -55,6 +56,10 @@ export class FoundingWorld {
   constructor(bootstrap: BootstrapConfig) {
     this.#bootstrap = bootstrap;
     this.founders = bootstrap.nodes.map(({ nodeId }) => new Founder(nodeId as NodeId));
+  }
+
+  get founding(): string {
+    return encodeBootstrapList(this.#bootstrap);
   }
 
   founder(nodeId: string): Founder {
@@ -135,6 +140,7 @@ export class FoundingWorld {
       initialMembers: bootstrap.nodes.map(({ nodeId }) => nodeId as NodeId),
       drawClusterId: () => hex32(`c${++this.#ids}`),
       limits: { formationRetryDelayMs: 50, formationRequestTimeoutMs: 1000 },
+      listenMs: this.listenMs,
       onWaiting: (reason) => this.waiting.push(`${founder.nodeId}: ${reason}`),
     });
   }

@@ -75,6 +75,9 @@ export class Witness implements TransportHandlers {
   readonly refused: NodeId[] = [];
   readonly inboundChanges: NodeId[] = [];
   readonly notices: string[] = [];
+  /** Both as `PEER CLUSTER`. */
+  readonly members: string[] = [];
+  readonly otherClusters: string[] = [];
   readonly requests: { from: NodeId; kind: string; payload: unknown; lane: Lane }[] = [];
   answer: (kind: string, payload: unknown) => Promise<unknown> = (_, payload) => Promise.resolve(payload);
 
@@ -101,6 +104,14 @@ export class Witness implements TransportHandlers {
 
   onDismissed(_peer: NodeId, notice: string): void {
     this.notices.push(notice);
+  }
+
+  onMemberDialed(peer: NodeId, theirs: string): void {
+    this.members.push(`${peer} ${theirs}`);
+  }
+
+  onOtherCluster(peer: NodeId, theirs: string): void {
+    this.otherClusters.push(`${peer} ${theirs}`);
   }
 
   onPeerRefused(peer: NodeId): void {

@@ -123,7 +123,7 @@ export class Nodes {
       bootstrap,
       storage: { ...defaults.storage, ...caches, ...settings.storage },
       raft: { ...defaults.raft, ...settings.raft },
-      limits: { ...defaults.limits, ...settings.limits },
+      limits: { ...defaults.limits, bootstrapWaitMs: 0, ...settings.limits },
       transport: { ...defaults.transport, ...settings.transport },
       watch: { ...defaults.watch, ...settings.watch },
       auth: { ...defaults.auth, ...settings.auth },

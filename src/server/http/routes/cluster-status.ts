@@ -130,8 +130,8 @@ async function clusterStatus(request: Request): Promise<ClusterStatus | Refusal>
   return { ...status, nodes: request.isEmbedded ? nodes.map((node) => ({ ...node, embedded: true })) : nodes };
 }
 
-function statsInJson({ id, reachable, figures }: NodeStats) {
-  if (figures === undefined) return { id, reachable };
+function statsInJson({ id, reachable, noData, figures }: NodeStats) {
+  if (figures === undefined) return { id, reachable, noData };
   const { certificateExpiresAtMs: expiresAtMs, auth, ...others } = figures;
   const certificate = expiresAtMs === undefined ? undefined : { expiresAt: new Date(expiresAtMs).toISOString() };
   const authInJson = auth && {

@@ -3,16 +3,19 @@
  * learns why. An ordinary start loads no further module, and its port opens only once it serves.
  */
 import type { Clock } from '../../../base/clock.ts';
-import type { startWaitingServer, WaitingServer } from './waiting-server.ts';
+import { removalAdvice } from '../../../base/removal-notice.ts';
+import type { NoData, startWaitingServer, WaitingServer } from './waiting-server.ts';
 
 export interface StartupWaits {
   /** The node is new, and waits to be added. */
   readonly onJoining: (reason: string) => void;
-  /** The node is a former member, and waits for its peers or an operator. This reason outranks all others. */
+  /** The node is a former member, and waits for its peers or an operator. This reason comes first. */
   readonly onWaiting: (reason: string) => void;
+  /** The node has no data, and asks the cluster to add it. */
+  readonly onEmpty: (describe: () => NoData) => void;
 }
 
-type StartupOptions = Omit<Parameters<typeof startWaitingServer>[0], 'reason'> & {
+type StartupOptions = Omit<Parameters<typeof startWaitingServer>[0], 'reasons' | 'noData'> & {
   readonly clock: Pick<Clock, 'after'>;
 };
 
@@ -24,16 +27,24 @@ export async function reportingWaits<Node>(
   options: StartupOptions,
   start: (waits: StartupWaits) => Promise<Node>,
 ): Promise<Node> {
-  const { clock, logger } = options;
+  const { config, clock, logger } = options;
   let joining: string | undefined;
   let waiting: string | undefined;
   let server: Promise<WaitingServer> | undefined;
   let hasEnded = false;
-  const reason = (): string => waiting ?? joining ?? startingReason;
+  let describeEmpty: (() => NoData) | undefined;
+  const noData = (): NoData | undefined => describeEmpty?.();
+  const reasons = (): readonly [string, ...string[]] => {
+    if (waiting === undefined) return [joining ?? startingReason];
+    // A former member also says why its last request to rejoin failed, unless the cause is its removal.
+    return joining === undefined || waiting === removalAdvice(config.nodeId) ? [waiting] : [waiting, joining];
+  };
   const serve = (): void => {
     // A request to join can fail after the node was admitted.
     if (hasEnded) return;
-    server ??= import('./waiting-server.ts').then((loaded) => loaded.startWaitingServer({ ...options, reason }));
+    server ??= import('./waiting-server.ts').then((loaded) =>
+      loaded.startWaitingServer({ ...options, reasons, noData }),
+    );
   };
   const cancel = clock.after(slowStartMs, serve);
   try {
@@ -41,6 +52,9 @@ export async function reportingWaits<Node>(
       onJoining(text) {
         joining = text;
         serve();
+      },
+      onEmpty(describe) {
+        describeEmpty = describe;
       },
       onWaiting(text) {
         logger.warn(text);

@@ -1,5 +1,6 @@
 /** Holds the HTTP port of a node that cannot start yet or was removed, so that probes and clients learn why. */
 import { problem, problemContentType } from '../../../api/errors.ts';
+import type { OutgoingBody } from '../../../api/schemas.ts';
 import type { Config } from '../../../config/config.ts';
 import { assert } from '../../../base/assert.ts';
 import type { Logger } from '../../../base/logger.ts';
@@ -15,6 +16,8 @@ import { cursorAllowanceBytes, eventSourceCursor, eventStream, retryEvent } from
 const connectionsMax = 128;
 const idleTimeoutMs = 5000;
 
+export type NoData = NonNullable<OutgoingBody<'readyz'>['noData']>;
+
 export interface WaitingServer {
   /** Frees the port. Never rejects. */
   close(): Promise<void>;
@@ -25,9 +28,10 @@ export async function startWaitingServer(options: {
   readonly config: Pick<Config, 'nodeId' | 'http' | 'tls' | 'cors' | 'limits'>;
   readonly certificates?: HttpContext['certificates'];
   readonly logger: Logger;
-  readonly reason: () => string;
+  readonly reasons: () => readonly [string, ...string[]];
+  readonly noData: () => NoData | undefined;
 }): Promise<WaitingServer> {
-  const { config, logger, reason } = options;
+  const { config, logger, reasons, noData } = options;
   const { nodeId } = config;
   const requestIds = new RequestIds();
   // The partition count, which decides the size of a watch's cursor, is not known yet.
@@ -50,8 +54,8 @@ export async function startWaitingServer(options: {
         return void response.writeHead(204, [...headers, ...preflightHeaders(request)]).end();
       }
       if (path === '/livez') return send(200, { status: 'ok', nodeId });
-      if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: [reason()] });
-      const detail = `Node ${nodeId} ${stateOf(nodeId, reason())}. Use another node, or see GET /readyz for the cause.`;
+      if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: reasons(), noData: noData() });
+      const detail = `Node ${nodeId} ${stateOf(nodeId, reasons()[0])}. Use another node, or see GET /readyz for the cause.`;
       const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
       const cursor = eventSourceCursor(request);
       if (cursor === undefined) send(503, refusal, problemContentType);

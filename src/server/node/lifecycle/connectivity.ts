@@ -21,7 +21,16 @@ export function connectivityProblems(peers: readonly PeerStatistics[], advertise
     problems.push(`cannot reach ${unreachable.length - namedPeersMax} more nodes`);
   if (unreachable.length > 0)
     problems.push('start those nodes or repair the links to them or, if they have moved, list them in peer.addresses');
-  const oneWay = peers.filter(({ connected, inbound }) => connected && !inbound).map(({ nodeId }) => nodeId);
+  const outside = peers.filter(({ isOutside }) => isOutside).map(({ nodeId }) => nodeId);
+  if (outside.length > 0) {
+    problems.push(
+      `${outside.join(', ')} can be reached, but ${outside.length === 1 ? 'has no data or is' : 'have no data or are'} ` +
+        'still starting: run "flotilla doctor"',
+    );
+  }
+  const oneWay = peers
+    .filter(({ connected, inbound, isOutside }) => connected && !inbound && !isOutside)
+    .map(({ nodeId }) => nodeId);
   if (oneWay.length > 0) {
     problems.push(
       `${oneWay.join(', ')} can be reached, but no connection comes back to ${advertised}: check peer.advertise and ` +

@@ -24,6 +24,7 @@ import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { DiskSpace, Storage } from '../../../core/ports/storage.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
+import { collectAnnouncedMembers } from './announced-members.ts';
 
 export interface JoinPhaseOptions {
   readonly config: Pick<Config, 'clusterName' | 'storage'>;
@@ -36,6 +37,8 @@ export interface JoinPhaseOptions {
   readonly logger: Logger;
   /** Called once the node listens, to ask a member for admission. Rejects if the cluster refuses. */
   readonly onListening: () => Promise<void>;
+  /** Called with the HTTP addresses of the members that dial this node, whenever they change. */
+  readonly onAnnounced: (addresses: readonly string[]) => void;
 }
 
 /** Lets the response leave before the connection closes. */
@@ -55,6 +58,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
   const server = new RpcServer(notServingReasons.joining);
   server.register(joinStateRpc, async () => ownState(options, await measureSpace(options)));
+  collectAnnouncedMembers(server, options.onAnnounced);
   server.register(joinAdmitRpc, (admission) => {
     // A retry shares the response of the first request. A different admission is refused.
     const name = admissionName(admission);

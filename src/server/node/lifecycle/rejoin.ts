@@ -10,7 +10,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { writeChecked } from '../../../storage/directory/checked-file.ts';
 import { ownerOf } from '../../../storage/directory/identity.ts';
-import { supersededName } from '../../../storage/directory/layout.ts';
+import { noteName, supersededName } from '../../../storage/directory/layout.ts';
 import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 import { addressesOfOthers } from '../quarantine/quarantined-directory.ts';
 import { otherMembers } from './stale-copy.ts';
@@ -19,6 +19,7 @@ export interface JoinPlan {
   readonly addresses: readonly string[];
   /** Set for a former member: why it waits, and what the operator can do. */
   readonly advice: string | undefined;
+  readonly isQuarantined: boolean;
 }
 
 /** Undefined if the node is a member or may bootstrap. */
@@ -36,7 +37,9 @@ export function planJoin(options: {
   const isNoted = note !== undefined && (note.kind !== 'empty' || note.joinAt !== undefined);
   const hasMetCluster = config.bootstrap !== undefined && joinAt !== undefined;
   if (quarantined.length === 0 && !isNoted && !hasMetCluster) {
-    return joinAt !== undefined && phase === 'unformed' ? { addresses: joinAt, advice: undefined } : undefined;
+    return joinAt !== undefined && phase === 'unformed'
+      ? { addresses: joinAt, advice: undefined, isQuarantined: false }
+      : undefined;
   }
   const known = [...(joinAt ?? []), ...(note?.joinAt ?? [])];
   const remedy =
@@ -45,21 +48,29 @@ export function planJoin(options: {
         `and run "${unquarantineCommand(config.dataDir)}" on each, with that node's data directory. ` +
         'See docs/operations/recovery.md#restore-a-quarantined-majority'
       : 'If a majority of the nodes has lost its data, restore a backup or run "flotilla recover" on the others. ' +
-        'See docs/operations/recovery.md#recover-from-a-lost-majority';
+        'See docs/operations/recovery.md#recover-from-a-lost-majority. To create a new cluster instead, stop all old ' +
+        'and new nodes, and delete the data directories of the new ones';
   return {
     addresses: [...new Set([...known, ...addressesOfOthers({ config, identity, joinAt })])],
     advice: `waiting to rejoin the cluster: this node was a member and will not bootstrap a new one. ${remedy}`,
+    isQuarantined: quarantined.length > 0,
   };
 }
 
-/** A sole initial member bootstraps without asking any peer, so with an empty directory it would start a new store. */
+/** Stores where a former member can rejoin. After a forced recovery the survivors no longer dial it. */
+export function noteMembers(dataDir: string, joinAt: readonly string[]): void {
+  const note = rebuildNote(dataDir);
+  if (note !== undefined) writeChecked(path.join(dataDir, noteName), { ...note, joinAt });
+}
+
+/** A sole initial member with an empty directory starts a new store, unless another member dials it in time. */
 export function warnIfOnlyInitialMember(config: Config, identity: IdentityStore, logger: Logger): void {
   if (config.bootstrap?.nodes.length !== 1) return;
   const [member] = otherMembers(identity);
   if (member === undefined) return;
   logger.warn(
     'the cluster has grown, but this node is still configured to bootstrap alone, and would create a new, empty ' +
-      `store if it lost its data directory. Remove any bootstrap section and start it with --join ${member.http}`,
+      `store if it lost its data directory while the other nodes were down. Remove any bootstrap section and start it with --join ${member.http}`,
   );
 }
 

@@ -1,11 +1,13 @@
 /** Connects a node to its transport: where peer events go, which peers are dialed, and which may get requests. */
 import { hostAndPort } from '../../../base/addresses.ts';
 import type { Announcements } from '../../../cluster/addresses/announcements.ts';
-import { dialList } from '../../../cluster/addresses/dial-list.ts';
+import { dialList, returningInitialMembers } from '../../../cluster/addresses/dial-list.ts';
+import type { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { SharedReads } from '../../../cluster/routing/shared-reads.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RequestFailure, Transport } from '../../../core/ports/transport.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
+import type { PeerStatistics } from '../../../network/transport/tcp-transport.ts';
 import type { ChangeSource } from '../../service/watch/change-source.ts';
 import type { TransportBinding } from '../composition.ts';
 import type { GroupHost } from '../groups/group-host.ts';
@@ -18,6 +20,7 @@ export interface PeerListeners {
   readonly host: GroupHost;
   readonly server: RpcServer;
   readonly metadata: MetadataHost;
+  readonly formation: Formation;
   readonly sharedReads: SharedReads;
   readonly changes: ChangeSource;
   readonly announcements: Announcements | undefined;
@@ -30,7 +33,7 @@ const notAMember: RequestFailure = { type: 'request_failure', sent: false, reaso
 
 /** The listeners are built on the transport, so `listeners` returns undefined while the transport starts. */
 export function transportBinding(base: NodeBase, listeners: () => PeerListeners | undefined): TransportBinding {
-  const { map, levels, events } = base;
+  const { map, levels, events, otherClusters } = base;
   const { identity, supportedLevel, logger } = base.parts;
   const { nodeId, formation, incarnation, nonce } = identity.identity();
   const clusterId = formation.phase === 'formed' ? formation.clusterId : undefined;
@@ -63,6 +66,8 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
       },
       onDialFailed: (_peer, reason) => takeRemovalNotice(map, identity, reason),
       onDismissed: (_peer, notice) => takeRemovalNotice(map, identity, notice),
+      onMemberDialed: (peer, theirs) => listeners()?.formation.memberDialed({ nodeId: peer, clusterId: theirs }),
+      onOtherCluster: (peer, theirs) => otherClusters.refused({ nodeId: peer, clusterId: theirs }),
     },
     exclusions: exclusionsOf(map, identity),
     verifyHello: (hello) => {
@@ -98,7 +103,12 @@ export function memberTransport(
   };
 }
 
-/** Tells the transport which nodes to dial: the members in the map, and nodes that are being added. */
+/** Omits the removed nodes that `Dialer` dials, which are expected to be down. */
+export function peerStatistics({ map, transport }: ConnectedBase): readonly PeerStatistics[] {
+  return (transport.statistics?.() ?? []).filter(({ nodeId }) => map.node(nodeId)?.standing !== 'removed');
+}
+
+/** Tells the transport which nodes to dial: the members in the map, and nodes that are being added or may return. */
 export class Dialer {
   readonly #base: ConnectedBase;
   readonly #contacts = new Map<NodeId, string>();
@@ -124,6 +134,7 @@ export class Dialer {
   connect(): void {
     const { parts, map, transport } = this.#base;
     const peers = new Map(dialList(map, parts.config).map((target) => [target.nodeId, target]));
+    for (const target of returningInitialMembers(map)) peers.set(target.nodeId, target);
     for (const [peer, address] of this.#contacts) peers.set(peer, { nodeId: peer, ...hostAndPort(address) });
     transport.setPeers([...peers.values()]);
   }

@@ -3,6 +3,7 @@ import { countBrokenLinks, localSurvival, peerRoundTrips } from '../../../cluste
 import { replicationStatus } from '../../../cluster/admin/status.ts';
 import type { NodeReadings } from '../../metrics/ports.ts';
 import type { WiredServices } from './services.ts';
+import { peerStatistics } from './peers.ts';
 import type { Subsystems } from './subsystems.ts';
 
 export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }: WiredServices): NodeReadings {
@@ -11,7 +12,7 @@ export function nodeReadings(subsystems: Subsystems, { services, admin, reaper }
   const finished = map.splits.filter(({ phase }) => phase === 'done').length;
   const splitsAbandoned = { cancelled: 0, disk: 0 };
   for (const { cause } of map.abandoned) if (cause !== undefined) splitsAbandoned[cause] += 1;
-  const peers = transport.statistics?.() ?? [];
+  const peers = peerStatistics(subsystems);
   const troubles = host.replication.troubles();
   return {
     ready: admin.readiness().ready,

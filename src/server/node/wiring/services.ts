@@ -25,6 +25,7 @@ import { NodeKvBackend } from '../kv-backend.ts';
 import { connectivityProblems } from '../lifecycle/connectivity.ts';
 import type { Rebuilding } from '../quarantine/rebuilding.ts';
 import { RestoreHost } from '../restore-host.ts';
+import { peerStatistics } from './peers.ts';
 import type { Subsystems } from './subsystems.ts';
 
 export interface WiredServices {
@@ -93,7 +94,7 @@ export function buildServices(
     unfit: () => [auth.unreadyReason(), drainedReason(subsystems)],
     reachesAnyPartition: () =>
       reachesAnyPartition({ ...ports, replicas: host.replicas, replication: host.replication }),
-    connectivity: () => connectivityProblems(transport.statistics?.() ?? [], advertised?.peer ?? ''),
+    connectivity: () => connectivityProblems(peerStatistics(subsystems), advertised?.peer ?? ''),
     host,
     disks,
     diskStall: parts.diskStall,

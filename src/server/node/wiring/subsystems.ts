@@ -42,6 +42,7 @@ import { DiskWatch } from '../admission/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { GroupHost } from '../groups/group-host.ts';
 import { CompactionSpacing } from '../compaction-spacing.ts';
+import type { OtherClusters } from '../lifecycle/other-clusters.ts';
 import { MetadataHost } from '../metadata-host.ts';
 import { Dialer, memberTransport } from './peers.ts';
 
@@ -54,6 +55,7 @@ export interface NodeBase {
   readonly map: LiveMap;
   readonly levels: NodeLevels;
   readonly events: EventLog;
+  readonly otherClusters: OtherClusters;
   readonly replicaLimits: ReplicaOptions['limits'];
 }
 
@@ -204,6 +206,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
         transactions,
         roundTripsMs,
         missingConnections: missingConnections(map, transport.statistics?.() ?? []),
+        otherClusters: base.otherClusters.members(),
         ...(unfitToLead.length > 0 && { unfitToLead }),
         ...(overdue[0] && { overdueScrubs: { count: overdue.length, ...overdue[0] } }),
         auth: metadata.auth.figures(),
@@ -279,9 +282,15 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     initialMembers: map.initial.nodes.map((node) => node.nodeId),
     drawClusterId: parts.drawClusterId,
     limits: config.limits,
+    listenMs: bootstrapListenMs(parts),
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
   return { ...base, reports, samples, monitor, stopGuard, dialer, audit, metadata, formation };
+}
+
+/** An embedded store has no peer port, so no cluster can have grown from it. */
+function bootstrapListenMs({ config: { limits, transport }, isEmbedded }: NodeParts): number {
+  return isEmbedded || limits.bootstrapWaitMs === 0 ? 0 : limits.bootstrapWaitMs + transport.reconnectDelayMsMax;
 }
 
 export function buildBackups(control: ReturnType<typeof buildControl>) {

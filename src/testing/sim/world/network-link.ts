@@ -113,6 +113,10 @@ export class Link {
     if (!peer.accepts(this.#owner.hello(this.#to)) || !this.#owner.accepts(peer.hello(nodeId))) return;
     this.#peer = peer;
     this.#carriesRaft = this.#owner.clusterId !== undefined && peer.clusterId !== undefined;
+    const { clusterId } = this.#owner;
+    if (clusterId !== undefined && peer.clusterId === undefined) {
+      peer.endpoint.deliver(() => peer.endpoint.binding.handlers.onMemberDialed?.(nodeId, clusterId));
+    }
     this.#owner.endpoint.binding.handlers.onPeerUp(this.#to);
     this.#tellListener();
   }

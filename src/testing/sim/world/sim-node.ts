@@ -23,6 +23,7 @@ import {
   type TransportBinding,
 } from '../../../server/node/composition.ts';
 import { awaitAdmission } from '../../../server/node/lifecycle/join-phase.ts';
+import { addressesOfOthers } from '../../../server/node/quarantine/quarantined-directory.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
@@ -37,10 +38,10 @@ import { instantMachine, turnMs, type IncomingRequest, type Machine } from './ma
 import { poolThreads } from './machine/processor.ts';
 import { timedMachine } from './machine/timed-machine.ts';
 import { observedStorage, replicaKeys, type ReplicaKeys } from './observed-storage.ts';
+import { observedTransport } from './observed-transport.ts';
 import type { Random } from '../random.ts';
 import { SimClock, type ClockSetting } from './sim-clock.ts';
 import { disturbedHandlers, type StepFaults } from './steps.ts';
-import { StampChecker } from '../checkers/stamp-checker.ts';
 import type { World } from './world.ts';
 
 export type NodeState = 'down' | 'starting' | 'up' | 'quarantined';
@@ -76,6 +77,8 @@ interface Start {
   storage: Storage | undefined;
   identity?: IdentityStore;
   machine?: Machine;
+  /** Set once the node has asked to join. */
+  joinAddresses?: readonly string[];
   /** Whether startup has finished, after which only requests create promises. */
   settled: boolean;
   /** Client and peer requests in flight. */
@@ -177,6 +180,16 @@ export class SimNode {
 
   identity(): IdentityStore | undefined {
     return this.#state === 'up' ? this.#start.identity : undefined;
+  }
+
+  /** Whether it is up, and has formed or joined a cluster. */
+  isMember(): boolean {
+    return this.identity()?.identity().formation.phase === 'formed';
+  }
+
+  /** The HTTP addresses at which the node asks to be admitted. Empty unless it is waiting for that. */
+  joinAddresses(): readonly string[] {
+    return (this.#state === 'starting' ? this.#start.joinAddresses : undefined) ?? [];
   }
 
   /** Runs `event` on this node: now, when its pause ends, or never if its process dies first. */
@@ -378,18 +391,24 @@ export class SimNode {
       },
     });
     if (ended()) return;
-    const isUnformed = identity.identity().formation.phase === 'unformed';
+    const isMember = (): boolean => identity.identity().formation.phase === 'formed';
     this.#keys = new Map();
     const logger = world.trace.logger(nodeId);
     const startTransport = (given: TransportBinding): Promise<NodeTransport> => {
       const handlers = disturbedHandlers(this, this.#countedHandlers(start, machine.handlers(given.handlers)));
       const endpoint = { nodeId, number, clock, deliver: input, binding: { ...given, handlers } };
-      const wrap = (transport: NodeTransport): NodeTransport => this.#observed(machine.transport(transport));
+      const wrap = (transport: NodeTransport): NodeTransport =>
+        observedTransport(machine.transport(transport), {
+          nodeId,
+          raftChecker: world.raftChecker,
+          keyOf: (partition) => this.#keys.get(partition),
+          replica: (partition) => this.replica(partition),
+        });
       if (world.sockets === undefined) return Promise.resolve(wrap(network.attach(endpoint)));
       return world.sockets.attach(endpoint, logger).then(wrap);
     };
-    if (joins && isUnformed) {
-      const onListening = (): Promise<void> => Promise.resolve(this.#note('waits to be let in'));
+    if (joins && !isMember()) {
+      const configured = addressesOfOthers({ config: { ...config, nodeId }, identity, joinAt: undefined });
       await awaitAdmission({
         config,
         supportedLevel: level,
@@ -399,12 +418,16 @@ export class SimNode {
         startTransport,
         clock,
         logger,
-        onListening,
+        onListening: () => {
+          start.joinAddresses = configured;
+          return Promise.resolve(this.#note('waits to be let in'));
+        },
+        onAnnounced: (announced) => (start.joinAddresses = [...configured, ...announced]),
       });
       if (ended()) return;
     }
     // A wiped initial member hosts nothing until it is readmitted, and thereby learns that its replicas are dead.
-    if (!this.#wiped || identity.identity().formation.phase !== 'unformed') this.#startReplicas(storage);
+    if (!this.#wiped || isMember()) this.#startReplicas(storage);
     const parts: NodeParts = {
       config: { ...config, nodeId },
       logger,
@@ -458,30 +481,6 @@ export class SimNode {
         this.#options.corruptionExpected(),
       );
     }
-  }
-
-  #observed(transport: NodeTransport): NodeTransport {
-    const { raftChecker } = this.#options.world;
-    const stamps = new StampChecker(this.nodeId);
-    const send = transport.send.bind(transport);
-    return Object.assign<NodeTransport, Pick<NodeTransport, 'send'>>(transport, {
-      send: (to, partition, message) => {
-        if (message.type === 'TermStampRequest' || message.type === 'TermStampResponse') {
-          if (message.type === 'TermStampResponse') {
-            stamps.confirmed(message.termStamp, (id) => this.replica(id)?.status().term);
-          }
-          return send(to, partition, message);
-        }
-        if (message.type === 'HeartbeatResponse') stamps.reported(partition, message.term, message.termStamp);
-        const key = this.#keys.get(partition);
-        // A connection that has returned since the leader quiesced must have woken it again.
-        const mayLag = (peer: NodeId): boolean =>
-          !transport.connected(peer) || this.replica(partition)?.status().quiesced === false;
-        if (key?.replicaId === message.from) raftChecker.sent(key, message, mayLag);
-        else raftChecker.sentForDead({ nodeId: this.nodeId, partition, replicaId: message.from }, message);
-        send(to, partition, message);
-      },
-    });
   }
 
   /** Sends a request straight to the router, for tests of the layers below the service. */

@@ -51,5 +51,9 @@ test('a node that joins serves them at once, and the advice to a former member i
   expect(await get('/v1/kv/k')).toMatch(/^503 .* is waiting to join a cluster\./);
   waits.onWaiting('waiting to rejoin the cluster');
   waits.onJoining('waiting to join: no member responds');
-  expect(await get('/readyz')).toMatch(/^503 .*waiting to rejoin/);
+  waits.onEmpty(() => ({ members: ['http://n4:1'], quarantined: false }));
+  expect(JSON.parse((await get('/readyz')).slice('503 '.length))).toMatchObject({
+    reasons: ['waiting to rejoin the cluster', 'waiting to join: no member responds'],
+    noData: { members: ['http://n4:1'], quarantined: false },
+  });
 });

@@ -30,6 +30,19 @@ describe('while it waits', () => {
     }
     expect([world.stored.formation.phase, world.ended]).toEqual(['unformed', ['listening']]);
   });
+
+  test('it keeps the latest addresses that members announce, and only a few', async () => {
+    const world = await JoinWorld.start();
+    const announce = (from: string, http = `http://${from}:1`) =>
+      world.ask('member.address', { http, peer: `${from}:2`, incarnation: 1, nonce: '' }, from);
+    await announce('n5');
+    await announce('n6');
+    await announce('n5', 'http://moved:1');
+    await announce('n7', 'http://n7:99999');
+    expect(world.announced).toEqual(['http://n6:1', 'http://moved:1']);
+    for (let number = 10; number < 30; number += 1) await announce(`n${number}`);
+    expect(world.announced).toHaveLength(8);
+  });
 });
 
 describe('a refusal', () => {

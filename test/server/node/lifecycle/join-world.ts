@@ -50,6 +50,7 @@ export class JoinWorld {
   readonly ended: string[] = [];
   /** From now on writes of the identity fail. */
   broken = false;
+  announced: readonly string[] = [];
   identity!: SimIdentity;
   /** The cluster never lets it in. */
   refuse: (reason: Error) => void = () => undefined;
@@ -78,6 +79,7 @@ export class JoinWorld {
       supportedLevel: 2,
       identity: world.identity,
       storage: world.storage,
+      onAnnounced: (addresses) => (world.announced = addresses),
       startTransport: (binding) => {
         world.#binding = binding;
         return Promise.resolve({
