@@ -12,6 +12,7 @@ import { fourNodes } from '../cluster/controller/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/controller/move-world.ts';
 import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
+import { restartEmpty, startGrown } from '../server/node/lifecycle/grown-cluster.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
 import { staleRead, startDamageable, turnBit } from '../server/node/corrupt-replicas.ts';
@@ -66,6 +67,20 @@ export const stories: readonly Story[] = [
     },
     without: false,
     planted: true,
+  },
+  {
+    bug: 'bootstrap-beside-cluster',
+    title: 'the initial members lose their disks after the cluster has grown',
+    run: async () => restartEmpty(await startGrown(['n4']), ['n1', 'n2', 'n3']),
+    without: ['asks n2, n3, n4', 'asks n1, n3, n4', 'asks n1, n2, n4'],
+    planted: ['a new cluster'],
+  },
+  {
+    bug: 'rejoin-only-by-configuration',
+    title: 'a sole initial member loses its disk after the cluster has grown',
+    run: async () => restartEmpty(await startGrown(['n2'], { nodes: 1 }), ['n1']),
+    without: ['asks n2'],
+    planted: ['asks '],
   },
   {
     bug: 'emptied-not-buried',

@@ -41,6 +41,8 @@ export const counterLabels = {
   destructions: 'replicas destroyed',
   returns: 'replicas re-added',
   emptied: 'nodes wiped',
+  wipedTogether: 'nodes wiped together',
+  lostMajorities: 'majorities wiped',
   zoneLosses: 'zones lost',
   splits: 'partitions split',
   cancelledSplits: 'splits cancelled',

@@ -43,11 +43,11 @@ export async function findUnsettled(world: World, nodes: readonly SimNode[]): Pr
   return undefined;
 }
 
-/** Skips removed nodes, which no longer receive map changes (seed 7413522). */
+/** Skips removed nodes, which no longer receive map changes (seed 7413522), and those that were wiped since. */
 async function findMember(nodes: readonly SimNode[]): Promise<{ contact: SimNode; admin: Admin } | undefined> {
   for (const contact of nodes) {
     const admin = contact.admin();
-    if (admin === undefined) continue;
+    if (admin === undefined || !contact.isMember()) continue;
     const cluster = await contact.counted(admin.clusterStatus());
     if (cluster.nodes.find(({ nodeId }) => nodeId === contact.nodeId)?.state !== 'removed') return { contact, admin };
   }

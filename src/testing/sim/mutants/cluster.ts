@@ -37,6 +37,20 @@ export const clusterMutants = {
       },
     ],
   },
+  'bootstrap-beside-cluster': {
+    description: 'Wiped initial members form a new, empty cluster, although later members with the data dial them.',
+    edits: [{ file: 'server/node/wiring/subsystems', find: 'return isEmbedded ||', replace: 'return true ||' }],
+  },
+  'rejoin-only-by-configuration': {
+    description: 'A wiped node asks only the members in its configuration, although none of them is left.',
+    edits: [
+      {
+        file: 'server/node/lifecycle/join-phase',
+        find: 'collectAnnouncedMembers(server, options.onAnnounced);',
+        replace: '',
+      },
+    ],
+  },
   'directory-before-group': {
     description:
       "The directory lists a partition's new members before the membership change completes, so a lost change " +

@@ -97,6 +97,8 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'dead-id-founded-again': [clusterChanges, spareNodes, often('kill all')],
   'emptied-let-in-unpurged': [wipes],
   'emptied-not-buried': [wipes],
+  'bootstrap-beside-cluster': [runs('lost-disks')],
+  'rejoin-only-by-configuration': [runs('lost-disks')],
   'directory-before-group': [clusterChanges, spareNodes],
   'source-leaves-first': [clusterChanges, spareNodes],
   'retired-before-empty': [clusterChanges, spareNodes, often('kill')],

@@ -2,6 +2,7 @@ import { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 import { diagnosis } from './diagnosis/diagnosis.ts';
 import { listings } from './listings/listings.ts';
+import { lostDisks } from './lost-disks/lost-disks.ts';
 import { operator } from './operator/operator.ts';
 import type { Protocol } from './protocol.ts';
 import { restore } from './restore/restore.ts';
@@ -20,6 +21,8 @@ export const protocols: Readonly<Record<string, Protocol>> = {
   stops,
   tokens,
   upgrade,
+  // Last, because its epilogue may destroy the cluster.
+  'lost-disks': lostDisks,
 };
 
 export function drawProtocols(seed: number, swarm: Swarm): readonly string[] {

@@ -2,10 +2,11 @@
  * Wipes the disk of a node, which returns under its old id. A member is then asked to add it again, as `main.ts` does,
  * until it has rejoined.
  *
- * The guarantees cover one wiped node at a time: every group must have removed the replicas of the previous one, and
- * must keep a majority. The checkers treat the wiped replicas as permanently down.
+ * This fault wipes one node at a time: every group must have removed the replicas of the previous one, and must keep a
+ * majority. The checkers treat the wiped replicas as permanently down. `protocols/lost-disks/` wipes several at once.
  */
 import { findRemovalNotice } from '../../../../base/removal-notice.ts';
+import type { ClusterChange } from '../../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { Happened } from '../../report.ts';
 import type { SimNode } from '../../world/sim-node.ts';
@@ -89,28 +90,37 @@ class WipedNodes implements FaultHooks {
   }
 
   #ask(node: SimNode): void {
-    const { world, random, nodes } = this.#context;
-    const { nodeId } = node;
+    const { random, nodes } = this.#context;
     const [contact] = random.shuffle(nodes.filter((other) => other !== node && other.admin() !== undefined));
-    const admin = contact?.admin();
-    if (contact === undefined || admin === undefined) return;
-    const known = world.map.node(nodeId);
-    const { http, peer } = known ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
-    const labels = labelsOf(this.#context.swarm, nodeId);
-    contact.run(() => {
-      const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
-      const change = { type: 'add_node', node: { nodeId, http, peer, labels, weight: 1 } } as const;
-      contact.counted(admin.changeCluster(change, options)).then(
-        (outcome) => {
-          const detail = 'detail' in outcome ? outcome.detail : '';
-          world.trace.text(`again ${outcome.type}`);
-          world.trace.note(() => `${nodeId} asks to rejoin: ${outcome.type} ${detail}`);
-          if (findRemovalNotice(detail) === undefined) return;
-          const readmission = admin.changeCluster({ type: 'readmit_node', nodeId }, options);
-          contact.counted(readmission).catch((error: unknown) => world.violated(error));
-        },
-        (error: unknown) => world.violated(error),
-      );
-    });
+    if (contact !== undefined) askToRejoin(this.#context, { node, contact });
   }
+}
+
+type Cluster = Pick<FaultContext, 'world' | 'swarm'>;
+
+export function additionOf({ world, swarm }: Cluster, { nodeId }: SimNode): ClusterChange {
+  const { http, peer } = world.map.node(nodeId) ?? { http: `http://${nodeId}:1`, peer: `${nodeId}:1` };
+  return { type: 'add_node', node: { nodeId, http, peer, labels: labelsOf(swarm, nodeId), weight: 1 } };
+}
+
+/** Sends one request to `contact`. If the node turns out to have been removed, an operator readmits it. */
+export function askToRejoin(cluster: Cluster, { node, contact }: Record<'node' | 'contact', SimNode>): void {
+  const { world } = cluster;
+  const { nodeId } = node;
+  const admin = contact.admin();
+  if (admin === undefined) return;
+  contact.run(() => {
+    const options = { dryRun: false, deadlineAt: admin.nowMs() + changeTimeoutMs };
+    contact.counted(admin.changeCluster(additionOf(cluster, node), options)).then(
+      (outcome) => {
+        const detail = 'detail' in outcome ? outcome.detail : '';
+        world.trace.text(`again ${outcome.type}`);
+        world.trace.note(() => `${nodeId} asks to rejoin: ${outcome.type} ${detail}`);
+        if (findRemovalNotice(detail) === undefined) return;
+        const readmission = admin.changeCluster({ type: 'readmit_node', nodeId }, options);
+        contact.counted(readmission).catch((error: unknown) => world.violated(error));
+      },
+      (error: unknown) => world.violated(error),
+    );
+  });
 }
