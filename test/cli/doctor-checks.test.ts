@@ -332,3 +332,74 @@ describe('through a tunnel, which reaches no advertised address', () => {
     expect([reachability({ routing: 'redirect' }), reachability({}, false)]).toEqual([warnings, warnings]);
   });
 });
+
+describe('nodes without data', () => {
+  const waiting = (nodeId: string, quarantined = false): Probe => {
+    const reasons = ['waiting to rejoin the cluster', 'waiting to join: no token'];
+    return { nodeId, reasons, warnings: [], noData: { members: [], quarantined } };
+  };
+  const unreachable = { error: 'ENOTFOUND', isUnreachable: true };
+
+  /** What n1 shows if these nodes take no part. It is of a release that blames its links to them. */
+  function findings(probes: Record<string, Probe>, noData: readonly string[] = []): string {
+    const base = observation({});
+    const gone = Object.keys(probes);
+    const nodes = base.status.nodes.map((node) =>
+      gone.includes(node.nodeId) ? { ...node, state: 'down' as const } : node,
+    );
+    const partitions = base.status.partitions.map((partition) => ({
+      ...partition,
+      leader: gone.length > 1 ? null : 'n1',
+      replicas: partition.replicas.map((one) =>
+        gone.includes(one.nodeId) ? { ...one, state: 'unreachable' as const } : one,
+      ),
+    }));
+    const stats = (base.stats as NodeStats[]).map(({ id, ...figures }) =>
+      gone.includes(id)
+        ? { id, reachable: noData.includes(id) || 'nodeId' in probes[id]!, noData: noData.includes(id) }
+        : { id, ...figures, missingConnections: { to: [], from: gone.filter((other) => 'nodeId' in probes[other]!) } },
+    );
+    const all = {
+      status: { ...base.status, nodes, partitions },
+      stats,
+      probes: new Map([...base.probes, ...Object.entries(probes)]),
+    };
+    const text = problems({ all }).join('\n');
+    expect(text).not.toMatch(/firewall|earlier release|cannot connect|cannot reach/);
+    return text;
+  }
+
+  it('a majority needs a forced recovery', () => {
+    const advice =
+      /^fail reachability: n2, n3 are running but have no data.*stop n1.*recover --data <dataDir> --lost n2,n3/;
+    expect(findings({ n2: waiting('n2'), n3: waiting('n3') })).toMatch(advice);
+    expect(findings({ n2: unreachable, n3: unreachable }, ['n2', 'n3'])).toMatch(advice);
+  });
+
+  it('a quarantined majority is restored first', () => {
+    const text = findings({ n2: waiting('n2'), n3: waiting('n3', true) });
+    expect(text).toMatch(/The data of n3 is quarantined.*flotilla unquarantine/);
+    expect(text).not.toContain('--lost');
+  });
+
+  it('a minority rejoins by itself, and says what keeps it', () => {
+    expect(findings({ n2: waiting('n2') })).toMatch(
+      /^fail .* n2 is running but has no data.*It says: waiting to join: no token/,
+    );
+  });
+
+  it('no recovery is advised while a node that is down could restore the majority', () => {
+    const text = findings({ n2: waiting('n2'), n3: unreachable });
+    expect(text).toMatch(/n2 is running but has no data.*\n.*n3 is down/);
+    expect(text).not.toContain('flotilla recover');
+  });
+});
+
+it('a second cluster fails, and no link is blamed', () => {
+  const otherClusters = [{ nodeId: 'n3', clusterId: 'd' }];
+  expect(problems({ stats: { otherClusters, missingConnections: { to: ['n3'], from: ['n3'] } } })).toEqual([
+    expect.stringContaining(
+      'fail reachability: two clusters use the same addresses: this one is c, but n3 belongs to d',
+    ),
+  ]);
+});

@@ -11,7 +11,12 @@ export interface MeasuredStatus extends StoreStatus {
   readonly nodes: readonly (NodeStatus & { readonly roundTripsMs?: Readonly<Record<string, number>> | undefined })[];
 }
 
-export function statusLines(status: MeasuredStatus, links: readonly BrokenLink[] = []): string[] {
+/** `empty` names the members that run without data. */
+export function statusLines(
+  status: MeasuredStatus,
+  links: readonly BrokenLink[] = [],
+  empty: readonly string[] = [],
+): string[] {
   const { name, nodes, partitions, replication, survival, leaderZones } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   // Removed nodes are listed but not counted.
@@ -23,7 +28,8 @@ export function statusLines(status: MeasuredStatus, links: readonly BrokenLink[]
     `cluster ${name}: ${up} of ${members} nodes up, ${partitions.length} ${partitions.length === 1 ? 'partition' : 'partitions'}`,
     ...nodeTable(status).map((line) => `  ${line}`),
     ...(leaderless.length === 0 ? [] : [`without a leader: partitions ${leaderless.join(', ')}`]),
-    ...missingNodes(partitions),
+    ...missingNodes(partitions, empty),
+    ...(empty.length === 0 ? [] : [`${haveNoData(empty)}. For the next step, run: flotilla doctor`]),
     ...links.map(describeLink),
     ...cutOffWarning(nodes, links),
     ...(outOfSync === undefined ? [] : [outOfSync]),
@@ -61,10 +67,15 @@ function metadataSummary({ nodes, metadata }: StoreStatus): string[] {
   return [`replicas of the metadata group: ${holders.join(', ')}`];
 }
 
-/** Names the nodes that the partitions without a leader wait for. Returns no line if there are none. */
-export function missingNodes(partitions: StoreStatus['partitions']): string[] {
+export function haveNoData(nodeIds: readonly string[]): string {
+  return `${nodeIds.join(', ')} ${nodeIds.length === 1 ? 'is running but has' : 'are running but have'} no data`;
+}
+
+/** Names the nodes that the partitions without a leader wait for, except the `running` ones. No line if there are none. */
+export function missingNodes(partitions: StoreStatus['partitions'], running: readonly string[] = []): string[] {
   const replicas = partitions.flatMap((partition) => (partition.leader === null ? partition.replicas : []));
   const ids = new Set(replicas.filter(({ state }) => state === 'unreachable').map(({ nodeId }) => nodeId));
+  for (const nodeId of running) ids.delete(nodeId);
   return ids.size === 0 ? [] : [`${[...ids].sort().join(', ')} ${ids.size === 1 ? 'is' : 'are'} unreachable`];
 }
 

@@ -31,7 +31,8 @@ export async function runStatus(flags: ClientFlags): Promise<void> {
     });
     const measured = { ...status, nodes, ...(survival && { survival }) };
     const links = brokenLinks(groupsOf(status), stats ?? []);
-    return printLines(flags, measured, [...statusLines(measured, links), ...growthSummary(partitioning)]);
+    const empty = stats?.filter(({ noData }) => noData).map(({ id }) => id);
+    return printLines(flags, measured, [...statusLines(measured, links, empty), ...growthSummary(partitioning)]);
   });
 }
 

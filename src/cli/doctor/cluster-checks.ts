@@ -5,9 +5,11 @@ import { FlotillaError, type NodeStatus } from '../../client/connect.ts';
 import { describeGroups, describeOutOfSync, groupsOf, lacksVoter } from '../cluster/groups.ts';
 import { missingNodes } from '../cluster/status-lines.ts';
 import { countOf } from '../terminal/report.ts';
+import { emptyNodeFindings, emptyNodes } from './empty-nodes-check.ts';
 import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
 import { linkFindings } from './links-check.ts';
-import type { Probe } from './observe.ts';
+import type { Observation, Probe } from './observe.ts';
+import { otherClusterFindings, otherClusterNodes } from './other-cluster-check.ts';
 
 /** As in `config/deploy/prometheus-alerts.yaml`. */
 const lagEntriesMax = 10_000;
@@ -16,16 +18,29 @@ export const reachability: Check = (observed) => {
   const { probes, stats } = observed;
   const { nodes } = observed.status;
   const seenByPeers = stats instanceof FlotillaError ? [] : stats.filter((node) => node.reachable).map(({ id }) => id);
-  const problems = nodes.map((node) => {
-    const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
-    return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
-  });
+  const outside = outsideNodes(observed);
+  const problems = nodes
+    .filter(({ nodeId }) => !outside.includes(nodeId))
+    .map((node) => {
+      const probe = probes.get(node.nodeId) ?? { error: 'not tried' };
+      return nodeProblem(node, probe, seenByPeers.includes(node.nodeId));
+    });
   const how = observed.isTunnelled === true ? 'by forwarding, though not at the advertised addresses' : 'from here';
   return orOk(
-    [...linkFindings(observed), ...problems],
+    [
+      ...otherClusterFindings(observed),
+      ...emptyNodeFindings(observed),
+      ...linkFindings(observed, outside),
+      ...problems,
+    ],
     `${nodes.length === 1 ? 'the only node is' : `${nodes.length} of ${nodes.length} nodes`} ready and reachable ${how}`,
   );
 };
+
+/** The nodes that run, but without this cluster's data. Nothing is wrong with the links to them. */
+function outsideNodes(observed: Observation): string[] {
+  return [...emptyNodes(observed), ...otherClusterNodes(observed).keys()];
+}
 
 /** The states `joining` and `draining` do not say whether a node is running. */
 function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Finding | undefined {
@@ -67,7 +82,8 @@ function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Fi
   );
 }
 
-export const redundancy: Check = ({ status }) => {
+export const redundancy: Check = (observed) => {
+  const { status } = observed;
   const { nodes, partitions, metadata, replication } = status;
   const groups = groupsOf(status);
   const copies = Math.min(...partitions.map((partition) => votersOf(partition).voters.length));
@@ -87,15 +103,17 @@ export const redundancy: Check = ({ status }) => {
   const restoring = describeGroups(status, (group) => 'restoring' in group);
   const withTwoCopies = describeGroups(status, (group) => votersOf(group).voters.length === 2);
   const listReplicas = 'List the replicas with: flotilla partition ls';
+  const outside = outsideNodes(observed);
+  const restoreMajority =
+    outside.length > 0 ? 'Follow the advice of the reachability check.' : 'Bring back a majority of their nodes.';
   const listMoves = 'See what is moving or blocked with: flotilla ops';
   const grow = `${nodes.length < 3 ? 'Grow to three nodes, then run' : 'Run'}: flotilla replicas 3`;
   return orOk(
     [
       leaderless !== undefined &&
         fail(
-          [`no leader in ${leaderless}`, ...missingNodes(groups)].join('; '),
-          'Bring back a majority of their nodes. See docs/operations/recovery.md#a-partition-has-no-leader. ' +
-            listReplicas,
+          [`no leader in ${leaderless}`, ...missingNodes(groups, outside)].join('; '),
+          `${restoreMajority} See docs/operations/recovery.md#a-partition-has-no-leader. ${listReplicas}`,
         ),
       restoring !== undefined &&
         fail(
@@ -132,11 +150,14 @@ export const redundancy: Check = ({ status }) => {
   );
 };
 
-export const versions: Check = ({ status, stats, upgrade }) => {
+export const versions: Check = (observed) => {
+  const { status, stats, upgrade } = observed;
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
+  // A node without data reports no version either.
+  const empty = emptyNodes(observed);
   const byVersion = new Map<string, string[]>();
   for (const { id, reachable, version = 'an earlier release' } of stats) {
-    if (reachable) byVersion.set(version, [...(byVersion.get(version) ?? []), id]);
+    if (reachable && !empty.includes(id)) byVersion.set(version, [...(byVersion.get(version) ?? []), id]);
   }
   const summary = Array.from(byVersion, ([version, ids]) => `${version} on ${ids.join(', ')}`).join('; ');
   const advice = 'Upgrade the remaining nodes, one at a time. See docs/operations/upgrade.md#restart-and-upgrade.';

@@ -2,6 +2,7 @@
 import { request as httpRequest, type Agent, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
+import { removalAdvice } from '../../base/removal-notice.ts';
 import {
   FlotillaError,
   type ClusterHistory,
@@ -13,6 +14,7 @@ import {
 } from '../../client/connect.ts';
 import { ClusterCalls, type Progress } from '../../client/admin/cluster.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
+import { usesTls, withTls } from '../../client/http/addresses.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 import { statusWithMetadata } from '../cluster/full-status.ts';
 import { observeQueues, type QueueObservation } from './queue-check.ts';
@@ -24,9 +26,17 @@ export type Probe =
       readonly reasons: readonly string[];
       readonly warnings: readonly string[];
       readonly diskStalledMs?: number;
+      readonly noData?: NoData;
     }
   /** `isUnreachable`: nothing responded, as opposed to a wrong certificate or another server. */
   | { readonly error: string; readonly isUnreachable?: boolean };
+
+/** The node waits to join. */
+export interface NoData {
+  /** The URLs of the members that it asks. */
+  readonly members: readonly string[];
+  readonly quarantined: boolean;
+}
 
 export interface Observation {
   readonly status: StoreStatus;
@@ -99,6 +109,30 @@ export function throughTunnel(observed: Observation): Observation {
   return { ...observed, probes: new Map([...probes, ...reported]), isTunnelled: true };
 }
 
+/**
+ * A node without data has no status, but names the members that it asks. Returns the ids of the empty nodes that were
+ * found, and the address of a member that is not one of them. Undefined unless one of `servers` is empty.
+ */
+export async function searchPastEmptyNodes(
+  servers: readonly string[],
+  options: ProbeOptions,
+): Promise<{ readonly empty: readonly string[]; readonly server: string | undefined } | undefined> {
+  const probeAll = async (addresses: readonly string[]) => {
+    const probes = await Promise.all(addresses.map(async (url) => ({ url, ...(await probe(url, options)) })));
+    return probes.filter((one) => 'nodeId' in one);
+  };
+  const asked = (await probeAll(servers)).filter(({ noData }) => noData !== undefined);
+  if (asked.length === 0) return undefined;
+  // An address may have been recorded before the cluster had TLS. The token must not travel without it.
+  const urls = asked.flatMap(({ url, noData }) =>
+    (noData?.members ?? []).flatMap((member) => withTls(member, usesTls(url) || usesTls(member)) ?? []),
+  );
+  const members = await probeAll([...new Set(urls)]);
+  const empty = [...asked, ...members].flatMap(({ nodeId, noData }) => (noData === undefined ? [] : nodeId));
+  const withData = members.filter(({ nodeId, noData, reasons }) => !noData && reasons[0] !== removalAdvice(nodeId));
+  return { empty: [...new Set(empty)].sort(), server: withData[0]?.url };
+}
+
 function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError> {
   return call.catch((error: unknown) => {
     if (error instanceof FlotillaError) return error;
@@ -140,8 +174,24 @@ function parseReadiness(body: string): Probe | undefined {
     const { nodeId, reasons, warnings = [], diskStalledMs } = fields;
     if (typeof nodeId !== 'string' || !Array.isArray(reasons) || !Array.isArray(warnings)) return undefined;
     const stall = typeof diskStalledMs === 'number' ? { diskStalledMs } : {};
-    return { nodeId, reasons: reasons.map(String), warnings: warnings.map(String), ...stall };
+    const noData = parseNoData(fields['noData'], String(reasons[0]));
+    return {
+      nodeId,
+      reasons: reasons.map(String),
+      warnings: warnings.map(String),
+      ...stall,
+      ...(noData && { noData }),
+    };
   } catch {
     return undefined;
   }
+}
+
+/** Released nodes lack the field, and show that state only in their reason. */
+function parseNoData(field: unknown, reason: string): NoData | undefined {
+  if (isRecord(field) && Array.isArray(field['members'])) {
+    return { members: field['members'].map(String), quarantined: field['quarantined'] === true };
+  }
+  if (!/^waiting to (re)?join/.test(reason)) return undefined;
+  return { members: [], quarantined: reason.includes('Its data is quarantined') };
 }

@@ -1,17 +1,19 @@
 import { FlotillaError } from '../../client/connect.ts';
+import { parseServers } from '../../client/http/addresses.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { credentialsOf } from '../session/credentials.ts';
 import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { capacity } from './capacity-check.ts';
 import { changes } from './changes-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
+import { noMemberWithData } from './empty-nodes-check.ts';
 import { findingLines, type NamedFinding } from './finding-lines.ts';
 import { fail, type Finding } from './finding.ts';
 import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
 import { betterWitness } from './links-check.ts';
 import { certificates, clocks, descriptors, disk, fsync } from './node-checks.ts';
-import { observe, type Observation } from './observe.ts';
+import { observe, searchPastEmptyNodes, type Observation } from './observe.ts';
 import { partitions } from './partitions-check.ts';
 import { queues } from './queue-check.ts';
 import { readAhead } from './read-ahead-check.ts';
@@ -54,27 +56,42 @@ export function runDoctor(flags: DoctorFlags): Promise<void> {
 }
 
 async function examine(flags: DoctorFlags, { mayAskAnother }: { readonly mayAskAnother: boolean }): Promise<void> {
+  const askAnother = (server: string): Promise<void> =>
+    examine({ ...flags, server, serverIsDefault: false }, { mayAskAnother: false });
   await withStore(flags, async (store, agent) => {
     const { tls } = await credentialsOf(flags, process.env);
-    const observed = await observe(store, { ca: tls && trustedCas(tls), timeoutMs: flags.timeout, agent }).catch(
-      async (error: unknown) => {
-        // `withStore` explains the error and sets the exit code. A script still expects JSON.
-        if (error instanceof FlotillaError && flags.json === true) await print(line(noStatus(error)));
-        throw error;
-      },
-    );
+    const options = { ca: tls && trustedCas(tls), timeoutMs: flags.timeout, agent };
+    let observed: Observation;
+    try {
+      observed = await observe(store, options);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+      const isWaiting = mayAskAnother && agent === undefined && error.code === 'no_leader';
+      const found = isWaiting
+        ? await searchPastEmptyNodes(parseServers(flags.server, { tls: !!tls }), options)
+        : undefined;
+      if (found?.server !== undefined) return askAnother(found.server);
+      if (found !== undefined) return report(flags, [{ check: 'reachability', ...noMemberWithData(found.empty) }]);
+      // `withStore` explains the error and sets the exit code. A script still expects JSON.
+      if (flags.json === true) await print(line(noStatus(error)));
+      throw error;
+    }
     const server = mayAskAnother ? betterWitness(observed) : undefined;
-    if (server !== undefined) return examine({ ...flags, server, serverIsDefault: false }, { mayAskAnother: false });
-    const findings = diagnose({ ...observed, directories: observeDirectories(flags.ca ?? process.env['FLOTILLA_CA']) });
-    const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
-    const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
-    if (level === 'fail' || (level !== 'ok' && flags.strict === true)) process.exitCode = exitCodes.other;
-    const summary =
-      level === 'ok'
-        ? 'No problems found.'
-        : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
-    return printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
+    if (server !== undefined) return askAnother(server);
+    const directories = observeDirectories(flags.ca ?? process.env['FLOTILLA_CA']);
+    return report(flags, diagnose({ ...observed, directories }));
   });
+}
+
+async function report(flags: DoctorFlags, findings: readonly NamedFinding[]): Promise<void> {
+  const count = (level: Finding['level']): number => findings.filter((finding) => finding.level === level).length;
+  const level = (['fail', 'warn', 'skip'] as const).find((one) => count(one) > 0) ?? 'ok';
+  if (level === 'fail' || (level !== 'ok' && flags.strict === true)) process.exitCode = exitCodes.other;
+  const summary =
+    level === 'ok'
+      ? 'No problems found.'
+      : `Failed: ${count('fail')}. Warnings: ${count('warn')}. Skipped: ${count('skip')}.`;
+  await printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
 }
 
 function noStatus({ detail }: FlotillaError): object {
