@@ -20,7 +20,7 @@ export interface WaitingSources {
   readonly plans: Pick<Plans, 'targets'>;
   readonly moves: Pick<MoveTracker, 'stalled' | 'advancing'>;
   readonly moveStarter: Pick<MoveStarter, 'postponement'>;
-  readonly space: Pick<MoveSpace, 'obstacleToStalled'>;
+  readonly space: Pick<MoveSpace, 'explained'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly partitioning: PartitioningStatus;
   /** The lasting obstacles of joining nodes, and of drained ones. */
@@ -43,15 +43,11 @@ export function waitingChanges(sources: WaitingSources): readonly WaitingChange[
 
 function waitingMoves(sources: WaitingSources): readonly WaitingChange[] {
   const { cluster, plans, moves, moveStarter, space } = sources;
-  const stalled = new Map(moves.stalled().map((move) => [move.record.partition, move]));
+  const stalled = new Map(moves.stalled().map((move) => [move.record.partition, space.explained(cluster, move)]));
   const planned = new Map(plans.targets(cluster).map((target) => [target.partition, target]));
   return allPartitions(cluster).flatMap((id) => {
     const move = stalled.get(id);
-    if (move !== undefined) {
-      return changeOf(subjectOf(sources, id, move.record), space.obstacleToStalled(cluster, move) ?? move.obstacle, [
-        id,
-      ]);
-    }
+    if (move !== undefined) return changeOf(subjectOf(sources, id, move.record), move.obstacle, [id]);
     if (cluster.moves.has(id)) return [];
     const target = planned.get(id);
     const obstacle = target === undefined ? unplannable(cluster, id) : moveStarter.postponement(cluster, target);

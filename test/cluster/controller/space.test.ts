@@ -273,6 +273,26 @@ describe('a join', () => {
     expect(world.written).toEqual([]);
   });
 
+  test('that was given up because the disk filled during a copy continues as soon as there is space', async () => {
+    const world = await loaded(3, 1);
+    world.sizes.set(0, GiB);
+    const refused = { ...receiving(1), snapshotFailure: 'the snapshot transfer has failed 3 times' };
+    for (const group of world.groups.values()) group.hinder = () => refused;
+    world.reported.set('n4', { bytes: 0, appliedIndex: 0, role: 'learner' });
+    world.join('n4');
+    await world.add('n4');
+    await world.rest(5000);
+    world.capacities.set('n4', 1);
+    await world.rest(40_000);
+    expect([world.state.moves.size, Object.keys(missing(waiting(world)))]).toEqual([1, ['n4']]);
+    await world.rest(40_000);
+    expect(world.state.moves.size).toBe(0);
+    world.capacities.clear();
+    for (const group of world.groups.values()) group.hinder = () => undefined;
+    await world.rest(10_000);
+    expect(world.loads()['n4']).toBe(1);
+  });
+
   test('relieves the nodes that are low on space', async () => {
     const world = await loaded(3, 7);
     for (const name of ['n1', 'n2', 'n3']) world.low.add(name);

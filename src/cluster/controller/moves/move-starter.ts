@@ -121,7 +121,7 @@ export class MoveStarter {
   async #takeDetour(cluster: Cluster, deadlineAt: number): Promise<void> {
     const { state, moves, space, logger } = this.#ports;
     for (const { partition } of moves.advancing()) this.#detours.prolong(partition);
-    const stalled = moves.stalled();
+    const stalled = moves.stalled().map((move) => space.explained(cluster, move));
     const budget = stalled.length > 0 ? space.budget(cluster) : undefined;
     const detour = budget && this.#detours.next(cluster, stalled, budget);
     if (detour === undefined) return;

@@ -92,15 +92,16 @@ export class MoveSpace {
     return nodes && lacksSpace(new Map(nodes.map((nodeId) => [nodeId, fitting?.missingBytes.get(nodeId) ?? 0])));
   }
 
-  /** The obstacle of a stalled move whose receiver cannot take the rest of its copies and keep its reserve. */
-  obstacleToStalled(cluster: Cluster, { obstacle: { cause, destination } }: StalledMove): Obstacle | undefined {
-    if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return undefined;
-    const bytes = this.budget(cluster)?.advisedBytes(destination, {
-      bytes: 0,
-      needsMargin: false,
-      yieldsToSplits: false,
-    });
-    return bytes !== undefined && bytes > 0 ? lacksSpace(new Map([[destination, bytes]])) : undefined;
+  /**
+   * Names the missing space as the move's obstacle, if its receiver cannot take the rest of its copies and keep its
+   * reserve. The leader reports only that the transfer fails.
+   */
+  explained(cluster: Cluster, move: StalledMove): StalledMove {
+    const { cause, destination } = move.obstacle;
+    if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return move;
+    const demand = { bytes: 0, needsMargin: false, yieldsToSplits: false };
+    const bytes = this.budget(cluster)?.advisedBytes(destination, demand) ?? 0;
+    return bytes > 0 ? { ...move, obstacle: { ...lacksSpace(new Map([[destination, bytes]])), destination } } : move;
   }
 
   #isAwaited(nodeId: NodeId): boolean {
