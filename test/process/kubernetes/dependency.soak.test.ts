@@ -1,5 +1,5 @@
 /** The chart as a dependency of an application's chart, with certificates in the Secrets that cert-manager would write. */
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { chart, shopChart } from '../../deploy/support/charts.ts';
 import { ManualPage } from '../support/page-shell.ts';
 import { hasKubernetes } from './support/control-plane.ts';
@@ -26,6 +26,8 @@ describe.skipIf(!hasKubernetes)('a dependency with a name of its own', () => {
     await createSecrets('0 1 2');
     await run(`helm install shop ${shop}; kubectl rollout status statefulset/flotilla`);
     await run(page.block('Connect'));
+    // The Service gets its endpoints after the pods are ready.
+    await vi.waitFor(() => run('flotilla status'), { timeout: 60_000, interval: 500 });
     expect(await run('flotilla put a 1 > /dev/null; flotilla get a')).toMatch(/^1/);
     expect(await run('flotilla node ls')).toContain('rack=7');
 
