@@ -57,7 +57,7 @@ const shares = {
   load: 0.08,
   neighbours: 0.01,
   liveness: 0.04,
-  smallDisks: 0,
+  diskSpace: 0.08,
 };
 
 /** Returns the choices, the parameters that they need, and `given`. Each of these overrides the one before. */
@@ -83,7 +83,8 @@ export function drawChoices(seed: number, given: Partial<Swarm>): Choices & Part
   const { neighbours, liveness } = { ...drawn, ...given };
   const hasLoad = mayAddData && chooses('load');
   const addsData = hasLoad || (neighbours ?? liveness ?? given.load) !== undefined;
-  const smallDisks = given.smallDisks ?? (hasRoom && !addsData && chooses('smallDisks'));
+  const mayMove = given.clusterChangeEveryMs !== 0;
+  const smallDisks = given.smallDisks ?? (hasRoom && mayMove && !addsData && chooses('diskSpace'));
   return {
     ...drawn,
     ...(smallDisks && { smallDisks, ...drawSmallDisks(seed) }),

@@ -38,3 +38,10 @@ test.each(['liveness', 'neighbours'] as const)('a seed that chooses %s runs as i
   expect(choosing).not.toEqual([]);
   for (const seed of choosing) expect(drawSwarm(seed, { [part]: 'any' })).toEqual(drawSwarm(seed));
 });
+
+test('some seeds choose small disks, and run as they do on request', () => {
+  const choosing = seeds.filter((seed) => drawSwarm(seed).smallDisks);
+  expect(choosing.length).toBeGreaterThan(15);
+  for (const seed of choosing) expect(drawSwarm(seed, { smallDisks: true })).toEqual(drawSwarm(seed));
+  expect(seeds.filter((seed) => drawSwarm(seed, { isBasic: true }).smallDisks)).toEqual([]);
+});
