@@ -61,7 +61,7 @@ export class CatchUpChecker {
     const sinceMs = scheduler.now();
     const askedBefore = new Map(asked);
     const peers = partition.replicas.map(({ nodeId }) => nodeId).filter((peer) => peer !== node.nodeId);
-    const connected = peers.filter((peer) => transport.connected(peer));
+    const connected = peers.filter((peer) => transport.connected(peer) && !this.#isShuttingDown(peer));
     return (outcome) => {
       if (outcome.type !== 'stale_value' || outcome.origin.nodeId !== node.nodeId) return;
       // A read that waited may have been routed after the replica had caught up, or while a link was down.
@@ -72,6 +72,12 @@ export class CatchUpChecker {
       const wrong = `${node.nodeId} is catching up, but served ${key.name} without asking ${skipped}`;
       throw new Violation('stale reads', wrong, partition.id);
     };
+  }
+
+  /** A peer that has announced its shutdown gets no requests. */
+  #isShuttingDown(peer: NodeId): boolean {
+    const node = this.#simulation.nodes.find(({ nodeId }) => nodeId === peer);
+    return node?.admin()?.readiness().reasons.includes('the node is shutting down') === true;
   }
 
   #isCatchingUp(replica: Replica): boolean {
