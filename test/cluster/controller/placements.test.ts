@@ -105,6 +105,14 @@ describe('planned moves', () => {
     }
   });
 
+  test('a repair stays required beside a move for balance in its partition', () => {
+    const moves = [
+      { partition: 1, from: 'n1', to: 'n4', reason: 'balance' },
+      { partition: 1, from: undefined, to: 'n5', reason: 'repair' },
+    ];
+    expect(targetsOf(cluster({}), { moves } as never)).toMatchObject([{ reason: 'repair' }]);
+  });
+
   test('a node that is avoided receives nothing, and keeps its replicas', () => {
     expect(targets(cluster({}), { balance: false, avoided: ['n1' as NodeId] })).toEqual([]);
     const replaced = targets(cluster({}, { lost: ['n1'] }), { balance: false, avoided: ['n4' as NodeId] });

@@ -175,8 +175,9 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
     const destinations = changes.flatMap(({ to }) => (to === undefined ? [] : [to]));
     const kept = placementOf(cluster, partition).filter((nodeId) => !sources.includes(nodeId));
     const lost = sources.some((nodeId) => nodeId !== undefined && cluster.isLost(nodeId));
-    const [first] = changes;
-    return { partition, target: [...kept, ...destinations], reason: lost ? 'replace' : (first?.reason ?? 'balance') };
+    // A repair stays required if the plan also moves another replica of its partition for balance.
+    const reason = changes.find((change) => change.reason !== 'balance')?.reason ?? 'balance';
+    return { partition, target: [...kept, ...destinations], reason: lost ? 'replace' : reason };
   });
 }
 
