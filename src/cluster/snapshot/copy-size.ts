@@ -51,11 +51,11 @@ export function flushBytesOf(copyBytes: number, memtableBytes: number): number {
 
 /**
  * The most extra space that a compaction takes, because it keeps its inputs until its outputs are verified. Those are
- * four flushed memtables and about a dozen ordinary tables. With the default settings, the measured peak of a flush and
- * a compaction together is 124 MiB, and this allows 144.
+ * four flushed memtables and the tables below them, or up to 25 tables of the deeper levels. With the default settings,
+ * the measured peak of a flush and a compaction together is 124 MiB, and this allows 144.
  */
 export function compactionBytesOf(flushedTableBytes: number, tableBytes: number): number {
-  return 4 * flushedTableBytes + 12 * tableBytes;
+  return Math.max(5 * flushedTableBytes, 25 * tableBytes);
 }
 
 /**

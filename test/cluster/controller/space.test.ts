@@ -164,7 +164,7 @@ describe("the rebuild of a node's own replicas", () => {
     for (const name of ['n1', 'n2']) {
       world.spaces.set(name, { compresses: true, replicas: [{ partition: id(1), bytes: 60 * MiB }] });
     }
-    world.spaces.set('n3', { compresses: true, availableBytes: 141 * MiB });
+    world.spaces.set('n3', { compresses: true, availableBytes: 135 * MiB });
     world.join('n3');
     await world.add('n3');
     await world.rest();
