@@ -25,11 +25,20 @@ export function smallDisks(context: TestContext, initialFreeBytes = 100_000 * Mi
   context.onTestFinished(() => rmSync(directory, { recursive: true }));
   const disks = FaultyDisks.prepare(directory);
   if (typeof disks === 'string') return context.skip(`${disks}: full disks were NOT checked`);
-  const environments = new Map(['n1', 'n2', 'n3'].map((nodeId) => [nodeId, disks.environment(nodeId)]));
+  const environments = new Map(['n1', 'n2', 'n3', 'n4'].map((nodeId) => [nodeId, disks.environment(nodeId)]));
   for (const nodeId of environments.keys()) disks.set(nodeId, { freeBytes: initialFreeBytes });
   return {
     environment: (nodeId: string) => environments.get(nodeId)!,
     freeBytes: (nodeId: string) => disks.freeBytes(nodeId)!,
+    add: (nodeId: string, bytes: number) => disks.set(nodeId, { freeBytes: disks.freeBytes(nodeId)! + bytes }),
+    /** Samples all disks from now on. Returns a function that gives the least free space that any has had. */
+    watchLowest() {
+      let lowest = Infinity;
+      const sample = () => (lowest = Math.min(lowest, ...[...environments.keys()].map((id) => disks.freeBytes(id)!)));
+      const timer = setInterval(sample, 5);
+      context.onTestFinished(() => clearInterval(timer));
+      return sample;
+    },
     /** Waits until compactions are over, because each holds some space for a while. */
     async untilQuiet() {
       const samples: number[] = [];
