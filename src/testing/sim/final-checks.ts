@@ -3,6 +3,7 @@ import { removalAdvice } from '../../base/removal-notice.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
+import type { Operation } from '../history/types.ts';
 import { sessionUseMsMax } from '../../core/kv/sessions.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Simulation } from './build-world.ts';
@@ -18,6 +19,7 @@ import {
   checkSplitYieldsDisk,
 } from './split-checks.ts';
 import { Violation } from './violation.ts';
+import { readyNodes } from './workload/client.ts';
 import { ProgressProbe } from './workload/progress.ts';
 import type { SimNode } from './world/sim-node.ts';
 
@@ -162,16 +164,19 @@ async function pendingChange({ world, nodes, injector, hasFailed, run }: Simulat
 
 /** Adds a last read of each key to the history, so that a lost write breaks linearizability. */
 export async function readEveryKey(simulation: Simulation): Promise<void> {
-  const { workload, transactions, hasFailed } = simulation;
+  const { nodes, workload, transactions, hasFailed } = simulation;
   // The clients may have stopped only now, and a counter's bounds cover only the increments that have ended.
   await untilOperationsEnd(simulation, 'operations');
   for (const key of usedKeys(simulation)) {
-    const read = (): void =>
-      workload.once('last', { op: 'get', key }, ({ outcome, output }) => {
+    const read = (through: readonly SimNode[]): void => {
+      const done = ({ outcome, output }: Operation): void => {
         if (outcome === 'ok') transactions.ended(key, output !== null && 'value' in output ? output.value : undefined);
-        else if (!hasFailed()) read();
-      });
-    read();
+        // Most nodes may have been removed, and each attempt at one of those lasts until its deadline.
+        else if (!hasFailed()) read(readyNodes(nodes));
+      };
+      workload.once('last', { op: 'get', key }, done, through);
+    };
+    read(nodes);
   }
   await untilOperationsEnd(simulation, 'reads');
 }

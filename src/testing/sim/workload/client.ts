@@ -51,8 +51,13 @@ export async function putBytes(
 
 /** A node that is ready, as a load balancer would choose it, or any node if none is. */
 export function pickReady(random: Random, nodes: readonly SimNode[]): SimNode {
+  return random.pick(readyNodes(nodes));
+}
+
+/** All nodes if none is ready. */
+export function readyNodes(nodes: readonly SimNode[]): readonly SimNode[] {
   const ready = nodes.filter((node) => node.admin()?.readiness().ready === true);
-  return random.pick(ready.length > 0 ? ready : nodes);
+  return ready.length > 0 ? ready : nodes;
 }
 
 export function prefixQuery(prefix: Buffer, reverse = false): ScanQuery {
