@@ -112,3 +112,9 @@ it('says nothing while a change waits for space, which another check reports', (
   expect(notesIn(waitingFor('no_link'))).toHaveLength(1);
   expect(notesIn(waitingFor('disk_space'))).toEqual([]);
 });
+
+it('says nothing while the size of a partition is unknown', () => {
+  const observed = observation(['123'], [{}, {}, {}, { spareMiB: -10 }]);
+  const partitions = observed.status.partitions.map(({ bytes: _bytes, ...partition }) => partition);
+  expect(notesIn({ ...observed, status: { ...observed.status, partitions } })).toEqual([]);
+});

@@ -25,6 +25,8 @@ const MiB = 2 ** 20;
 
 export function repairSpace({ status, stats, progress }: Observation): Finding[] {
   if (stats instanceof FlotillaError) return [];
+  // A partition whose leader has not reported has no size, and the figures would be too low.
+  if (status.partitions.some(({ bytes }) => bytes === undefined)) return [];
   // The check of the changes names the bytes that are missing now, and a second figure would confuse.
   const waiting = progress instanceof FlotillaError ? undefined : progress?.waiting;
   if (waiting?.some(({ cause }) => cause === 'disk_space') === true) return [];
