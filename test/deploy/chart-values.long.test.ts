@@ -124,8 +124,7 @@ describe.skipIf(!hasHelm)('with Helm', () => {
   });
 
   test.each([
-    ['image: { tag: 20270104 }', "image: { tag: '20270104' }"],
-    ['image: { tag: 0.8, pullSecrets: [{ name: a }, b] }', "image: { tag: '0.8', pullSecrets: [a, b] }"],
+    ['image: { pullSecrets: [{ name: a }, b] }', 'image: { pullSecrets: [a, b] }'],
     [
       '{ image: { pullSecrets: a }, zones: { leaders: 1 }, networkPolicy: { clientNamespaces: web } }',
       "{ image: { pullSecrets: [a] }, zones: { leaders: ['1'] }, networkPolicy: { clientNamespaces: [web] } }",
@@ -186,6 +185,16 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     const objects = render([...words.split(' '), shopChart(chart, { names: ['db'] })]);
     const warning = ofKind(objects, 'StatefulSet').metadata.annotations?.['flotilla/warnings'];
     expect(warning).toEqual(expected && expect.stringContaining(expected));
+  });
+
+  test.each([
+    ['20270104', '20270104'],
+    ['0.8', '0.8'],
+    ['1.10', '1.1'],
+  ])('the unquoted tag %s is used as %s, with a warning', (typed, tag) => {
+    const nodes = ofKind(render(['db', chart], `image: { tag: ${typed} }`), 'StatefulSet');
+    expect(nodes).toHaveProperty('spec.template.spec.containers.0.image', `flotilla:${tag}`);
+    expect(nodes.metadata.annotations?.['flotilla/warnings']).toContain(`read as the number ${tag}. Quote it`);
   });
 
   test('a name of 53 characters is refused, unless an override replaces it', () => {

@@ -20,5 +20,10 @@ The chart does not read the NodePools, because a user who may not list them coul
 {{- $warnings = append $warnings (printf "Karpenter ignores the disruption budget if a NodePool has a terminationGracePeriod of at most stopTimeoutSeconds (%d). Machines that expire together then stop all nodes at once. Set stopTimeoutSeconds well below that period, such as 3600 for a period of 24h." (int .Values.stopTimeoutSeconds)) }}
 {{- end }}
 
+{{- /* YAML has turned 1.10 into 1.1 before the chart sees it. `--set` yields only whole numbers, of another kind. */}}
+{{- if kindIs "float64" .Values.image.tag }}
+{{- $warnings = append $warnings (printf "image.tag was read as the number %s. Quote it, because YAML drops the zeros of a tag like 1.10." (include "flotilla.tag" .)) }}
+{{- end }}
+
 {{- join "\n" $warnings }}
 {{- end }}
