@@ -24,6 +24,7 @@ interface Changes {
   readonly replica?: Partial<ReplicaStatus>;
   readonly partition?: object;
   readonly pending?: number;
+  readonly target?: number;
   /** On every node. */
   readonly auth?: object;
   readonly all?: Partial<Observation>;
@@ -56,7 +57,7 @@ function observation(changes: Changes): Observation {
         changes.node,
       ),
       partitions: [{ ...partition, replicas, ...changes.partition }],
-      replication: { target: 3, achieved: 3, pending: changes.pending ?? 0 },
+      replication: { target: changes.target ?? 3, achieved: 3, pending: changes.pending ?? 0 },
     },
     probes: new Map(ids.map((id) => [id, (id === 'n2' && changes.probe) || { nodeId: id, reasons: [], warnings: [] }])),
     stats: each((id) => ({ id, ...figures }), changes.stats),
@@ -113,7 +114,8 @@ it.each<[Changes, RegExp]>([
   ],
   [{ partition: { leader: null }, replica: { state: 'unreachable' } }, /^fail redundancy: .*; n2 is unreachable/],
   [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
-  [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
+  [{ partition: { replicas: alone }, target: 1 }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
+  [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| See what is moving/],
   [{ replica: { state: 'in_doubt' } }, /^warn redundancy: .*one more failure stops service/],
   [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],
   [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
@@ -402,4 +404,9 @@ it('a second cluster fails, and no link is blamed', () => {
       'fail reachability: two clusters use the same addresses: this one is c, but n3 belongs to d',
     ),
   ]);
+});
+
+it('does not report 0 keys while a partition has no leader to count them', () => {
+  const findings = diagnose(observation({ partition: { leader: null } }));
+  expect(findings.find(({ check }) => check === 'capacity')?.message).toMatch(/: keys not counted while/);
 });

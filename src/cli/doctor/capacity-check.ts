@@ -19,6 +19,10 @@ export const capacity: Check = ({ status: { partitions }, stats }) => {
   });
   const [fullest] = nodes.toSorted((one, other) => other.use - one.use);
   if (fullest === undefined) return [skip('no node reports it', 'Upgrade the nodes.')];
+  // Only a leader reports a partition's keys, and a count of 0 would look like lost data.
+  const keysText = partitions.some(({ leader }) => leader === null)
+    ? 'keys not counted while a partition has no leader'
+    : `${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys`;
   return orOk(
     nodes.flatMap(({ id, keys, cachedKeysMax, tables, openTablesMax }) => [
       keys > cachedKeysMax &&
@@ -33,7 +37,6 @@ export const capacity: Check = ({ status: { partitions }, stats }) => {
           'Reads slow down. Raise the open file limit (ulimit -n or LimitNOFILE) or storage.tableBytesMax, or add nodes.',
         ),
     ]),
-    `${fullest.id}: ${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys, ` +
-      `${formatCount(fullest.tables)} of ${formatCount(fullest.openTablesMax)} tables`,
+    `${fullest.id}: ${keysText}, ${formatCount(fullest.tables)} of ${formatCount(fullest.openTablesMax)} tables`,
   );
 };

@@ -107,6 +107,7 @@ export const redundancy: Check = (observed) => {
   const restoreMajority =
     outside.length > 0 ? 'Follow the advice of the reachability check.' : 'Bring back a majority of their nodes.';
   const listMoves = 'See what is moving or blocked with: flotilla ops';
+  const isGrowing = (replication?.target ?? 1) > 1;
   const grow = `${nodes.length < 3 ? 'Grow to three nodes, then run' : 'Run'}: flotilla replicas 3`;
   return orOk(
     [
@@ -135,7 +136,7 @@ export const redundancy: Check = (observed) => {
         ),
       lagging !== undefined &&
         warn(`a follower lags far behind in ${lagging}`, `Check the disk and network of its node. ${listReplicas}`),
-      copies === 1 && warn('data has one copy, so losing a disk loses data', grow),
+      copies === 1 && warn('data has one copy, so losing a disk loses data', isGrowing ? listMoves : grow),
       copies > 1 && hasOneMetadataCopy && warn('the metadata group has one copy', listMoves),
       withTwoCopies !== undefined &&
         warn(`there are only two copies of ${withTwoCopies}, so neither may fail`, listMoves),

@@ -91,7 +91,7 @@ const diskSpace: Check = ({ stats, probes }) => {
     describe: ({ freeBytes, totalBytes }) => `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`,
     check: ({ freeBytes, totalBytes }, message) =>
       freeBytes < Math.max(thresholds.diskFreeBytesMin, totalBytes * thresholds.diskFreeShareMin)
-        ? warn(message, `A nearly full disk refuses writes. ${advice}`)
+        ? warn(message, `That is under 2 GiB or 10%, and a nearly full disk refuses writes. ${advice}`)
         : undefined,
   });
 };

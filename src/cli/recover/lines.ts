@@ -113,6 +113,9 @@ export function tokenLines({ verdicts }: Decision): string[] {
   return [`Tokens stay required. ${loss} Afterwards, review "flotilla token ls" and "flotilla role ls".`];
 }
 
+const replacements =
+  'A lost node that runs with an empty directory rejoins by itself. Replace the others with new nodes.';
+
 export function doneLines(decision: Decision, self: string, audit: string): string[] {
   const own = decision.beginnings.filter(({ nodeId }) => nodeId === self);
   const others = [...new Set(decision.beginnings.map(({ nodeId }) => nodeId))].filter((nodeId) => nodeId !== self);
@@ -120,7 +123,7 @@ export function doneLines(decision: Decision, self: string, audit: string): stri
   return [
     `${partitions} been recovered on ${self}. Decision ${decision.name}, recorded in ${audit}.`,
     others.length === 0
-      ? 'Start the surviving nodes, then add new ones.'
-      : `Do the same on ${others.join(', ')}, with the same plans: it must be decision ${decision.name} there too. Then start all of them, and add new ones.`,
+      ? `Start the surviving nodes. ${replacements}`
+      : `Unless you already have, do the same on ${others.join(', ')}, with the same plans: it must be decision ${decision.name} there too. Then start all of them. ${replacements}`,
   ];
 }
