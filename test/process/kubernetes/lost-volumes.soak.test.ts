@@ -38,6 +38,7 @@ async function stopAndRecover(): Promise<void> {
   const found = await site.shell.attempt(`(FLOTILLA_SERVER=${tunnel}\n${page.block('Find the survivor')})`);
   expect(found.stdout).toMatch(/^fail .*no leader/im);
 
+  await run(page.block('Find the survivor', 1));
   await run(page.block('Stop all pods'));
   expect(await run('kubectl get pods -o name')).toBe('');
 
