@@ -5,6 +5,7 @@
 import type { FaultKind } from '../faults/faults.ts';
 import type { Swarm } from '../swarm.ts';
 import type { SeededBug } from './mutants.ts';
+import { spaceMutants } from './space.ts';
 import { splitMutants } from './splits.ts';
 
 type Filter = (swarm: Swarm) => boolean;
@@ -178,6 +179,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'split-cancel-undecided': [cancelling],
   'split-keeps-abandoned': [cancelling],
   'split-never-slows': [({ heavyWriters, imports }) => heavyWriters > 48 && !imports],
+  'copy-size-uncompressed': [({ space }) => space !== undefined && space.compressedShare < 1],
   'restore-opens-coordinator-first': [runs('restore'), severalPartitions],
   'stop-checked-unmarked': [runs('stops'), fewFaults, ({ replicationFactor }) => replicationFactor === 3],
   'level-without-absent-member': [runs('upgrade'), fewFaults],
@@ -196,6 +198,8 @@ export function suitsBug(bug: SeededBug, swarm: Swarm): boolean {
   // These make a run slower, and no bug here needs them.
   if (swarm.load !== undefined || swarm.liveness !== undefined) return false;
   if ((swarm.aim !== undefined) !== needAim.includes(bug)) return false;
+  // Small disks replace many of the parameters that the other filters select.
+  if (swarm.smallDisks !== Object.hasOwn(spaceMutants, bug)) return false;
   // The filters of bugs outside splits rely on a fixed number of partitions.
   if (swarm.splits !== Object.hasOwn(splitMutants, bug)) return false;
   return swarm.partitions <= partitionsMax && (filters[bug] ?? []).every((filter) => filter(swarm));
