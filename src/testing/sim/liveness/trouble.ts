@@ -44,8 +44,10 @@ export function coreOf({ simulation, sick }: Pick<Trouble, 'simulation' | 'sick'
   });
 }
 
+/** A removed node may have the epoch of its removal without the changes before it. */
 export function newestMap({ nodes }: Simulation): PartitionMap | undefined {
-  return nodes.flatMap((node) => node.map() ?? []).toSorted((one, other) => other.epoch - one.epoch)[0];
+  const members = nodes.filter((node) => node.map()?.node(node.nodeId)?.standing !== 'removed');
+  return members.flatMap((node) => node.map() ?? []).toSorted((one, other) => other.epoch - one.epoch)[0];
 }
 
 /** Advances time until `pending` has nothing to describe. */
