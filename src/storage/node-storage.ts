@@ -107,7 +107,7 @@ export class NodeStorage implements OfflineStorage {
       stateHeaders: new StateHeaders(recovered.stateHeaders),
       onBulkDelete: (partition) => options.onBulkDelete?.('state', partition),
     };
-    this.#snapshots = new OpenSnapshots(databases.state, (error) => this.#onCorruption(error));
+    this.#snapshots = new OpenSnapshots(databases.state, options.after, (error) => this.#onCorruption(error));
     this.#barriers = new StateBarriers((partition) => this.#snapshots.openReading(partition));
     this.#commit = new GroupCommit(options, {
       logSequence: recovered.logSequence,

@@ -1,3 +1,4 @@
+import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
 import type { StorageCorruption } from '../corruption.ts';
@@ -19,6 +20,7 @@ export interface SnapshotReaderOptions {
 /** Tracks the open snapshots, digest readers and views, so that all of them are closed before the database. */
 export class OpenSnapshots {
   readonly #database: StateDatabase;
+  readonly #after: Clock['after'];
   readonly #open = new Set<{ close(): void }>();
   /** Closed snapshots that a read is still using. */
   readonly #closing = new Set<Promise<void>>();
@@ -26,7 +28,8 @@ export class OpenSnapshots {
 
   readonly #onCorruption: (error: StorageCorruption) => void;
 
-  constructor(database: StateDatabase, onCorruption: (error: StorageCorruption) => void) {
+  constructor(database: StateDatabase, after: Clock['after'], onCorruption: (error: StorageCorruption) => void) {
+    this.#after = after;
     this.#database = database;
     this.#onCorruption = onCorruption;
   }
@@ -38,7 +41,8 @@ export class OpenSnapshots {
       if (!this.#isClosing) await this.#database.deleteObsolete?.().catch(() => undefined);
     };
     return this.#openReader(partition, (options) => {
-      return new DurableSnapshot({ ...options, onClose: (closed) => options.onClose(closed.then(freeTables)) });
+      const onClose = (closed: Promise<void>): void => options.onClose(closed.then(freeTables));
+      return new DurableSnapshot({ ...options, onClose }, this.#after);
     });
   }
 

@@ -1,5 +1,6 @@
 import { assert } from '../../base/assert.ts';
 import type { Scratch } from '../../base/bytes.ts';
+import type { Clock } from '../../base/clock.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { SnapshotChunk, StateSnapshot, StoredConfiguration } from '../../core/ports/storage.ts';
@@ -16,10 +17,10 @@ import { StateScan } from '../state/state-scan.ts';
 const readAhead = { atOnce: 1024, bulkBytes: 256 * 1024 };
 
 /**
- * An open scan keeps every table that LevelDB compacts meanwhile, so one for a whole transfer could double the size of
- * a busy database. The database snapshot alone keeps only the records that it needs.
+ * An open scan keeps every table that LevelDB compacts meanwhile, so one for a whole transfer, or for a pause in it, could
+ * double the size of a busy database. The database snapshot alone keeps only the records that it needs.
  */
-const scannedBytesMax = 4 * 1024 * 1024;
+const scanMsMax = 250;
 
 /**
  * A point-in-time snapshot of one partition's durable state. The machine state matches the values, because both are
@@ -32,12 +33,16 @@ export class DurableSnapshot implements StateSnapshot {
   readonly #partition: PartitionId;
   readonly #area: Area;
   readonly #snapshot: DatabaseSnapshot;
+  readonly #after: Clock['after'];
   readonly #onClose: (closed: Promise<void>) => void;
   readonly #onCorruption: (error: StorageCorruption) => void;
   #scan: StateScan | undefined;
   /** The last key that was taken from `#scan`, if any was. */
   #scannedThrough: Buffer | undefined;
-  #scannedBytes = 0;
+  #isScanExpired = false;
+  #cancelExpiry: () => void = () => undefined;
+  /** Resolves once the earlier scans have closed. */
+  #scansClosed = Promise.resolve();
   /** The number of records up to and including `#countedThrough`, whether they were sent once, twice or never. */
   #counted = 0;
   #countedThrough: Buffer | undefined;
@@ -45,10 +50,11 @@ export class DurableSnapshot implements StateSnapshot {
   #reading = false;
 
   /** Throws a StorageCorruption if the machine state is corrupt. */
-  constructor(options: SnapshotReaderOptions) {
+  constructor(options: SnapshotReaderOptions, after: Clock['after']) {
     const { snapshot, partition } = options;
     this.#snapshot = snapshot;
     this.#partition = partition;
+    this.#after = after;
     this.#onClose = options.onClose;
     this.#onCorruption = options.onCorruption;
     const { machineState, area, configuration } = readDurableState(snapshot, partition);
@@ -75,9 +81,22 @@ export class DurableSnapshot implements StateSnapshot {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    const scan = this.#scan;
+    this.#closeScan();
+    this.#onClose(Promise.all([this.#scansClosed, this.#snapshot.close()]).then(() => undefined));
+  }
+
+  #closeScan(): void {
+    this.#cancelExpiry();
+    this.#isScanExpired = false;
+    // A scan that fails has already failed its read.
+    if (this.#scan !== undefined)
+      this.#scansClosed = Promise.allSettled([this.#scansClosed, this.#scan.close()]).then(() => undefined);
     this.#scan = undefined;
-    this.#onClose(Promise.all([scan?.close(), this.#snapshot.close()]).then(() => undefined));
+  }
+
+  #expireScan(): void {
+    if (this.#reading) this.#isScanExpired = true;
+    else this.#closeScan();
   }
 
   async #alone<T>(read: () => Promise<T>): Promise<T> {
@@ -91,6 +110,7 @@ export class DurableSnapshot implements StateSnapshot {
       throw error;
     } finally {
       this.#reading = false;
+      if (this.#isScanExpired) this.#closeScan();
     }
   }
 
@@ -109,7 +129,6 @@ export class DurableSnapshot implements StateSnapshot {
       scan.take();
       last = name;
       this.#scannedThrough = name;
-      this.#scannedBytes += key.length + value.length;
       this.#count(name);
     }
     return { records: chunk.finish(), last, done: false };
@@ -142,21 +161,17 @@ export class DurableSnapshot implements StateSnapshot {
    * receiver of an earlier version could not always tell: it does not count leases or transaction records.
    */
   async #scanAfter(after: Uint8Array | undefined): Promise<StateScan> {
-    const open = this.#scan;
-    this.#scan = undefined;
-    if (open !== undefined) {
-      const continues = after !== undefined && this.#scannedThrough?.equals(after) === true;
-      if (continues && this.#scannedBytes < scannedBytesMax) return (this.#scan = open);
-      await open.close();
-    }
+    if (this.#scan !== undefined && after !== undefined && this.#scannedThrough?.equals(after) === true)
+      return this.#scan;
+    this.#closeScan();
     this.#scannedThrough = undefined;
-    this.#scannedBytes = 0;
     if (after !== undefined) await this.#countThrough(after);
     if (this.#closed) throw new Error('the snapshot was closed during a read');
     const from = this.#keyAfter(after);
     this.#scan = new StateScan(
       this.#snapshot.scanChunks({ from, to: areaEnd(this.#partition, this.#area), ...readAhead }),
     );
+    this.#cancelExpiry = this.#after(scanMsMax, () => this.#expireScan());
     return this.#scan;
   }
 }

@@ -9,6 +9,7 @@ import { openLevelStorage } from '../../../src/storage/level-storage.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { OpenSnapshots } from '../../../src/storage/snapshot/open-snapshots.ts';
 import { smallCacheConfig as config } from '../../../src/testing/sim/memory-storage.ts';
+import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { append, entries, hardState, logWrite, p1, p2, put, settled, stateOf } from '../building.ts';
 
 const MiB = 2 ** 20;
@@ -50,19 +51,29 @@ test('compacted tables are deleted during a transfer and at its end', async () =
   const keptTables = () =>
     readdirSync(directory).filter((name) => name.endsWith('.ldb')).length - database.tables().size;
   const compact = () => database.rewriteRange(Buffer.alloc(5), afterAllKeys);
-  const snapshot = new OpenSnapshots(database, onFailure).open(p1);
+  const clock = new VirtualClock();
+  const snapshot = new OpenSnapshots(database, (delayMs, run) => clock.after(delayMs, run), onFailure).open(p1);
   let last: Uint8Array | undefined;
   const read = async (): Promise<void> => void ({ last } = await snapshot.read(last, MiB, new Scratch()));
+  const keptAfterFlush = () => database.flush().then(keptTables);
+
+  // The transfer pauses between two chunks.
+  await read();
+  await compact();
+  expect(await keptAfterFlush()).toBeGreaterThan(0);
+  await clock.advance(250);
+  await expect.poll(keptAfterFlush).toBe(0);
+
+  // The time is up during a read.
+  await read();
+  await compact();
+  await Promise.all([read(), clock.advance(250)]);
+  await expect.poll(keptAfterFlush).toBe(0);
 
   await read();
   await compact();
   expect(keptTables()).toBeGreaterThan(0);
-  for (let chunk = 0; chunk < 5; chunk += 1) await read();
-  await database.flush();
-  expect(keptTables()).toBe(0);
-
-  await compact();
-  expect(keptTables()).toBeGreaterThan(0);
   snapshot.close();
   await expect.poll(keptTables).toBe(0);
+  expect(clock.pendingTimers()).toBe(0);
 });
