@@ -284,9 +284,7 @@ describe('a join', () => {
     await world.rest(5000);
     world.capacities.set('n4', 1);
     await world.rest(40_000);
-    expect([world.state.moves.size, Object.keys(missing(waiting(world)))]).toEqual([1, ['n4']]);
-    await world.rest(40_000);
-    expect(world.state.moves.size).toBe(0);
+    expect([world.state.moves.size, Object.keys(missing(waiting(world)))]).toEqual([0, ['n4']]);
     world.capacities.clear();
     for (const group of world.groups.values()) group.hinder = () => undefined;
     await world.rest(10_000);

@@ -90,6 +90,8 @@ function hasPassed({ isUp, isLow }: Cluster, { nodes, obstacle: { cause } }: Avo
 }
 
 function isDue({ obstacle, idleMs, mayBeCopying }: StalledMove): boolean {
+  // Other moves would meanwhile take the space on the remaining nodes.
+  if (obstacle.cause === 'disk_space') return true;
   if (obstacle.destination !== undefined) return idleMs >= badDestinationMsMax;
   return obstacle.cause !== 'no_leader' && !mayBeCopying && idleMs >= stalledMsMax;
 }
