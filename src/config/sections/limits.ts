@@ -235,7 +235,8 @@ export const limits = section(description, {
     description: 'Time for a remote replica to serve a stale read before it is skipped.',
   }),
   bootstrapWaitMs: milliseconds({
-    default: 1000,
+    // A dial that began just before the node listened may take `transport.connectTimeoutMs` to fail.
+    default: 1500,
     range: [0, 10 * minuteMs],
     description:
       'An empty initial member bootstraps only if no member of an existing cluster dials it within this time plus ' +
