@@ -13,7 +13,7 @@ let nowMs = 0;
 timers.setTimeout = (ms) => {
   pauses += 1;
   nowMs += ms;
-  console.log(`at ${nowMs / 1000} s`);
+  process.stdout.write(`at ${nowMs / 1000} s\n`);
   return sleep(1);
 };
 
