@@ -162,6 +162,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'policy-never-ages': [runs('tokens'), ({ faults }) => faults.includes('split') || faults.includes('isolate leader')],
   'watch-outlives-token': [runs('tokens'), fewFaults],
   'staleness-across-terms': [runs('stale-reads'), often('kill all')],
+  'catching-up-serves-first': [runs('stale-reads')],
   'session-recreated': [({ expiringSessions }) => expiringSessions],
   'changes-hide-compaction': [runs('diagnosis'), shortLogs],
   'writer-by-key': [runs('diagnosis'), longLogs, fewFaults],
