@@ -154,7 +154,8 @@ export const storage = section(description, {
     default: 256 * MiB,
     range: [0, 1024 * GiB],
     public: true,
-    description: 'Free space above `storage.diskFreeBytesMin` needed before writes resume. Moves and splits leave it free.',
+    description:
+      'Free space above `storage.diskFreeBytesMin` needed before writes resume. Moves and splits leave it free.',
   }),
   diskFreeBytesStop: bytes({
     // It covers the writes of closing and opening the database.

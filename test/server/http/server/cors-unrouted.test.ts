@@ -20,7 +20,12 @@ describe('a node that waits to rejoin', () => {
     const [port = 0] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const config = frontConfig({ config: { cors, http: { host: '127.0.0.1', port, advertise: url } } });
-    const server = await startWaitingServer({ config, logger: silentLogger, reason: () => 'waiting' });
+    const server = await startWaitingServer({
+      config,
+      logger: silentLogger,
+      reasons: () => ['waiting'],
+      noData: () => undefined,
+    });
     onTestFinished(() => server.close());
     return url;
   }

@@ -222,7 +222,13 @@ it.each(['required', 'optional'] as const)('the server of a waiting node serves 
     config: { http, cors: { origins: ['https://app.test'] }, tls: { ...defaults.tls, http: mode } },
   });
   const certificates = await openCertificates('n1', writePem(pem));
-  const server = await startWaitingServer({ config, certificates, logger: silentLogger, reason: () => 'waiting' });
+  const server = await startWaitingServer({
+    config,
+    certificates,
+    logger: silentLogger,
+    reasons: () => ['waiting'],
+    noData: () => undefined,
+  });
   await RawConnection.open(url);
   const secure = await ask(await RawConnection.openTls(url, { ca: ca.cert }), get('/readyz'));
   expect(JSON.parse(String(secure?.body))).toMatchObject({ reasons: ['waiting'] });
