@@ -72,7 +72,9 @@ describe('the repair of a lost node', () => {
   ])('leaves a node without a margin $workingMiB MiB for compactions', async ({ bytes, copyMiB, workingMiB }) => {
     const world = await loaded(3, 1);
     world.sizes.set(1, copyMiB * MiB);
-    const space = { marginBytes: 0, replicas: [{ partition: id(0), bytes }] };
+    world.sizes.set(0, bytes);
+    // Like an earlier release, the node reports no sizes on disk.
+    const space = { marginBytes: 0 };
     world.spaces.set('n3', { ...space, availableBytes: (copyMiB + workingMiB) * MiB - slack });
     await dropReplicas(world, 'n3', [1]);
     await world.rest();

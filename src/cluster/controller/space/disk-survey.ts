@@ -61,8 +61,12 @@ export class DiskSurvey {
     }
     for (const [nodeId, space] of measured.spaces) {
       addAll(this.#diskBytes, nodeId, space?.replicas);
-      this.#storedBytes.set(nodeId, space?.replicas.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0);
       addAll(this.#receivedBytes, nodeId, space?.received);
+    }
+    for (const [key, report] of this.#replicas) {
+      // An earlier release reports no sizes on disk.
+      const bytes = this.#diskBytes.get(key) ?? plainBytesOf(report);
+      this.#storedBytes.set(report.nodeId, this.storedBytes(report.nodeId) + bytes);
     }
   }
 
