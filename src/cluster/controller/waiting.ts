@@ -43,7 +43,7 @@ export function waitingChanges(sources: WaitingSources): readonly WaitingChange[
 
 function waitingMoves(sources: WaitingSources): readonly WaitingChange[] {
   const { cluster, plans, moves, moveStarter, space } = sources;
-  const stalled = new Map(moves.stalled().map((move) => [move.record.partition, space.explained(cluster, move)]));
+  const stalled = new Map(space.explained(cluster, moves.stalled()).map((move) => [move.record.partition, move]));
   const planned = new Map(plans.targets(cluster).map((target) => [target.partition, target]));
   return allPartitions(cluster).flatMap((id) => {
     const move = stalled.get(id);

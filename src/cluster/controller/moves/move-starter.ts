@@ -100,10 +100,11 @@ export class MoveStarter {
     targets: readonly Target[],
     { inFlight, deadlineAt }: { readonly inFlight: MetadataState['moves']; readonly deadlineAt: number },
   ): Promise<void> {
-    if (targets.length === 0) return;
     const { space } = this.#ports;
-    const budget = space.budget(cluster);
     let slots = this.#freeSlots();
+    // A budget looks at every partition, and most passes start nothing.
+    if (!targets.some(({ partition }) => slots > 0 || inFlight.has(partition))) return;
+    const budget = space.budget(cluster);
     for (const target of targets) {
       const revision = inFlight.get(target.partition)?.revision;
       if ((revision === undefined && slots === 0) || !space.mayStart(cluster, target, budget)) continue;
@@ -121,7 +122,7 @@ export class MoveStarter {
   async #takeDetour(cluster: Cluster, deadlineAt: number): Promise<void> {
     const { state, moves, space, logger } = this.#ports;
     for (const { partition } of moves.advancing()) this.#detours.prolong(partition);
-    const stalled = moves.stalled().map((move) => space.explained(cluster, move));
+    const stalled = space.explained(cluster, moves.stalled());
     const budget = stalled.length > 0 ? space.budget(cluster) : undefined;
     const detour = budget && this.#detours.next(cluster, stalled, budget);
     if (detour === undefined) return;

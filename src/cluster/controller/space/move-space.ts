@@ -93,15 +93,17 @@ export class MoveSpace {
   }
 
   /**
-   * Names the missing space as the move's obstacle, if its receiver cannot take the rest of its copies and keep its
+   * Names the missing space as the obstacle of each move whose receiver cannot take the rest of its copies and keep its
    * reserve. The leader reports only that the transfer fails.
    */
-  explained(cluster: Cluster, move: StalledMove): StalledMove {
-    const { cause, destination } = move.obstacle;
-    if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return move;
-    const demand = { bytes: 0, needsMargin: false, yieldsToSplits: false };
-    const bytes = this.budget(cluster)?.advisedBytes(destination, demand) ?? 0;
-    return bytes > 0 ? { ...move, obstacle: { ...lacksSpace(new Map([[destination, bytes]])), destination } } : move;
+  explained(cluster: Cluster, stalled: readonly StalledMove[]): readonly StalledMove[] {
+    const budget = stalled.length > 0 ? this.budget(cluster) : undefined;
+    return stalled.map((move) => {
+      const { cause, destination } = move.obstacle;
+      if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return move;
+      const bytes = budget?.advisedBytes(destination, { bytes: 0, needsMargin: false, yieldsToSplits: false }) ?? 0;
+      return bytes > 0 ? { ...move, obstacle: { ...lacksSpace(new Map([[destination, bytes]])), destination } } : move;
+    });
   }
 
   #isAwaited(nodeId: NodeId): boolean {
