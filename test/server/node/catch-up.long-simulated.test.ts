@@ -107,7 +107,11 @@ test('a move ends with one snapshot and within the budget, although the new repl
   await load.until(target, 'voting');
   expect([load.snapshotsTo(target), [...load.outcomes]]).toEqual([1, ['done']]);
   expect(load.logBytesMax).toBeLessThan(budgetBytes + 8 * valueBytes);
-  await load.nodes.run(3000);
+  // It delays writes until it has once been near the end of the log, which is closer than its promotion needs.
+  const lagOf = ({ progress, lastIndex } = load.leader.status()) =>
+    lastIndex - Math.min(...progress.map(({ matchIndex }) => matchIndex));
+  await load.nodes.until(() => lagOf() <= settings.raft.promotionLagMax / 2, 10_000);
+  await load.nodes.run(1000);
   expect(await load.delayedWithin(3000), 'a slow voter delays no write').toBe(0);
 });
 
