@@ -31,7 +31,7 @@ export interface SnapshotHostOptions extends LocalSpacePorts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: (partition: PartitionId) => Replica | undefined;
-  readonly disks: ReceiverDisk & LocalSpacePorts['disks'];
+  readonly disks: ReceiverDisk & LocalSpacePorts['disks'] & { tookPartInCopy(): void };
   /** Called if the local state cannot be read, for example because a record is corrupt. */
   readonly onFailure: (error: unknown) => void;
 }
@@ -104,7 +104,10 @@ export class SnapshotHost {
     this.#sender.send(due, (outcome) => {
       this.#ended[outcome.type] += 1;
       this.#failures.ended(partition, to.nodeId, outcome);
-      if (outcome.type === 'installed') this.#repeats.installed(due);
+      if (outcome.type === 'installed') {
+        this.#repeats.installed(due);
+        this.#options.disks.tookPartInCopy();
+      }
       if (outcome.type === 'unreadable') onFailure(outcome.error);
       else replica(partition)?.snapshotEnded(to.replicaId);
     });
@@ -139,6 +142,7 @@ export class SnapshotHost {
   /** The local replica has ended. Resolves once its transfers no longer use storage; undefined if none does. */
   end(partition: PartitionId): Promise<void> | undefined {
     this.leadershipLost(partition);
+    this.#options.disks.tookPartInCopy();
     return this.#receiver.end(partition);
   }
 

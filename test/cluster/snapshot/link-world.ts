@@ -101,7 +101,12 @@ export class LinkWorld {
       clock: this.clock,
       logger: silentLogger,
       replica: replica as never,
-      disks: { refusal: () => undefined, received: () => undefined, availableBytes: Infinity },
+      disks: {
+        refusal: () => undefined,
+        received: () => undefined,
+        tookPartInCopy: () => undefined,
+        availableBytes: Infinity,
+      },
       quarantineStore: { all: () => [] },
       onFailure: (error) => {
         throw error;

@@ -126,3 +126,23 @@ test('a node that is low on space gets no replica until it recovers', async () =
   await nodes.until(() => holders().includes(outsider) && !holders().includes(leaving), 60_000);
   expect(nodes.node(outsider).replica(p1)).toBeDefined();
 });
+
+test('a low node that has given up a replica needs no margin to accept writes again', async () => {
+  const nodes = await Nodes.start();
+  const [staying = '', leaving = ''] = nodes.members;
+  const { disk } = nodes.node(leaving);
+  const warnings = () => nodes.node(leaving).admin()?.readiness().warnings ?? [];
+  disk.setFreeBytes(lowBytes);
+  await nodes.run(knownWithinMs);
+  disk.setFreeBytes(diskFreeBytesMin + 1024 * 1024);
+  await nodes.run(knownWithinMs);
+  expect(warnings()).toHaveLength(1);
+  await nodes.lead(staying);
+  const admin = nodes.node(staying).admin()!;
+  const options = { dryRun: false, deadlineAt: admin.nowMs() + 5000 };
+  nodes.world.scheduler.maySettlePromises();
+  await nodes.done(admin.changeCluster({ type: 'set_replicas', factor: 1 }, options));
+  await nodes.until(() => nodes.node(leaving).replica(p1) === undefined, 60_000);
+  await nodes.run(knownWithinMs);
+  expect(nodes.node(leaving).admin()?.readiness()).toEqual({ ready: true, reasons: [] });
+});

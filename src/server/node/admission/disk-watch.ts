@@ -45,7 +45,7 @@ const diskRpc = notification('disk', (payload) => {
   return isCount(freeBytes) || freeBytes === null ? { freeBytes } : undefined;
 });
 
-/** The extra space that a split or an incoming snapshot takes returns within this time after its end. */
+/** The extra space that a split or a move takes returns within this time after its end. */
 const copySpaceMs = 60_000;
 
 export class DiskWatch {
@@ -123,6 +123,11 @@ export class DiskWatch {
   /** Counts a staged chunk of a snapshot. A fast transfer could otherwise pass the reserve between two checks. */
   received(bytes: number): void {
     this.#receivedBytes += bytes;
+    this.tookPartInCopy();
+  }
+
+  /** Also the end of a sent snapshot and the deletion of a replica start compactions, which take space for a while. */
+  tookPartInCopy(): void {
     this.#copySeenAt = this.#options.clock.monotonicMs();
   }
 
@@ -166,7 +171,7 @@ export class DiskWatch {
   }
 
   /**
-   * A node that became low during a split or an incoming snapshot might not have without it. It needs no margin, so
+   * A node that became low during a split or a move might not have without it. It needs no margin, so
    * writes resume as soon as the copy has returned the space of its logs and compactions.
    */
   #chooseMargin(wasLow: boolean): void {

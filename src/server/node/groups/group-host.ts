@@ -68,7 +68,7 @@ export interface GroupHostOptions {
   readonly quarantineStore: QuarantineStore;
   /** Called for each replica that is quarantined from now on. */
   readonly onReplicaQuarantined?: ((partition: PartitionId, reason: string) => void) | undefined;
-  readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'received' | 'freeBytes' | 'availableBytes'>;
+  readonly disks: Pick<DiskWatch, 'low' | 'refusal' | 'received' | 'tookPartInCopy' | 'freeBytes' | 'availableBytes'>;
   readonly admission: WriteAdmission;
   /** The size of the thread pool. */
   readonly threads: number;
