@@ -100,7 +100,7 @@ class World {
       onFailure: (error) => {
         throw error;
       },
-      disks: { low: new Map(), refusal: () => undefined, freeBytes: undefined },
+      disks: { low: new Map(), refusal: () => undefined, tookPartInCopy: () => undefined, freeBytes: undefined },
       threads: 8,
       admission: new WriteAdmission({ limits: defaults.limits, now: () => 0 }),
       quarantineStore,
