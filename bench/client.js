@@ -2,7 +2,7 @@
  * Compares the client library on three Flotilla nodes with the npm package etcd3 on three etcd nodes.
  *
  *   npm run bench -- client [--cases set:256,get:256] [--targets auto,flotilla,secure,etcd3]
- *       [--seconds 5] [--turns 3] [--warm-up 25] [--keys 10000] [--settings JSON] [--baseline DIR] [--out FILE]
+ *       [--seconds 3] [--turns 3] [--warm-up 30] [--keys 10000] [--settings JSON] [--baseline DIR] [--out FILE]
  *
  * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
  *
@@ -13,8 +13,9 @@
  *   etcd3-all   the same with all three members, of which etcd3 picks one at random for each call
  *   baseline    the server and client of the built checkout in --baseline, to compare with `flotilla`
  *
- * Each client runs in a process of its own. For each case, every target warms up for --warm-up seconds, and then the
- * targets take turns in alternating order. --settings applies to the Flotilla nodes. A quick partial run:
+ * Each client runs in a process of its own. For each case, every target warms up until its rate is steady, for at most
+ * --warm-up seconds, and then the targets take turns in alternating order. --settings applies to the Flotilla nodes. A
+ * quick partial run:
  *
  *   npm run bench -- client --cases set:256 --targets flotilla --seconds 3 --turns 1 --warm-up 2 --keys 1000
  *
@@ -26,9 +27,12 @@ import { importBuilt } from './lib/checkout.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, peakMemoryMiB, waitAtRest } from './lib/processes.js';
 import { Bars, median, parseFlags, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, etcdVersion, startEtcd } from './lib/targets.js';
+import { etcdAvailable, etcdMissing, etcdVersion, startEtcd } from './lib/targets.js';
+import { printUnsteady, warmUp, warmUpCalls, warmUpSecondsMax } from './lib/warm-up.js';
 
 const valueBytesDefault = 256;
+/** Concurrent calls share requests, so the code that handles a request needs more calls with more callers. */
+const warmUpCallsPerCaller = 100;
 /** The least throughput with TLS and a token, as a ratio to plaintext. */
 const secureShareMin = 0.8;
 const nodeMemoryMiBMax = 400e6 / 2 ** 20;
@@ -74,9 +78,9 @@ export async function client(args) {
   const flags = parseFlags(args, {
     cases: 'set:256,get:256',
     targets: 'auto,flotilla,secure,etcd3',
-    seconds: 5,
+    seconds: 3,
     turns: 3,
-    'warm-up': 25,
+    'warm-up': warmUpSecondsMax,
     keys: 10_000,
     settings: '{}',
     baseline: '',
@@ -98,13 +102,14 @@ export async function client(args) {
         started.set(cluster, await clusters[cluster](JSON.parse(flags.settings), resolve(flags.baseline)));
       contenders.push(new Contender(name, started.get(cluster), connection));
     }
-    const runs = await runAll(contenders, cases, flags);
+    const { runs, warmUps } = await runAll(contenders, cases, flags);
     const medians = mediansOf(runs);
     printMedians(medians);
+    printUnsteady(warmUps);
     const summary = checkGoals(runs, medians);
     writeReport(
       flags,
-      { etcd: started.has('etcd') ? etcdVersion() : undefined, runs, medians, summary: summary.results },
+      { etcd: started.has('etcd') ? etcdVersion() : undefined, warmUps, runs, medians, summary: summary.results },
       pageOf(medians),
     );
     if (!summary.kept) process.exitCode = 1;
@@ -127,7 +132,7 @@ function parseTargets(text) {
   const unknown = names.find((name) => !Object.hasOwn(targets, name));
   if (unknown !== undefined) throw new Error(`--targets accepts ${Object.keys(targets).join(', ')}, not "${unknown}"`);
   if (names.some((name) => targets[name].cluster === 'etcd') && !etcdAvailable()) {
-    throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server) or use --targets');
+    throw new Error(`${etcdMissing}: install it or use --targets`);
   }
   return names;
 }
@@ -182,6 +187,8 @@ class Contender {
     const { calls, seconds, cpuMicros, ...rest } = await this.#helper.ask({ job: 'run', connection, ...args });
     return {
       target: this.name,
+      calls,
+      seconds,
       perSecond: calls / seconds,
       ...rest,
       clientCpuMicros: cpuMicros / calls,
@@ -195,7 +202,7 @@ class Contender {
   }
 }
 
-async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': warmUpSeconds }) {
+async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': secondsMax }) {
   const sizesRead = new Set(cases.filter(({ operation }) => operation === 'get').map(({ valueBytes }) => valueBytes));
   for (const valueBytes of sizesRead) {
     for (const contender of contenders) await contender.preload({ keys, valueBytes });
@@ -203,9 +210,12 @@ async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': warm
   const columns = Object.values(figures).map(([title]) => [title, 7]);
   const table = new Table([['case', 12], ['target', 9], ['turn'], ...columns, ['errors']], 'Runs');
   const runs = [];
+  const warmUps = [];
   for (const { name, ...load } of cases) {
-    if (warmUpSeconds > 0) {
-      for (const contender of contenders) await contender.run({ ...load, keys, seconds: warmUpSeconds });
+    const limits = { callsMin: warmUpCalls + warmUpCallsPerCaller * load.callers, secondsMax, stepSeconds: 0.5 };
+    for (const contender of contenders) {
+      const warm = await warmUp((step) => contender.run({ ...load, keys, seconds: step }), limits);
+      warmUps.push({ row: name, target: contender.name, ...warm });
     }
     for (let turn = 1; turn <= turns; turn += 1) {
       for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
@@ -219,7 +229,7 @@ async function runAll(contenders, cases, { keys, seconds, turns, 'warm-up': warm
       }
     }
   }
-  return runs;
+  return { runs, warmUps };
 }
 
 /** For each case and target, the medians over the turns, and their `ratios` to the baseline's if that ran too. */

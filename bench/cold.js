@@ -1,16 +1,20 @@
 /**
  * Compares calls on more data than the caches of values and keys hold, through the client library and etcd3.
  *
- *   npm run bench -- cold [--rows NAME,NAME] [--targets flotilla,etcd3] [--keys 500000] [--leases 12000]
- *       [--partitions 1] [--seconds 2] [--turns 5] [--baseline DIR] [--out FILE]
+ *   npm run bench -- cold [--rows NAME,NAME] [--targets flotilla,spread,etcd3] [--keys 500000] [--leases 8000]
+ *       [--partitions 1] [--seconds 1] [--turns 3] [--warm-up 30] [--baseline DIR] [--out FILE]
  *
  * The rows are load, count-10000, count-100, list-10, list-100, list-1000, keys-1000, scan, get, insert, revoke and
  * delete. `load` always runs, because it writes the keys, with values of 256 bytes. One more row runs only if --rows
  * names it, and without etcd: `restart` overwrites keys right after a restart of all nodes.
  *
- * A row divides the keys into parts, and visits them in random order, none twice. After one turn to warm up, the
- * targets take --turns turns in alternating order, each for --seconds or until its share of the parts is used up.
- * `delete` has two turns and no warm-up. --baseline adds the server and client of another built checkout.
+ * `flotilla` has --partitions partitions, and `spread` has twelve. Both have spread leaders. --baseline adds the server
+ * and client of another built checkout.
+ *
+ * A row divides the keys into parts, and visits them in random order, none twice. Each target first warms up with
+ * 5,000 calls, or 20,000 with several callers, unless its share of the parts or --warm-up seconds end sooner. Then the
+ * targets take --turns turns in alternating order, each for --seconds or until its share is used up. `delete` has two
+ * turns and no warm-up.
  *
  * Exits with 1 if a call fails or a goal is missed.
  */
@@ -18,15 +22,20 @@ import { resolve } from 'node:path';
 import { below, numbersBelow } from './lib/application.js';
 import { Helper } from './lib/helper.js';
 import { chooseTargets } from './lib/library-runs.js';
-import { cpuSeconds, waitAtRest } from './lib/processes.js';
+import { cpuSeconds, waitAtRest, waitBriefly } from './lib/processes.js';
 import { Bars, median, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { etcdVersion, startEtcd, startFlotilla } from './lib/targets.js';
+import { warmUpCalls, warmUpSecondsMax } from './lib/warm-up.js';
 import { geometricMean } from './manual/format.js';
 
 const geometricMeanMin = 1.15;
 /** With such a number of keys, no part lies in two folders. */
 const keysUnit = 50_000;
 const burstLeases = 2000;
+const allTargets = ['flotilla', 'spread', 'etcd3'];
+const spreadPartitions = 12;
+const loneWarmUpCalls = 5000;
+const plainReads = ['list', 'listKeys', 'get'];
 
 /** A call covers `size` keys or leases. `goal` is the least throughput as a ratio to etcd3. */
 export function rowsOf({ keys, leases }) {
@@ -58,7 +67,7 @@ export async function cold(args) {
   const flags = flagsOf(args);
   const chosen = ['load', ...namesIn(flags, 'rows', allRows)];
   const rows = Object.entries(rowsOf(flags)).filter(([name]) => chosen.includes(name));
-  const names = [...chooseTargets(flags.targets, ['flotilla', 'etcd3']), ...(flags.baseline ? ['baseline'] : [])];
+  const names = [...chooseTargets(flags.targets, allTargets), ...(flags.baseline ? ['baseline'] : [])];
   const columns = [['calls/s', 9], ['client µs/key'], ['servers µs/key'], ['ratio']];
   const table = new Table([['call', 34], ['target', 8], ...columns], 'Medians over the turns');
   const sides = [];
@@ -68,7 +77,7 @@ export async function cold(args) {
     for (const name of names) sides.push(await startSide(name, flags));
     for (const [name, row] of rows) {
       const own = await takeTurns({ name, callers: 1, items: flags.keys, ...row }, sides, flags);
-      const byTarget = mediansOf(own);
+      const byTarget = mediansOf(own.filter(({ turn }) => turn > 0));
       runs.push(...own);
       medians.push({ row: name, title: row.title, callers: row.callers ?? 1, byTarget });
       for (const [target, one] of Object.entries(byTarget)) {
@@ -88,24 +97,27 @@ export async function cold(args) {
 function flagsOf(args) {
   const flags = parseFlags(args, {
     rows: defaultRows.join(','),
-    targets: 'flotilla,etcd3',
+    targets: allTargets.join(','),
     keys: 10 * keysUnit,
-    leases: 6 * burstLeases,
+    leases: 4 * burstLeases,
     partitions: 1,
-    seconds: 2,
-    turns: 5,
+    seconds: 1,
+    turns: 3,
+    'warm-up': warmUpSecondsMax,
     baseline: '',
   });
   for (const [name, unit] of Object.entries({ keys: keysUnit, leases: burstLeases, partitions: 1, turns: 1 })) {
     if (flags[name] > 0 && flags[name] % unit === 0) continue;
     throw new Error(`--${name} must be a positive ${unit === 1 ? 'integer' : `multiple of ${unit}`}`);
   }
-  if (flags.seconds <= 0) throw new Error('--seconds must be positive');
+  if (flags.seconds <= 0 || flags['warm-up'] <= 0) throw new Error('--seconds and --warm-up must be positive');
   return flags;
 }
 
 /** A cluster, and the process of its client. etcd3 talks to etcd's leader. */
-async function startSide(name, { keys, partitions, baseline }) {
+async function startSide(name, flags) {
+  const { keys, baseline } = flags;
+  const partitions = name === 'spread' ? spreadPartitions : flags.partitions;
   const library = name === 'etcd3' ? name : 'flotilla';
   const checkout = name === 'baseline' ? resolve(baseline) : undefined;
   const target = await (name === 'etcd3' ? startEtcd() : startFlotilla({ partitions, checkout }));
@@ -129,7 +141,7 @@ async function startSide(name, { keys, partitions, baseline }) {
   };
 }
 
-async function takeTurns(row, allSides, { turns, seconds }) {
+async function takeTurns(row, allSides, { turns, seconds, 'warm-up': warmUpSeconds }) {
   const { name, operation, size, callers, items } = row;
   const sides = allSides.filter(({ cluster }) => name !== 'restart' || cluster !== undefined);
   if (name === 'revoke') for (const side of sides) await side.ask({ job: 'grant', count: items, size });
@@ -141,12 +153,16 @@ async function takeTurns(row, allSides, { turns, seconds }) {
   for (let share = 0; share < shares; share += 1) {
     const turn = firstTurn + share;
     const job = { job: 'callEach', operation, size, callers, parts: parts.filter((_, at) => at % shares === share) };
+    const limited =
+      turn > 0
+        ? { ...job, seconds }
+        : { ...job, seconds: warmUpSeconds, parts: job.parts.slice(0, callers > 1 ? warmUpCalls : loneWarmUpCalls) };
     for (const side of turn % 2 === 1 ? sides : sides.toReversed()) {
       // Compaction that one run leaves behind must not slow the next.
-      await waitAtRest(allSides.flatMap((each) => each.pids()));
+      await (plainReads.includes(operation) ? waitBriefly : waitAtRest)(allSides.flatMap((each) => each.pids()));
       if (name === 'restart') await restart(side.cluster);
-      const run = await measure(side, row.isWhole ? job : { ...job, seconds });
-      if (turn > 0) runs.push({ row: name, turn, target: side.name, ...run });
+      const run = await measure(side, row.isWhole ? job : limited);
+      runs.push({ row: name, turn, target: side.name, ...run });
     }
   }
   return runs;
@@ -156,6 +172,7 @@ async function measure(side, job) {
   const cpuBefore = cpuSeconds(side.pids());
   const { calls, seconds, cpuMicros } = await side.ask(job);
   return {
+    calls,
     perSecond: calls / seconds,
     clientCpuMicros: cpuMicros / (calls * job.size),
     serverCpuMicros: ((cpuSeconds(side.pids()) - cpuBefore) * 1e6) / (calls * job.size),

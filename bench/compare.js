@@ -20,7 +20,7 @@ import { barChart, readable } from './lib/charts.js';
 import { grpcBenchmarkAvailable, runGrpcBenchmark } from './lib/grpc.js';
 import { measure, InvalidRun } from './lib/measure.js';
 import { Bars, median, parseFlags, randomText, Table, writeReport } from './lib/report.js';
-import { etcdAvailable, etcdVersion, startEtcd, startFlotilla } from './lib/targets.js';
+import { etcdAvailable, etcdMissing, etcdVersion, startEtcd, startFlotilla } from './lib/targets.js';
 import { chooseGenerator } from './lib/wrk.js';
 
 const figures = ['perSecond', 'p50Ms', 'p99Ms', 'cpuMicrosPerOperation', 'peakMemoryMiB'];
@@ -164,8 +164,8 @@ function wantsEtcd({ peer, 'grpc-benchmark': grpcBenchmark }) {
       `${grpcBenchmark}, etcd's load generator, was not found: see bench/lib/grpc.js for how to build it`,
     );
   if (etcdAvailable()) return true;
-  if (peer !== 'if there') throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server)');
-  console.log('etcd is not on the PATH (Debian: apt-get install etcd-server): skipping the comparison\n');
+  if (peer !== 'if there') throw new Error(etcdMissing);
+  console.log(`${etcdMissing}: skipping the comparison\n`);
   return false;
 }
 

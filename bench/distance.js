@@ -2,8 +2,8 @@
  * Compares calls through the client library and the npm package etcd3, with a delay between all processes.
  *
  *   npm run bench -- distance [--parts trips,callers] [--rows NAME,NAME] [--targets flotilla,etcd3]
- *       [--leaders auto,spread] [--round-trip 60] [--samples 11] [--callers-round-trip 10] [--pause 100]
- *       [--seconds 4] [--warm-up 3] [--partitions 12] [--out FILE]
+ *       [--leaders auto,spread] [--round-trip 60] [--samples 7] [--callers-round-trip 10] [--pause 100]
+ *       [--seconds 4] [--warm-up 2] [--partitions 12] [--out FILE]
  *
  * A relay in this process puts the three nodes of a target and its client at equal distances from each other.
  *
@@ -61,11 +61,11 @@ const defaults = {
   targets: 'flotilla,etcd3',
   leaders: 'auto,spread',
   'round-trip': 60,
-  samples: 11,
+  samples: 7,
   'callers-round-trip': 10,
   pause: 100,
   seconds: 4,
-  'warm-up': 3,
+  'warm-up': 2,
   partitions: 12,
 };
 
@@ -111,7 +111,10 @@ function compareCallers(names, flags) {
   });
 }
 
-/** The sides mostly wait for the network, so they warm up together. They are measured one after another. */
+/**
+ * The sides mostly wait for the network, so they warm up together, and for a fixed time: at a few calls a second, no
+ * warm-up would optimize their code. They are measured one after another.
+ */
 async function measureRows(names, flags, { roundTripMs, warmUpCallers }, measure) {
   const contenders = chooseSides(flags).map(
     (side) => new Contender(side, { keys, partitions: flags.partitions, roundTripMs }),

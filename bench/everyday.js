@@ -2,7 +2,7 @@
  * Compares everyday calls with few callers through the client library and the npm package etcd3.
  *
  *   npm run bench -- everyday [--rows NAME,NAME] [--targets flotilla,etcd3] [--leaders auto,together,spread]
- *       [--seconds 3] [--turns 3] [--warm-up 10] [--keys 20000] [--partitions 12] [--out FILE] [--update FILE]
+ *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, mirror,
  * keep-alive, set-large and set-at-start. Four more run only if --rows names them: list-10-tables and list-100-tables,
@@ -11,10 +11,9 @@
  *
  * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
  * which sets placement.leaders, or with auto bootstrap.partitions; all other settings are the defaults. etcd3 talks to
- * etcd's leader. For each row all warm up, and then take turns in alternating order. Exits with 1 if a call fails or a
- * goal is missed.
- *
- * --update replaces the rows that were run in a file that --out has saved, and keeps its other rows.
+ * etcd's leader. For each row, each warms up until its rate is steady, for at most --warm-up seconds. Then they take
+ * turns of --seconds in alternating order, or of --seconds-large for set-large. Exits with 1 if a call fails or a goal
+ * is missed.
  */
 import { Bars, writeReport } from './lib/report.js';
 import { compareRows } from './lib/turns.js';
@@ -31,22 +30,30 @@ const listingGetsMax = 10;
  */
 export const rows = {
   get: { title: 'get', operation: 'get', callers: 1, goal: 2.5 },
-  'list-10': { title: 'list 10 keys', operation: 'list10', callers: 1, goal: 1.5 },
-  'list-100': { title: 'list 100 keys', operation: 'list100', callers: 8, goal: 1.3 },
-  atomic: { title: 'atomic read of 5 keys', operation: 'getAtomic', callers: 8, goal: 2 },
-  set: { title: 'set', operation: 'set', callers: 1, goal: 1.2 },
+  'list-10': { title: 'list 10 keys', operation: 'list10', callers: 1, goal: 1.5, warmUpCalls: 6000 },
+  'list-100': { title: 'list 100 keys', operation: 'list100', callers: 8, goal: 1.3, warmUpCalls: 6000 },
+  atomic: { title: 'atomic read of 5 keys', operation: 'getAtomic', callers: 8, goal: 2, warmUpCalls: 15_000 },
+  set: { title: 'set', operation: 'set', callers: 1, goal: 1.2, warmUpCalls: 5000 },
   mixed: { title: '80% get and 20% set', operation: 'mixed', callers: 8, goal: 3 },
-  watch: { title: 'write until its watch event', operation: 'watch', callers: 1, goal: 1 },
-  transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.55 },
-  'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3 },
-  lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1 },
-  mirror: { title: 'open a mirror of 1,000 keys', operation: 'mirror', callers: 1 },
+  watch: { title: 'write until its watch event', operation: 'watch', callers: 1, goal: 1, warmUpCalls: 4000 },
+  transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.55, warmUpCalls: 2000 },
+  'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3, warmUpCalls: 6000 },
+  lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1, warmUpCalls: 1500 },
+  mirror: { title: 'open a mirror of 1,000 keys', operation: 'mirror', callers: 1, warmUpCalls: 300 },
   'keep-alive': { title: 'renew a lease', operation: 'keepAlive', callers: 16 },
-  'set-large': { title: 'set of 16 KiB', operation: 'setLarge', callers: 16, goal: 1.3 },
+  'set-large': {
+    title: 'set of 16 KiB',
+    operation: 'setLarge',
+    callers: 16,
+    goal: 1.3,
+    isLarge: true,
+    warmUpCalls: 3000,
+  },
   'list-10-tables': {
     title: 'list 10 keys in table files',
     operation: 'list10',
     callers: 1,
+    warmUpCalls: 6000,
     setup: 'fill',
     onRequest: true,
   },
@@ -54,6 +61,7 @@ export const rows = {
     title: 'list 100 keys in table files',
     operation: 'list100',
     callers: 8,
+    warmUpCalls: 6000,
     setup: 'fill',
     onRequest: true,
   },
@@ -62,6 +70,7 @@ export const rows = {
     title: 'list 10 keys, 120 partitions',
     operation: 'list10',
     callers: 1,
+    warmUpCalls: 2000,
     partitions: 120,
     onRequest: true,
   },

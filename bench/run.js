@@ -43,6 +43,7 @@ const benches = {
   elastic: async () => (await import('./elastic.js')).elastic(args),
   queue: async () => (await import('./queue.js')).queue(args),
   embedded: async () => (await import('./embedded.js')).embedded(args),
+  publish: async () => (await import('./publish.js')).publish(args),
 };
 
 /** A benchmark's help text is the comment at the top of its file. The first line is its summary. */
@@ -69,6 +70,11 @@ if (!Object.hasOwn(benches, name)) {
   process.exitCode = 2;
 } else if (args.includes('--help') || args.includes('-h')) {
   console.log(named ? helpOf(name) : overview());
+} else if (name === 'publish') {
+  // It checks the host around each of its benchmarks.
+  await benches.publish();
 } else {
-  await benches[name]();
+  const { withHostCheck } = await import('./lib/host.js');
+  const { saveReport } = await import('./lib/report.js');
+  saveReport(await withHostCheck(benches[name]));
 }

@@ -28,13 +28,13 @@ export function checkValues(found, count) {
 
 /**
  * Serves jobs until the process is stopped. `operations` get the client, the number of preloaded keys and a function
- * that connects another client, and return `{ call, close }` for all runs of a row. `setups` are further jobs.
- * An operation that uses up its data also returns `prepare`, which writes it, and `isDone`, which ends a run.
+ * that connects another client, and return `{ call, close }` for all runs of a row. An operation that uses up its data
+ * also returns `prepare`, which writes it, and `isDone`, which ends a run. `setups` are further jobs, and may replace
+ * `preload`.
  */
 export function serveJobs({ operations, setups }) {
   let begun;
   const jobs = {
-    ...setups,
     async preload(client, { keys }) {
       // New nodes still load code, so on a busy machine 64 first calls at once can time out.
       for (const n of numbersBelow(8)) await client.set(keyOf(n), anyOf(values));
@@ -60,6 +60,7 @@ export function serveJobs({ operations, setups }) {
       const [p50Ms, p99Ms] = [50, 99].map((percent) => histogram.getValueAtPercentile(percent) / 1000);
       return { ...usage, calls: succeeded, meanMs: histogram.mean / 1000, p50Ms, p99Ms };
     },
+    ...setups,
   };
   process.on('message', async ({ job, ...args }) => {
     process.send({ ...(await jobs[job](await clientFor(args), args)) });

@@ -14,11 +14,16 @@ export class Contender {
   #keys;
   #partitions;
   #roundTripMs;
+  #program;
   #running;
 
-  /** `name` is `etcd3` or a layout of Flotilla's leaders. `roundTripMs` separates any two of its processes. */
-  constructor(name, { keys, partitions, roundTripMs }) {
+  /**
+   * `name` is `etcd3` or a layout of Flotilla's leaders. `roundTripMs` separates any two of its processes. The client's
+   * process runs `program`.
+   */
+  constructor(name, { keys, partitions, roundTripMs, program = 'library-load.js' }) {
     this.#name = name;
+    this.#program = program;
     this.#roundTripMs = roundTripMs;
     this.#library = name === 'etcd3' ? name : 'flotilla';
     this.#keys = keys;
@@ -66,6 +71,8 @@ export class Contender {
     const { calls, seconds, cpuMicros, ...latency } = await this.#ask(job);
     return {
       target: this.#name,
+      calls,
+      seconds,
       perSecond: calls / seconds,
       ...latency,
       clientCpuMicros: cpuMicros / calls,
@@ -101,7 +108,7 @@ export class Contender {
     const network = this.#roundTripMs === undefined ? undefined : equidistant(layout, this.#roundTripMs);
     const cluster = await (isEtcd ? startEtcd(network) : (network?.startCluster() ?? startCluster(layout)));
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
-    this.#running = { cluster, network, pids, partitions, helper: new Helper('library-load.js'), setups: new Set() };
+    this.#running = { cluster, network, pids, partitions, helper: new Helper(this.#program), setups: new Set() };
   }
 
   async #ask(job) {

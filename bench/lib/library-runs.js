@@ -1,6 +1,6 @@
 /** What the benchmarks that compare client libraries share. */
 import { namesIn } from './report.js';
-import { etcdAvailable } from './targets.js';
+import { etcdAvailable, etcdMissing } from './targets.js';
 
 export const allLayouts = ['auto', 'together', 'spread'];
 
@@ -12,13 +12,13 @@ export function chooseSides(flags) {
   );
 }
 
-/** Parses `--targets`. Every target except `flotilla` runs on etcd. */
+/** Parses `--targets`. The names of those that run on etcd start with `etcd`. */
 export function chooseTargets(list, allTargets) {
   const names = [...new Set(list.split(','))];
   const unknown = names.find((name) => !allTargets.includes(name));
   if (unknown !== undefined) throw new Error(`--targets accepts ${allTargets.join(', ')}, not "${unknown}"`);
-  if (names.some((name) => name !== 'flotilla') && !etcdAvailable()) {
-    throw new Error('etcd is not on the PATH: install it (Debian: apt-get install etcd-server) or use --targets');
+  if (names.some((name) => name.startsWith('etcd')) && !etcdAvailable()) {
+    throw new Error(`${etcdMissing}: install it or use --targets`);
   }
   return names;
 }

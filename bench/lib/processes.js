@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { clearInterval } from 'node:timers';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const clockTicksPerSecond = 100;
+export const clockTicksPerSecond = 100;
 
 /** The CPU time of these processes so far, user plus system, in seconds. */
 export function cpuSeconds(pids) {
@@ -25,19 +25,22 @@ export function stolenSeconds() {
   return Number(ticks[7]) / clockTicksPerSecond;
 }
 
-const restSpanMs = 1000;
-
-/** Waits until compaction and catch-up are over: for a second, the processes use under 10% of a core per three. */
-export async function waitAtRest(pids, timeoutMs = 120_000, restPercent = 10) {
+/** Waits until compaction and catch-up are over: for `spanMs`, the processes use under 10% of a core per three. */
+export async function waitAtRest(pids, timeoutMs = 120_000, restPercent = 10, spanMs = 1000) {
   const until = performance.now() + timeoutMs;
   for (;;) {
     const [before, startedAt] = [cpuSeconds(pids), performance.now()];
-    await sleep(restSpanMs);
+    await sleep(spanMs);
     const percent = ((cpuSeconds(pids) - before) * 100_000) / (performance.now() - startedAt);
     if (percent < restPercent * Math.max(1, pids.length / 3)) return;
     if (performance.now() > until)
       throw new Error(`the nodes still use ${percent.toFixed(0)}% of a core after ${timeoutMs} ms`);
   }
+}
+
+/** Like `waitAtRest`, after a turn that wrote too little for a compaction to wait long for the disk. */
+export function waitBriefly(pids) {
+  return waitAtRest(pids, undefined, undefined, 250);
 }
 
 /** The largest peak resident memory among these processes, in MiB. */

@@ -3,7 +3,9 @@ import { writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { parseArgs } from 'node:util';
 import { version } from '../../dist/base/version.js';
+import { faultsOf, hostText } from './host-faults.js';
 import { page } from './page.js';
+import { resultFile } from './published.js';
 
 export { median } from './median.js';
 
@@ -112,24 +114,32 @@ function figure(value) {
   return Number.isInteger(value) ? String(value) : value.toFixed(Math.abs(value) < 10 ? 2 : 0);
 }
 
-function machine() {
+export function machine() {
   return { cores: cpus().length, model: cpus()[0]?.model, memoryGiB: totalmem() / 2 ** 30, node: process.version };
 }
 
+let pending;
+
 /**
- * Writes `report` with the date, command, version, machine and flags to the `--out` file, if one was given. Also writes
- * an HTML page next to it, with `title`, `sections` (see page.js) and all printed tables.
+ * Has `report` written to the `--out` file, if one was given, once the host check has ended. An HTML page next to it
+ * gets `title`, `sections` (see page.js) and all printed tables.
  */
 export function writeReport({ out, ...flags }, report, { title = `Bench: ${benchName()}`, sections = [] } = {}) {
-  if (out === undefined) return;
-  const about = aboutThisRun();
-  writeFileSync(out, `${JSON.stringify({ ...about, flags, ...report }, undefined, 1)}\n`);
-  const whole = { title, ...about, sections: [...sections, { tables: printed }] };
-  writeFileSync(`${out.replace(/\.json$/, '')}.html`, page(whole));
+  if (out !== undefined) pending = { out, flags, report, title, sections };
 }
 
-export function aboutThisRun() {
-  return { date: new Date().toISOString(), command: commandLine(), version: version(), machine: machine() };
+/** Writes the report with the date, command, version, machine and flags, and with the measurements of the `host`. */
+export function saveReport(host) {
+  if (pending === undefined) return;
+  const { out, flags, report, title, sections } = pending;
+  const file = resultFile(out, host);
+  if (file !== out) console.log(`${out} is unchanged. The figures are in ${file}.`);
+  const about = { date: new Date().toISOString(), command: commandLine(), version: version(), machine: machine() };
+  writeFileSync(file, `${JSON.stringify({ ...about, host, flags, ...report }, undefined, 1)}\n`);
+  const faults = faultsOf(host).map((fault) => ` Host check failed: ${fault}.`);
+  const note = `Host at the start: ${hostText(host.before)}. At the end: ${hostText(host.after)}.${faults.join('')}`;
+  const whole = { title, ...about, sections: [{ note }, ...sections, { tables: printed }] };
+  writeFileSync(`${file.replace(/\.json$/, '')}.html`, page(whole));
 }
 
 function benchName() {
@@ -137,11 +147,9 @@ function benchName() {
   return name === undefined || name.startsWith('-') ? 'compare' : name;
 }
 
-/** The command that started this run, without `--out` and `--update`. */
+/** The command that started this run, without `--out`. */
 function commandLine() {
-  const args = process.argv
-    .slice(2)
-    .filter((arg, i, all) => !/^--(out|update)(=|$)/.test(arg) && !['--out', '--update'].includes(all[i - 1]));
+  const args = process.argv.slice(2).filter((arg, i, all) => !/^--out(=|$)/.test(arg) && all[i - 1] !== '--out');
   const quoted = args.map((arg) => (/^[\w,.:=/-]+$/.test(arg) ? arg : `'${arg}'`));
   return ['npm run bench', ...(quoted.length === 0 ? [] : ['--', ...quoted])].join(' ');
 }

@@ -89,6 +89,9 @@ export async function startFlotilla({
   };
 }
 
+export const etcdMissing =
+  'etcd is not on the PATH (Debian: apt-get install etcd-server, which is etcd 3.4 on Debian 12 and 3.5 on later releases)';
+
 export function etcdAvailable() {
   return spawnSync('etcd', ['--version']).error === undefined;
 }

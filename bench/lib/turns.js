@@ -1,13 +1,10 @@
-/** The method of `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up, and then take turns. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** The method of `ycsb`, `everyday` and `fleet`: for each row, Flotilla's layouts and etcd3 warm up and take turns. */
 import { Contender } from './contender.js';
 import { allLayouts, chooseSides } from './library-runs.js';
-import { waitAtRest } from './processes.js';
-import { aboutThisRun, median, parseFlags, Table } from './report.js';
-import { withRerun } from './rerun.js';
+import { waitAtRest, waitBriefly } from './processes.js';
+import { median, parseFlags, Table } from './report.js';
 import { etcdVersion } from './targets.js';
-
-const warmUpSecondsMax = 10;
+import { printUnsteady, warmUp, warmUpSecondsMax } from './warm-up.js';
 
 /** The reported figures: column title and decimals. */
 const figures = {
@@ -24,31 +21,36 @@ const figures = {
  * A row has a `title`, and the `operation` that `callers` repeat. It may name a `setup` job, which runs once for each
  * cluster, and a number of `partitions`. With `atStart`, each turn has a new cluster. `withoutPeer` omits etcd3. A row
  * that is `onRequest` runs only if `--rows` names it. One that `isPrepared` gets new data before each run, and its
- * clusters are not reused.
+ * clusters are not reused. One that `isLarge` writes so much that a short turn would end before its compactions begin.
+ * `warmUpCalls` replaces the least number of calls of the warm-up.
+ *
+ * `defaults` replace those of the flags, and `program` replaces that of the clients' processes.
  */
-export async function compareRows(args, rows) {
+export async function compareRows(args, rows, { defaults, program } = {}) {
   const flags = parseFlags(args, {
     rows: Object.keys(rows)
       .filter((name) => rows[name].onRequest !== true)
       .join(','),
     targets: 'flotilla,etcd3',
     leaders: allLayouts.join(','),
-    seconds: 3,
+    seconds: 1,
+    'seconds-large': 3,
     turns: 3,
     'warm-up': warmUpSecondsMax,
     keys: 20_000,
     partitions: 12,
-    update: '',
+    ...defaults,
   });
   const names = chooseRows(rows, flags);
   const sides = chooseSides(flags);
-  const saved = flags.update === '' ? undefined : JSON.parse(readFileSync(flags.update, 'utf8'));
-  const contenders = sides.map((name) => new Contender(name, flags));
+  const contenders = sides.map((name) => new Contender(name, { ...flags, program }));
   const table = new Table([['row', 15], ['target', 8], ['turn'], ...columns()], 'Runs');
   const runs = [];
+  const warmUps = [];
   try {
     for (const name of names) {
       const inRow = contenders.filter(({ isFlotilla }) => isFlotilla || rows[name].withoutPeer !== true);
+      for await (const warm of warmUpEach(rows[name], inRow, flags)) warmUps.push({ row: name, ...warm });
       for await (const run of takeTurns(rows[name], inRow, flags)) {
         runs.push({ row: name, ...run });
         table.row([name, run.target, run.turn, ...cells(run)]);
@@ -62,37 +64,45 @@ export async function compareRows(args, rows) {
     return { row, title, callers, byTarget: mediansOf(row, runs) };
   });
   printMedians(medians);
-  const report = { flags, etcd: sides.includes('etcd3') ? etcdVersion() : undefined, runs, medians };
-  if (saved !== undefined) {
-    const updated = withRerun(saved, { ...aboutThisRun(), ...report }, Object.keys(rows));
-    writeFileSync(flags.update, `${JSON.stringify(updated, undefined, 1)}\n`);
-  }
-  return report;
+  printUnsteady(warmUps);
+  return { flags, etcd: sides.includes('etcd3') ? etcdVersion() : undefined, warmUps, runs, medians };
 }
 
-function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'warm-up': warmUpSeconds }) {
+function chooseRows(rows, { rows: list, seconds, turns, keys, partitions, 'seconds-large': secondsLarge }) {
   const [all, chosen] = [Object.keys(rows), list.split(',')];
   const unknown = chosen.find((name) => !all.includes(name));
   if (unknown !== undefined) throw new Error(`--rows accepts ${all.join(', ')}, not "${unknown}"`);
   if (!(seconds > 0 && Number.isInteger(turns) && turns > 0)) throw new Error('--seconds and --turns must be positive');
   if (!(keys > 0 && keys % 100 === 0)) throw new Error('--keys must be a positive multiple of 100');
   if (!(Number.isInteger(partitions) && partitions > 0)) throw new Error('--partitions must be a positive integer');
-  if (warmUpSeconds > warmUpSecondsMax) throw new Error(`--warm-up must be at most ${warmUpSecondsMax}`);
+  if (secondsLarge <= 0) throw new Error('--seconds-large must be positive');
   return all.filter((name) => chosen.includes(name));
 }
 
-async function* takeTurns(row, contenders, { seconds, turns, 'warm-up': warmUpSeconds }) {
+/** Begins the row for each contender, and yields its warm-up. */
+async function* warmUpEach(row, contenders, { 'warm-up': secondsMax }) {
+  for (const contender of contenders) await (row.atStart ? contender.stop() : contender.begin(row));
+  if (row.atStart) return;
   for (const contender of contenders) {
-    if (row.atStart) await contender.stop();
-    else await contender.begin(row);
-    if (row.isPrepared) await contender.prepare();
+    if (row.isPrepared) {
+      // Its calls use up their data, so it gets one turn instead.
+      await contender.prepare();
+      await contender.run(row, secondsMax);
+    } else {
+      const warm = await warmUp((seconds) => contender.run(row, seconds), { callsMin: row.warmUpCalls, secondsMax });
+      yield { target: contender.name, ...warm };
+    }
   }
-  if (!row.atStart && warmUpSeconds > 0) for (const contender of contenders) await contender.run(row, warmUpSeconds);
+}
+
+async function* takeTurns(row, contenders, flags) {
+  const { turns } = flags;
+  const seconds = row.isLarge ? flags['seconds-large'] : flags.seconds;
   for (let turn = 1; turn <= turns; turn += 1) {
     for (const contender of turn % 2 === 1 ? contenders : contenders.toReversed()) {
       if (row.isPrepared) await contender.prepare();
       // Compaction that one run leaves behind must not slow the next.
-      await waitAtRest(contenders.flatMap((each) => each.pids()));
+      await (row.isLarge || row.isPrepared ? waitAtRest : waitBriefly)(contenders.flatMap((each) => each.pids()));
       yield { turn, ...(await (row.atStart ? contender.runAtStart(row) : contender.run(row, seconds))) };
     }
   }

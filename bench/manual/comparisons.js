@@ -8,9 +8,9 @@ const isCount = ({ row }) => row === 'uncounted' || row === 'count';
 
 const isComparable = (median) => median.byTarget.etcd3 !== undefined && !isCount(median);
 
-/** For `everyday` and `fleet`. */
+/** For `ycsb`, `everyday` and `fleet`. */
 export function byLayout({ medians }) {
-  const names = Object.keys(layouts);
+  const names = Object.keys(layouts).filter((name) => name in medians[0].byTarget);
   const rows = medians.map(({ title, callers, byTarget }) => {
     const { etcd3, auto } = byTarget;
     const rates = names.map((name) => rateAndRatio(byTarget[name]));
@@ -21,7 +21,7 @@ export function byLayout({ medians }) {
   const label = medians.some(isCount) ? 'Geometric mean, without the counts' : 'Geometric mean of the ratios';
   const means = names.map((name) => ratio(geometricMean(compared.map(({ byTarget }) => byTarget[name].ratio))));
   return table(
-    ['Calls per second', 'Callers', '`etcd3`', ...Object.values(layouts), 'p99 ms'],
+    ['Calls per second', 'Callers', '`etcd3`', ...names.map((name) => layouts[name]), 'p99 ms'],
     [...rows, [label, '', '', ...means.map((mean) => `**${mean}**`), '']],
   );
 }

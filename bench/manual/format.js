@@ -21,22 +21,46 @@ export function table(titles, rows, textColumns = 1) {
   return [line(titles), rule, ...rows.map(line)].join('\n');
 }
 
-/** The command, the saved results, and what they were measured on. */
+/** The command, the saved results, what they were measured on, and after which warm-up. */
 export function source(name, result) {
-  const reruns = (result.reruns ?? []).map((rerun) => `Some rows come from a later run: ${sourceOfRun(name, rerun)}`);
-  return [sourceOfRun(name, result), ...reruns].join('\n\n');
+  const { command, machine, host } = result;
+  const sentences = [
+    `\`${command}\` ([data](../../bench/results/${name}.json))\nwith ${software(result)}, on ${hardware(machine)}.`,
+    ...warmUpSentences(name, result),
+    ...(host === undefined ? [] : [hostSentence(host)]),
+  ];
+  return sentences.join(' ');
 }
 
-function sourceOfRun(name, { command, version, machine, etcd, flags }) {
-  const software = [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...(etcd ? [`etcd ${etcd}`] : [])];
-  // In these two, the flag applies only to a part.
-  const warmUp =
-    flags['warm-up'] === undefined || ['queue', 'archive'].includes(name)
-      ? ''
-      : ` Each row warms up for ${flags['warm-up']} s.`;
+export function software({ version, machine, etcd }) {
+  return [`Flotilla ${version}`, `Node.js ${machine.node.slice(1)}`, ...(etcd ? [`etcd ${etcd}`] : [])].join(', ');
+}
+
+export function hardware({ cores, model }) {
+  return `${cores} cores of an ${model.trim()}`;
+}
+
+function warmUpSentences(name, { flags, warmUps }) {
+  if (warmUps === undefined) {
+    // In these, the flag applies only to a part, or is only a limit.
+    const isFixed = flags['warm-up'] !== undefined && !['queue', 'archive', 'cold', 'release'].includes(name);
+    return isFixed ? [`Each row warms up for ${flags['warm-up']} s.`] : [];
+  }
+  const calls = warmUps.map((one) => one.calls);
+  const unsteady = warmUps.filter(({ isSteady }) => !isSteady).map(({ row, target }) => `\`${row}\` on \`${target}\``);
+  return [
+    `The warm-ups took ${figure(Math.min(...calls))} to ${figure(Math.max(...calls))} calls.`,
+    ...(unsteady.length === 0
+      ? []
+      : [`These reached their time limit before they were steady: ${unsteady.join(', ')}.`]),
+  ];
+}
+
+function hostSentence({ before, after }) {
+  const both = (name) => `${figure(Math.round(before[name]))} and ${figure(Math.round(after[name]))} µs`;
   return (
-    `\`${command}\` ([data](../../bench/results/${name}.json))\n` +
-    `with ${software.join(', ')}, on ${machine.cores} cores of an ${machine.model.trim()}.${warmUp}`
+    `[Host](#checking-the-host) before and after: CPU task ${both('taskMicros')}, ` +
+    `loopback round trip ${both('roundTripMicros')}, fsync ${both('fsyncMicros')}.`
   );
 }
 

@@ -4,6 +4,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { faultsOf } from '../lib/host-faults.js';
 import { byLayout, cold, headline, manyCallers, plainHttp } from './comparisons.js';
 import { distance, distanceHeadline } from './distance.js';
 import { source } from './format.js';
@@ -39,8 +40,20 @@ export function readResults() {
   return Object.fromEntries(saved.map((name) => [name, JSON.parse(readFileSync(fileOf(name), 'utf8'))]));
 }
 
-/** Returns the page with the figures of `results`. */
+/** Results that were saved without a measurement of the host are accepted. */
+function checkHosts(results) {
+  for (const [name, { host }] of Object.entries(results)) {
+    const faults = host === undefined ? [] : faultsOf(host);
+    if (faults.length === 0) continue;
+    throw new Error(
+      `bench/results/${name}.json failed its host check: ${faults.join('; ')}. Rerun it on an idle machine.`,
+    );
+  }
+}
+
+/** Returns the page with the figures of `results`. Throws if they are not fit to be published. */
 export function withFigures(page, results) {
+  checkHosts(results);
   return page.replaceAll(generatedPart, (_, name) => {
     const parts =
       name in headlines ? [headlines[name](results)] : [sections[name](results[name]), source(name, results[name])];

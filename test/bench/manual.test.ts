@@ -1,7 +1,6 @@
 /** The figures of the README and the benchmark page are those of the saved results. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { withRerun } from '../../bench/lib/rerun.js';
 import { byLayout, headline } from '../../bench/manual/comparisons.js';
 import { generatedPart, pageFiles, readResults, withFigures } from '../../bench/manual/pages.js';
 
@@ -10,7 +9,7 @@ interface Run {
   machine: { node: string };
 }
 
-const results = readResults() as Record<string, Run & { reruns?: Run[] }>;
+const results = readResults() as Record<string, Run>;
 const pages = pageFiles.map((file) => readFileSync(file, 'utf8'));
 
 test('the pages show the saved results; if not, run `npm run docs`', () => {
@@ -43,10 +42,6 @@ test.each(Object.keys(results))('the figures of %s come from its default method,
   // The queue's section shows only a part of its benchmark.
   expect(results[name]?.command).toBe(`npm run bench -- ${name === 'queue' ? 'queue --parts worker' : name}`);
   expect(results[name]?.machine.node).toMatch(/^v24\./);
-  for (const { command, machine } of results[name]?.reruns ?? []) {
-    expect(command).toMatch(new RegExp(`^npm run bench -- ${name} --rows \\S+$`));
-    expect(machine.node).toMatch(/^v24\./);
-  }
 });
 
 describe('a comparison', () => {
@@ -73,18 +68,6 @@ describe('a comparison', () => {
   test('leaves the counts out of the mean', () => {
     const shown = byLayout({ medians: [row('uncounted', 1, 1), row('count', 16_000, 500), row('set', 250, 500)] });
     expect(shown).toContain('| Geometric mean, without the counts |  |  | **0.25** |');
-  });
-
-  test('takes rows from a later run, and names only the runs that it still shows', () => {
-    const order = ['get', 'mirror', 'set'];
-    const saved = { runs: [], medians: [row('get', 1, 1), row('set', 1, 1)] };
-    const first: unknown = withRerun(saved, { command: 'first', runs: [], medians: [row('get', 2, 2)] }, order);
-    const medians = [row('get', 3, 3), row('mirror', 3, 3)];
-    expect(withRerun(first, { command: 'second', runs: [], medians }, order)).toEqual({
-      runs: [],
-      medians: [...medians, row('set', 1, 1)],
-      reruns: [{ command: 'second', rows: ['get', 'mirror'] }],
-    });
   });
 
   test('in the README includes the worst call of each layout', () => {
