@@ -22,6 +22,7 @@ const benches = {
   compare: async () => (await import('./compare.js')).compare(args),
   client: async () => (await import('./client.js')).client(args),
   everyday: async () => (await import('./everyday.js')).everyday(args),
+  ycsb: async () => (await import('./ycsb.js')).ycsb(args),
   fleet: async () => (await import('./fleet.js')).fleet(args),
   cold: async () => (await import('./cold.js')).cold(args),
   neighbours: async () => (await import('./neighbours.js')).neighbours(args),

@@ -1,4 +1,4 @@
-/** The calls that `everyday`, `fleet`, `cold`, `distance` and `neighbours` compare, in both client libraries. */
+/** The calls that `ycsb`, `everyday`, `fleet`, `cold`, `distance` and `neighbours` compare, in both client libraries. */
 import assert from 'node:assert/strict';
 import { importBuilt } from './checkout.js';
 
@@ -23,7 +23,8 @@ export const libraries = {
       set: (key, value) => store.set(key, value),
       get: async (key) => (await store.get(key))?.value,
       getAtomic: async (keys) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.value),
-      list: (prefix) => scanValues(store, prefix),
+      list: (prefix) => scanValues(store, { prefix }),
+      listFrom: (start, limit) => scanValues(store, { start, limit }),
       async listKeys(prefix) {
         const keys = [];
         for await (const { key } of store.scan({ prefix, keysOnly: true })) keys.push(key);
@@ -37,7 +38,7 @@ export const libraries = {
       },
       scanAndSet: (prefix, key, value) =>
         store.transaction(async (tx) => {
-          const values = await scanValues(tx, prefix);
+          const values = await scanValues(tx, { prefix });
           tx.set(key, value);
           return values;
         }),
@@ -108,6 +109,11 @@ export const libraries = {
       get: (key) => client.get(key).buffer(),
       getAtomic: async (keys) => (await readTogether(keys)).map((entry) => entry?.value),
       list: async (prefix) => (await client.getAll().prefix(prefix).exec()).kvs.map(({ value }) => value),
+      /** etcd counts all keys of a range, whatever the limit. So it also gets an `end` that holds enough keys. */
+      async listFrom(start, limit, end) {
+        const { kvs } = await client.kv.range({ key: Buffer.from(start), range_end: Buffer.from(end), limit });
+        return kvs.map(({ value }) => value);
+      },
       listKeys: (prefix) => client.getAll().prefix(prefix).keys(),
       async openMirror(prefix) {
         // Without another watch, etcd3 would close its stream after each mirror, and reopen it.
@@ -215,9 +221,9 @@ async function sumOf(items, sizeOf) {
   return sum;
 }
 
-async function scanValues(reader, prefix) {
+async function scanValues(reader, options) {
   const values = [];
-  for await (const { value } of reader.scan({ prefix })) values.push(value);
+  for await (const { value } of reader.scan(options)) values.push(value);
   return values;
 }
 
