@@ -22,6 +22,7 @@ import type { StorageMeter } from './core/ports/meters.ts';
 import type { Certificates } from './network/sockets/certificates.ts';
 import { fitToMemory } from './server/node/cache-sizes.ts';
 import { systemClock } from './server/node/clock.ts';
+import { cpuTimes } from './server/node/cpu-times.ts';
 import { fitToDescriptors } from './server/node/descriptor-budget.ts';
 import type { NodeOptions, RunningNode } from './server/node/node.ts';
 import { processFigures } from './server/node/process-figures.ts';
@@ -76,7 +77,7 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
         onWaiting: waits.onWaiting,
         meter,
         figures: processFigures({ version: version(), certificates, counters: () => metrics?.counters() }),
-        activity: () => metrics?.activity(),
+        activity: () => metrics && { ...metrics.activity(), cpu: cpuTimes() },
       }),
     );
   const { createLogger } = await import('./base/logger.ts');

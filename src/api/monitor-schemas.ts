@@ -139,6 +139,10 @@ const peaks = {
   fsyncP99Ms: { ...amount, description: 'Synced writes to the Raft log. Absent without any.' },
   eventLoopUtilization: { ...amount, description: 'The share of time, up to 1, in which the main thread was busy.' },
 } as const;
+const hostCores = {
+  cores: { ...amount, description: 'The cores that CPU affinity and cgroup quotas allow the node. Only on Linux.' },
+  idleCores: { ...amount, description: 'How many of `cores` no process used, on average.' },
+} as const;
 
 const sample = object({
   at: { ...time, description: 'The end of the interval, on the clock of the node that responds.' },
@@ -146,7 +150,7 @@ const sample = object({
     ...object(figures, peaks),
     description: 'The sums over `nodes`, and their highest percentiles and utilization.',
   },
-  nodes: list(object({ id: name, ...figures }, peaks)),
+  nodes: list(object({ id: name, ...figures }, { ...peaks, ...hostCores })),
   unreachable: { ...list(name), description: 'The nodes that their peers had lost at any time in the interval.' },
 });
 

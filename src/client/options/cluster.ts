@@ -294,7 +294,13 @@ export interface HistorySample {
   /** The sums over `nodes`, and their highest percentiles and utilization. */
   readonly total: HistoryFigures;
   /** A node's samples are lost when it stops. */
-  readonly nodes: readonly (HistoryFigures & { readonly id: string })[];
+  readonly nodes: readonly (HistoryFigures & {
+    readonly id: string;
+    /** The cores that CPU affinity and cgroup quotas allow the node. Only on Linux. */
+    readonly cores?: number;
+    /** How many of `cores` no process used, on average. */
+    readonly idleCores?: number;
+  })[];
   /** The nodes that their peers had lost at any time in the interval. */
   readonly unreachable: readonly string[];
 }

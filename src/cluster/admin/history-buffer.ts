@@ -7,9 +7,10 @@ import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { EventLog } from './event-log.ts';
 import { rounded, type NodeHistory, type NodeSample, type PartitionLoad } from './history.ts';
+import { coresBetween, type CpuTimes } from './idle-cores.ts';
 import type { Histogram } from './node-stats.ts';
 
-/** All but `memoryBytes` count from the start of the process. */
+/** All but `memoryBytes` and `cpu` count from the start of the process. */
 export interface Activity {
   readonly operations: number;
   readonly errors: number;
@@ -17,6 +18,8 @@ export interface Activity {
   readonly fsyncSeconds: Histogram;
   readonly eventLoopBusyMs: number;
   readonly memoryBytes: number;
+  /** Only a server on Linux reports it. */
+  readonly cpu?: CpuTimes | undefined;
 }
 
 /** The operations that have reached a partition on this node since it started. */
@@ -96,6 +99,7 @@ export class HistoryBuffer {
     const reading = this.#readings.at(-1);
     if (reading === undefined || after === undefined || endMs <= reading.atMs) return [];
     const { atMs: startMs, wallMs, activity: before } = reading;
+    const cpu = before.cpu && after.cpu && coresBetween(before.cpu, after.cpu, endMs - startMs);
     const figures = {
       operationsPerSecond: perSecond(after.operations - before.operations, endMs - startMs),
       errorsPerSecond: perSecond(after.errors - before.errors, endMs - startMs),
@@ -103,6 +107,8 @@ export class HistoryBuffer {
       requestP99Ms: p99Ms(before.requestSeconds, after.requestSeconds),
       fsyncP99Ms: p99Ms(before.fsyncSeconds, after.fsyncSeconds),
       eventLoopUtilization: rounded(Math.min(1, (after.eventLoopBusyMs - before.eventLoopBusyMs) / (endMs - startMs))),
+      cores: cpu && rounded(cpu.cores),
+      idleCores: cpu && rounded(cpu.idleCores),
     };
     return [{ startMs, endMs, figures, lostPeers: this.#ports.events.lostSince(wallMs) }];
   }

@@ -8,13 +8,14 @@ import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 
 export type ClusterHistory = OutgoingBody<'clusterHistory'>;
 export type Figures = ClusterHistory['samples'][number]['total'];
+type NodeFigures = Omit<ClusterHistory['samples'][number]['nodes'][number], 'id'>;
 export type PartitionLoad = ResponseBody<'clusterHistory'>['partitions'][number];
 
 /** Its times are relative to the response, so the nodes' clocks need not agree. */
 export interface NodeSample {
   readonly startAgeMs: number;
   readonly endAgeMs: number;
-  readonly figures: Figures;
+  readonly figures: NodeFigures;
   /** The peers that the node had lost at any time during the sample. */
   readonly lostPeers: readonly NodeId[];
 }
@@ -44,7 +45,7 @@ const isAmount = (value: unknown): value is number => typeof value === 'number' 
 function decodeSample(payload: unknown): NodeSample[] {
   const { startAgeMs, endAgeMs, figures: sent, lostPeers } = fieldsOf(payload);
   const { operationsPerSecond, errorsPerSecond, memoryBytes, requestP99Ms, fsyncP99Ms } = fieldsOf(sent);
-  const { eventLoopUtilization } = fieldsOf(sent);
+  const { eventLoopUtilization, cores, idleCores } = fieldsOf(sent);
   if (!isAmount(startAgeMs) || !isAmount(endAgeMs)) return [];
   if (!Array.isArray(lostPeers) || !lostPeers.every(isNodeId)) return [];
   if (!isAmount(operationsPerSecond) || !isAmount(errorsPerSecond) || !isCount(memoryBytes)) return [];
@@ -55,6 +56,8 @@ function decodeSample(payload: unknown): NodeSample[] {
     requestP99Ms: isAmount(requestP99Ms) ? requestP99Ms : undefined,
     fsyncP99Ms: isAmount(fsyncP99Ms) ? fsyncP99Ms : undefined,
     eventLoopUtilization: isAmount(eventLoopUtilization) ? eventLoopUtilization : undefined,
+    cores: isAmount(cores) ? cores : undefined,
+    idleCores: isAmount(idleCores) ? idleCores : undefined,
   };
   return [{ startAgeMs, endAgeMs, figures, lostPeers }];
 }

@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { historyLimits } from '../../../src/api/limits.ts';
 import { HistoryBuffer, type PartitionCounts } from '../../../src/cluster/admin/history-buffer.ts';
 import { historyRpc, mergeHistories, type HistoryReport } from '../../../src/cluster/admin/history.ts';
+import type { CpuTimes } from '../../../src/cluster/admin/idle-cores.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];
@@ -14,6 +15,7 @@ class SampledNode {
   latencies = [0, 0, 0];
   partitions: PartitionCounts[] = [];
   busyMs = 0;
+  cpu: CpuTimes | undefined;
   lost: NodeId[] = [];
   timer: { readonly atMs: number; readonly callback: () => void } | undefined;
   nowMs: number;
@@ -39,6 +41,7 @@ class SampledNode {
         fsyncSeconds: histogram([0, 0, 0]),
         eventLoopBusyMs: this.busyMs,
         memoryBytes: 1,
+        cpu: this.cpu,
       }),
       partitionCounts: () => this.partitions,
     });
@@ -96,6 +99,17 @@ describe('the merged history', () => {
     expect(shares).toEqual([
       [0.2, 0.9, 0.9],
       [0, 0, 0],
+    ]);
+  });
+
+  test('has the idle cores of the nodes that report them, and no total, because nodes share hosts', () => {
+    const node = Object.assign(new SampledNode(), { cpu: { cores: 8, idleMs: 1000, quotas: [] } }).runUntil(5000);
+    node.cpu = { cores: 8, idleMs: 33_500, quotas: [] };
+    const { nodes, total } = merge([node, new SampledNode()], 11_000).samples[1]!;
+    expect([...nodes, total as (typeof nodes)[0]].map(({ cores, idleCores }) => [cores, idleCores])).toEqual([
+      [8, 6.5],
+      [undefined, undefined],
+      [undefined, undefined],
     ]);
   });
 

@@ -8,6 +8,7 @@ import { defaults } from '../../../src/config/config.ts';
 import { readAheadBytes } from '../../../src/storage/directory/read-ahead.ts';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
+import { systemHas } from '../../system.ts';
 
 let cluster: SecureTestCluster;
 let store: Store;
@@ -67,6 +68,9 @@ test('the history names the hot partition, and counts batched operations', async
   const busiest = async () =>
     Math.max(...(await store.cluster.history()).samples.map(({ total }) => total.eventLoopUtilization ?? 0));
   await expect.poll(busiest).toBeGreaterThan(0);
+  const reportCores = async () =>
+    (await store.cluster.history()).samples.at(-1)?.nodes.map(({ cores = 0, idleCores = NaN }) => idleCores <= cores);
+  await expect.poll(reportCores, { timeout: 60_000, interval: 250 }).toEqual(Array(3).fill(systemHas('Linux')));
   const access = ['--ca', join(cluster.dataRoot, 'ca.pem'), '--token-file', join(cluster.dataRoot, 'admin.token')];
   const { stdout } = await run(['history', '--server', cluster.nodes[1]!.url, ...access]);
   expect(stdout).toMatch(/^time +operations\/s .*\n\d{4}-\S+Z +\d+\.\d /);
