@@ -248,7 +248,7 @@ it.each([
   const all = { stats: failure(code), upgrade: failure(code) };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(11).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(12).fill(expect.stringMatching(`^skip .*${advice}`)));
 });
 
 /** The one partition is healthy. The metadata group is on n4, n5 and so on. */

@@ -151,6 +151,10 @@ test.each([
   ['init --nodes n1=a,n2=b --out c --replication-factor 3', /at least as many nodes/],
   ['init --nodes n1=a --out c --partitions 4097', /1 to 4096/],
   ['init --nodes n1=a --out c --nodes-per-host 0', /1 to 64/],
+  ...['0', '-2', '1.5', 'many', '', '4097'].map((cores): [string, RegExp] => [
+    `init --nodes n1=a --out c --cores ${cores}`,
+    /--cores.*1 to 4096/,
+  ]),
   ['init --nodes a=a,b=b,c=c,d=d,e=e --out c --nodes-per-host 64', /1 to 256 nodes/],
   ['init --nodes a=h:7001:7002 --out c --nodes-per-host 2', /a-2 cannot use h:7002/],
   ['init --nodes a=h:65535:7002 --out c --nodes-per-host 2', /Ports range/],

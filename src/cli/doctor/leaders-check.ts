@@ -5,10 +5,7 @@ import { ok, warn, type Check, type Finding } from './finding.ts';
 import { unfitNodeFindings } from './leader-fitness-check.ts';
 import { hasOnePreferredNode, leaderZoneFindings } from './leader-zones-check.ts';
 import type { Observation } from './observe.ts';
-
-export const utilizationMax = 0.9;
-/** A shorter history, as after a start, says nothing about sustained load. */
-const historyMsMin = 60_000;
+import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
 export const leaders: Check = (observed) => [
   ...layoutFindings(observed),
@@ -42,7 +39,7 @@ function layoutFindings({ status, stats, history, partitioning }: Observation): 
     return [ok('leaders gather on one node once the cluster is stable and every node holds every partition')];
   }
   const layout = `${leader} leads every partition`;
-  const mean = meanUtilization(history, leader);
+  const mean = sustainedMean(history, leader, 'eventLoopUtilization');
   if (mean === undefined) return [ok(layout)];
   const message = `${layout}, and its core is ${Math.round(100 * mean)}% busy`;
   const canSpread = partitions.length > 1 && partitions.some(({ replicas }) => replicas.length > 1);
@@ -50,14 +47,4 @@ function layoutFindings({ status, stats, history, partitioning }: Observation): 
   const widen = hasOnePreferredNode(status) ? ' and add a zone to placement.leaderZones' : '';
   const advice = `Set placement.leaders to "spread"${widen} on all nodes, and restart them one at a time.`;
   return [warn(message, `${advice} See docs/operations/cluster.md#leader-placement.`)];
-}
-
-/** The share of the time in which the node's event loop was busy. Undefined without enough history. */
-export function meanUtilization(history: Observation['history'], nodeId: string): number | undefined {
-  if (history instanceof FlotillaError) return undefined;
-  const shares = history.samples.flatMap(
-    ({ nodes }) => nodes.find(({ id }) => id === nodeId)?.eventLoopUtilization ?? [],
-  );
-  if (shares.length * history.intervalMs < historyMsMin) return undefined;
-  return shares.reduce((sum, share) => sum + share, 0) / shares.length;
 }

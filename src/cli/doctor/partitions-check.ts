@@ -1,11 +1,12 @@
 /** Whether splits are stuck, and whether a busy core could share its work if there were more partitions. */
+import { partitionsPerNode } from '../../base/node-sizing.ts';
 import { abandonedForDisk } from '../../base/split-holdups.ts';
 import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { orOk, warn, type Check, type Finding } from './finding.ts';
 import { hasOnePreferredNode } from './leader-zones-check.ts';
-import { meanUtilization, utilizationMax } from './leaders-check.ts';
 import type { Observation } from './observe.ts';
+import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
 const manual = 'See docs/operations/partitions.md.';
 
@@ -44,12 +45,12 @@ function waitingSplits({ blockedBy, splits }: Partitioning): Finding[] {
 /** Leaders can share the load only if there are other replicas, and more partitions than this node must lead. */
 function splitAdvice({ status, stats, history }: Observation, nodeId: string, isAuto: boolean): Finding | undefined {
   const led = status.partitions.filter(({ leader }) => leader === nodeId);
-  const utilization = meanUtilization(history, nodeId);
+  const utilization = sustainedMean(history, nodeId, 'eventLoopUtilization');
   const nodes = status.nodes.filter(({ state }) => state === 'up').length;
   const isHeldTogether = isAuto && led.length === status.partitions.length;
   if (utilization === undefined || utilization < utilizationMax || nodes < 2) return undefined;
   if (led.length !== 1 && !isHeldTogether) return undefined;
-  const count = 4 * nodes;
+  const count = partitionsPerNode * nodes;
   const isTogether = !(stats instanceof FlotillaError) && stats.some(({ leaders }) => leaders === 'together');
   const steps = [
     ...(hasOnePreferredNode(status) ? ['add a zone to placement.leaderZones'] : []),

@@ -6,6 +6,7 @@ import { exitCodes, line, print, printLines, withStore, type ClientFlags } from 
 import { capacity } from './capacity-check.ts';
 import { changes } from './changes-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
+import { cores } from './cores-check.ts';
 import { noMemberWithData } from './empty-nodes-check.ts';
 import { findingLines, type NamedFinding } from './finding-lines.ts';
 import { fail, type Finding } from './finding.ts';
@@ -33,6 +34,7 @@ const checks = {
   zones,
   leaders,
   partitions,
+  cores,
   changes,
   versions,
   certificates: withTrust(certificates),

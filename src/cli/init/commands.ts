@@ -3,8 +3,10 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
 import { printWarning } from '../terminal/report.ts';
-import type { CertOptions, InitOptions, IssueOptions } from './run.ts';
+import type { InitOptions } from './layout.ts';
+import type { CertOptions, IssueOptions } from './run.ts';
 
+export const defaultClusterName = 'flotilla';
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, each with an optional @ZONE, separated by commas';
 
 export function addInitCommands(program: Command): void {
@@ -14,7 +16,8 @@ export function addInitCommands(program: Command): void {
     .requiredOption('--nodes <list>', `the initial members: ${nodesHelp}; repeatable`, list)
     .requiredOption('--out <directory>', 'where to write the files; nothing is overwritten', path)
     .addOption(nodesPerHostOption())
-    .option('--cluster-name <name>', 'name of the cluster', 'flotilla')
+    .option('--cores <count>', 'cores of each server, to get a suggestion for --nodes-per-host', upTo(4096))
+    .option('--cluster-name <name>', 'name of the cluster', defaultClusterName)
     .option(
       '--partitions <count>',
       'number of partitions, or auto (default: 4 per node, and at least 12)',

@@ -13,31 +13,14 @@ import {
   type Issued,
 } from '../../network/pki/cluster-directory.ts';
 import { initialMember, nodeFiles, sharedDiskReserves, urlOf } from '../../network/pki/node-config.ts';
-import {
-  hostLabel,
-  onHostOf,
-  parseHost,
-  parseNodes,
-  repeatPerHost,
-  type NodeAddress,
-} from '../../network/pki/node-list.ts';
+import { hostLabel, onHostOf, parseHost, repeatPerHost, type NodeAddress } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
 import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { coreLines } from './core-lines.ts';
+import { layoutOf, type InitOptions } from './layout.ts';
 import { survivalLines, zoneWarnings } from './zone-lines.ts';
-
-export interface InitOptions {
-  readonly nodes: readonly string[];
-  readonly out: string;
-  readonly clusterName: string;
-  readonly nodesPerHost?: number;
-  readonly partitions?: number | 'auto';
-  readonly replicationFactor?: string;
-  readonly leaderZones?: readonly string[];
-  readonly altNames?: readonly string[];
-  readonly days?: number;
-}
 
 export interface CertOptions {
   readonly dir: string;
@@ -48,11 +31,6 @@ export interface IssueOptions extends CertOptions {
   readonly nodesPerHost?: number;
 }
 
-/** The limit of `bootstrap.nodes`. */
-const initialMembersMax = 256;
-/** With several partitions per node, every node leads some, and the cluster can grow. */
-const defaultPartitions = { perNode: 4, min: 12 } as const;
-
 const caChanged = [
   'Warning: the CA has changed, and the previous files of some nodes do not fit the new ones. Such nodes cannot connect',
   'until all have the new files. To replace the CA without an outage, see docs/operations/tls.md#rotate-the-ca.',
@@ -60,20 +38,9 @@ const caChanged = [
 
 export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {
-    const { out: directory, clusterName, nodesPerHost = 1, altNames = [], days = nodeDays } = options;
-    const count = options.nodes.length * nodesPerHost;
-    if (count < 1 || count > initialMembersMax) {
-      throw new SetupError(
-        `--nodes takes 1 to ${initialMembersMax} nodes in all, like n1=10.0.0.1,n2=10.0.0.2,n3=10.0.0.3.`,
-      );
-    }
-    const partitions = options.partitions ?? Math.max(defaultPartitions.min, defaultPartitions.perNode * count);
-    const replicationFactor = Number(options.replicationFactor ?? (count < 3 ? 1 : 3));
-    if (replicationFactor > count) {
-      throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
-    }
-    const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
-    const leaders = replicationFactor === count ? ('together' as const) : undefined;
+    const { out: directory, clusterName, altNames = [], days = nodeDays } = options;
+    const layout = layoutOf(options);
+    const { nodes, partitions, replicationFactor, leaders } = layout;
     const leaderZones = options.leaderZones && checkLeaderZones(options.leaderZones, nodes);
     const inventory = { clusterName, altNames: altNames.map(parseHost), nodes, leaders, leaderZones };
     const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
@@ -89,6 +56,7 @@ export function runInit(options: InitOptions): Promise<void> {
       ...startLines(issued, directory),
       '',
       ...clientLines(issued, directory),
+      ...coreLines(options, layout),
     ];
   });
 }

@@ -1,4 +1,5 @@
 /** Chooses the partitions to split. Pure. */
+import { partitionsPerNode } from '../../../base/node-sizing.ts';
 import { partitionsMax } from '../../../base/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { PlannedSplit } from '../../admin/change-types.ts';
@@ -9,8 +10,6 @@ import type { Cluster } from '../moves/placements.ts';
 
 type Partitions = Pick<Cluster, 'bytesOf'> & { readonly map: LiveMap };
 
-/** With several partitions per node, every node leads some, and a lost node's load spreads over the others. */
-const partitionsPerNode = 4;
 /** A store on its way to three copies has three nodes before it can have three replicas, and splits cannot be undone. */
 const unsplitNodesMin = 3;
 
