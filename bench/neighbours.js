@@ -20,6 +20,9 @@
  *   expiry  40,000 keys with a TTL and 2,000 leases expire at the same moment
  *   large   16 callers set 1 MB
  *
+ * A steady load warms up, and runs once without the neighbour. "of alone" is its rate beside the neighbour, divided by
+ * that rate. Elections count in both runs.
+ *
  * The bursts (revoke, start, delete and expiry) happen once, and shrink with --keys. The neighbour is measured for
  * --seconds, or until the load's last call has ended if that is later. Its latency counts from the time that a call was
  * due, and includes failed calls. "normal s" is the time from the end of the load until a second begins in which no
@@ -34,7 +37,7 @@
 import { resolve } from 'node:path';
 import { loads } from './lib/heavy-loads.js';
 import { chooseTargets } from './lib/library-runs.js';
-import { p99Ratio, speedOf } from './lib/neighbour-figures.js';
+import { electionsOf, p99Ratio, shareOfAlone, speedOf } from './lib/neighbour-figures.js';
 import { SharedStore } from './lib/shared-store.js';
 import { Bars, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { etcdVersion } from './lib/targets.js';
@@ -46,6 +49,8 @@ const slowdownMax = { large: 50, other: 20 };
 const p99RatioMax = 0.5;
 /** The heavy client's own speed, as a ratio to that on the baseline. */
 const speedRatioMin = 0.85;
+/** The heavy client's rate beside the neighbour, as a ratio to its rate alone. */
+const shareOfAloneMin = 0.8;
 
 const defaults = {
   loads: Object.keys(loads).join(),
@@ -59,7 +64,7 @@ const defaults = {
 
 const columns = [
   ...[['load', 6], ['target', 8], ['p50 ms'], ['p99 ms'], ['max ms'], ['x quiet'], ['failed'], ['lease'], ['normal s']],
-  ...[['elections'], ['heavy client', 14], ['failed'], ['refused']],
+  ...[['elections'], ['heavy client', 14], ['of alone'], ['failed'], ['refused']],
 ];
 
 export async function neighbours(args) {
@@ -99,7 +104,8 @@ function targetsIn({ targets, baseline }) {
   return baseline === '' ? names : [...names, 'baseline'];
 }
 
-function cellsOf({ load, target, neighbour, slowdown, elections, heavy, refusals }) {
+function cellsOf(run) {
+  const { load, target, neighbour, slowdown, heavy, refusals } = run;
   const { p50Ms, p99Ms, maxMs, failed, isLeaseLost, recoverySeconds } = neighbour;
   const refused = refusals && Object.values(refusals).reduce((sum, count) => sum + count, 0);
   const speed = heavy.perSecond === undefined ? `${heavy.seconds.toFixed(2)} s` : `${heavy.perSecond.toFixed(2)}/s`;
@@ -107,8 +113,9 @@ function cellsOf({ load, target, neighbour, slowdown, elections, heavy, refusals
     ...[load, target, ...[p50Ms, p99Ms, maxMs, slowdown].map(figure), failed, isLeaseLost ? 'LOST' : 'kept'],
     ...[
       recoverySeconds?.toFixed(1) ?? 'never',
-      elections,
+      electionsOf(run),
       load === 'quiet' ? '-' : speed,
+      shareOfAlone(run)?.toFixed(2) ?? '-',
       heavy.failed,
       refused ?? '-',
     ],
@@ -122,11 +129,14 @@ function checkGoals(runs) {
   console.log('');
   const total = (count) => own.reduce((sum, run) => sum + Number(count(run)), 0);
   const harm = {
-    elections: total(({ elections }) => elections),
+    elections: total(electionsOf),
     'failed calls of the neighbour': total(({ neighbour }) => neighbour.failed),
     'lost leases of the neighbour': total(({ neighbour }) => neighbour.isLeaseLost),
   };
   for (const [what, count] of Object.entries(harm)) summary.check(what, count, 0);
+  for (const run of own.filter(({ alone }) => alone !== undefined)) {
+    summary.least(`${run.load}: heavy client relative to its rate alone`, shareOfAlone(run), shareOfAloneMin);
+  }
   for (const { load, slowdown, heavy } of own.filter((run) => run.load !== 'quiet')) {
     summary.check(`${load}: p99 relative to quiet`, slowdown, slowdownMax[load] ?? slowdownMax.other);
     const before = runs.find((run) => run.load === load && run.target === 'baseline');

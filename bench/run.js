@@ -26,6 +26,7 @@ const benches = {
   fleet: async () => (await import('./fleet.js')).fleet(args),
   cold: async () => (await import('./cold.js')).cold(args),
   neighbours: async () => (await import('./neighbours.js')).neighbours(args),
+  release: async () => (await import('./release.js')).release(args),
   distance: async () => (await import('./distance.js')).distance(args),
   zones: async () => (await import('./zones.js')).zones(args),
   curves: async () => (await import('./curves.js')).runCurves(args),

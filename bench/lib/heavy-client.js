@@ -1,9 +1,10 @@
-/** The heavy client of `npm run bench -- neighbours`. Each load gets a new process, and each job one reply. */
+/** The heavy client of `neighbours` and `release`. Each load gets a new process, and each job one reply. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { anyOf, keyOf, numbersBelow, values } from './application.js';
 import { closedLoop } from './closed-loop.js';
-import { fill, loads } from './heavy-loads.js';
+import { busyLoads, fill, loads } from './heavy-loads.js';
 import { libraries } from './libraries.js';
+import { warmUp } from './warm-up.js';
 
 const timeoutMs = 60_000;
 /** `etcd3` fails calls at once while its circuit breaker is open, so a caller would spin without this pause. */
@@ -41,7 +42,7 @@ async function attempt(call) {
 
 async function runSteady({ callers, call }, seconds) {
   const result = await closedLoop({ callers, seconds, call: (caller) => attempt(() => call(caller)) });
-  return { seconds: result.seconds, perSecond: result.succeeded / result.seconds };
+  return { calls: result.succeeded, seconds: result.seconds, perSecond: result.succeeded / result.seconds };
 }
 
 /** A call of a burst may consist of several, or wait without a deadline, so it has a time limit of its own. */
@@ -61,9 +62,11 @@ const jobs = {
   },
 
   async prepare({ name, ...target }) {
-    load = await loads[name].prepare(contextOf(target));
-    return { isTimed: load.isTimed };
+    load = await (loads[name] ?? busyLoads[name]).prepare(contextOf(target));
+    return { isTimed: load.isTimed, isSteady: load.burst === undefined };
   },
+
+  warmUp: ({ secondsMax }) => warmUp((seconds) => runSteady(load, seconds), { secondsMax, callsMin: load.warmUpCalls }),
 
   async run({ seconds }) {
     const speed = await (load.burst === undefined ? runSteady(load, seconds) : runBurst(load));

@@ -20,6 +20,9 @@ const ttlMsMin = 2000;
 /** etcd takes whole seconds, so its leases expire up to this long before or after the chosen moment. */
 const roundingMs = 500;
 
+/** Concurrent calls share requests, so the code that handles a request runs far less often than a call. */
+const sharedWarmUpCalls = 100_000;
+
 const namesOf = (prefix, count) => numbersBelow(Math.ceil(count)).map((number) => prefix + number);
 
 function inBatches(keys, write) {
@@ -55,10 +58,10 @@ function anyRange(keys, digits) {
 }
 
 /** Prepares a steady load of `clients` with `callersEach`, which repeat `call(client, keys)`. */
-function steady({ clients: count, callersEach = 1 }, call) {
+function steady({ clients: count, callersEach = 1, warmUpCalls = sharedWarmUpCalls }, call) {
   return async ({ connectMany, keys }) => {
     const clients = await connectMany(count);
-    return { callers: count * callersEach, call: (caller) => call(clients[caller % count], keys) };
+    return { callers: count * callersEach, call: (caller) => call(clients[caller % count], keys), warmUpCalls };
   };
 }
 
@@ -77,7 +80,7 @@ export const loads = {
 
   scan: {
     title: '8 clients scan 10,000 keys at a time',
-    prepare: steady({ clients: 8 }, async (client, keys) => {
+    prepare: steady({ clients: 8, warmUpCalls: 50 }, async (client, keys) => {
       const { prefix, size } = anyRange(keys, 4);
       checkValues(await client.list(prefix), size);
     }),
@@ -85,7 +88,9 @@ export const loads = {
 
   count: {
     title: '8 clients count all keys',
-    prepare: steady({ clients: 8 }, async (client, keys) => assert.equal(await client.count('item/'), keys)),
+    prepare: steady({ clients: 8, warmUpCalls: 200 }, async (client, keys) =>
+      assert.equal(await client.count('item/'), keys),
+    ),
   },
 
   start: {
@@ -108,7 +113,7 @@ export const loads = {
 
   backup: {
     title: 'one client takes backups',
-    prepare: steady({ clients: 1 }, async (client) => assert((await client.backUp()) > 0)),
+    prepare: steady({ clients: 1, warmUpCalls: 1 }, async (client) => assert((await client.backUp()) > 0)),
   },
 
   small: {
@@ -173,9 +178,24 @@ export const loads = {
     async prepare({ connectMany }) {
       const [client] = await connectMany(1);
       const largeValues = numbersBelow(16).map(() => randomBytes(1_000_000));
-      return { callers: 16, call: () => client.set(`large/${below(64)}`, anyOf(largeValues)) };
+      return { callers: 16, call: () => client.set(`large/${below(64)}`, anyOf(largeValues)), warmUpCalls: 64 };
     },
     cleanUp: (client) => client.deletePrefix('large/'),
+  },
+};
+
+/** Further loads, which only `npm run bench -- release` runs. */
+export const busyLoads = {
+  sets: {
+    title: 'one client with 512 callers sets small values',
+    prepare: steady({ clients: 1, callersEach: 512 }, (client, keys) => client.set(keyOf(below(keys)), anyOf(values))),
+  },
+
+  gets: {
+    title: 'one client with 512 callers gets small values',
+    prepare: steady({ clients: 1, callersEach: 512 }, async (client, keys) =>
+      checkValues([await client.get(keyOf(below(keys)))], 1),
+    ),
   },
 };
 

@@ -30,6 +30,15 @@ export function speedOf({ perSecond, seconds }) {
   return perSecond ?? 1 / seconds;
 }
 
+/** The heavy client's rate beside the neighbour, divided by its rate alone. Undefined for a burst. */
+export function shareOfAlone({ heavy, alone }) {
+  return alone === undefined ? undefined : heavy.perSecond / alone.perSecond;
+}
+
+export function electionsOf({ elections, alone }) {
+  return elections + (alone?.elections ?? 0);
+}
+
 /** The geometric mean, over the heavy loads, of the neighbour's p99 on Flotilla divided by that on etcd. */
 export function p99Ratio(runs) {
   const ratios = runs

@@ -49,14 +49,16 @@ export class SharedStore {
     const { seconds } = this.#options;
     const access = await this.#access();
     await this.#connectNeighbour(access);
-    const { before, heavy, calls } = await withHeavyClient(async (heavyClient) => {
-      const { isTimed } = await heavyClient.ask({ job: 'prepare', name, ...access });
+    const { before, heavy, calls, alone } = await withHeavyClient(async (heavyClient) => {
+      const { isTimed, isSteady } = await heavyClient.ask({ job: 'prepare', name, ...access });
+      const speedAlone = isSteady ? await this.#runAlone(heavyClient) : undefined;
       if (!isTimed) await this.#waitUntilCalm();
       const counters = await this.#counters();
       await this.#neighbour.ask({ job: 'begin' });
       const speed = await heavyClient.ask({ job: 'run', seconds });
       const normalMs = this.#quietP99Ms && normalSlowdownMax * this.#quietP99Ms;
-      return { before: counters, heavy: speed, calls: await this.#neighbour.ask({ job: 'finish', seconds, normalMs }) };
+      const finished = await this.#neighbour.ask({ job: 'finish', seconds, normalMs });
+      return { before: counters, heavy: speed, calls: finished, alone: speedAlone };
     });
     // The heavy client is gone, because its retries can keep a cluster too busy to respond to anything else.
     await this.#waitAtRest();
@@ -64,7 +66,13 @@ export class SharedStore {
     const lease = await this.#neighbour.ask({ job: 'release' });
     await withHeavyClient((heavyClient) => heavyClient.ask({ job: 'cleanUp', name, ...access }));
     if (name === 'quiet') this.#quietP99Ms = calls.p99Ms;
-    const result = { neighbour: { ...calls, ...lease }, slowdown: calls.p99Ms / this.#quietP99Ms, heavy, ...counted };
+    const result = {
+      neighbour: { ...calls, ...lease },
+      slowdown: calls.p99Ms / this.#quietP99Ms,
+      heavy,
+      alone,
+      ...counted,
+    };
     // Otherwise this target's compactions would overlap the other's next load.
     await this.#waitUntilCalm();
     return result;
@@ -76,6 +84,16 @@ export class SharedStore {
     const nodes = this.#options.nodeOptions === '' ? [] : (this.#target?.cluster?.nodes ?? []);
     await Promise.all(nodes.map((node) => node.kill('SIGTERM')));
     await this.#target?.close();
+  }
+
+  /** Warms up a steady load, and measures it while the neighbour is idle. */
+  async #runAlone(heavyClient) {
+    const { seconds } = this.#options;
+    const before = await this.#counters();
+    await heavyClient.ask({ job: 'warmUp', secondsMax: seconds / 2 });
+    await this.#waitUntilCalm();
+    const { perSecond } = await heavyClient.ask({ job: 'run', seconds });
+    return { perSecond, elections: difference(await this.#counters(), before).elections };
   }
 
   /** Clients of etcd talk to its leader, so that no member forwards a call. */
