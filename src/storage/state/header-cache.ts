@@ -47,7 +47,25 @@ const splitsPerInsert = 4;
 const refillsAt = 0.9;
 
 export function headerOf({ value, revision, incarnation, expiresAt }: ValueRecord): RecordHeader {
-  return { valueBytes: value.length, revision, incarnation, expiresAt };
+  return new Header(value.length, revision, incarnation, expiresAt);
+}
+
+/**
+ * Not a literal, because any of these fields can become a double. V8 would then go on creating objects with the outdated
+ * layout, and convert each one when it is first read.
+ */
+class Header implements RecordHeader {
+  declare readonly valueBytes: number;
+  declare readonly revision: number;
+  declare readonly incarnation: number;
+  declare readonly expiresAt: number;
+
+  constructor(valueBytes: number, revision: number, incarnation: number, expiresAt: number) {
+    this.valueBytes = valueBytes;
+    this.revision = revision;
+    this.incarnation = incarnation;
+    this.expiresAt = expiresAt;
+  }
 }
 
 /** About how many keys a cache of this size holds before it evicts any. */
@@ -146,12 +164,12 @@ export class HeaderCache {
     const revision = this.#word(at + Word.revision) + (high >>> 16) * 2 ** 32;
     if (revision === 0) return 'absent';
     const incarnation = this.#generations[size >>> 24] as number;
-    return {
-      valueBytes: size % sizeEnd,
-      revision: incarnation < 0 ? revisionOf(-incarnation, revision) : revision,
-      incarnation: Math.abs(incarnation),
-      expiresAt: this.#word(at + Word.expiresAt) + (high & 0xffff) * 2 ** 32,
-    };
+    return new Header(
+      size % sizeEnd,
+      incarnation < 0 ? revisionOf(-incarnation, revision) : revision,
+      Math.abs(incarnation),
+      this.#word(at + Word.expiresAt) + (high & 0xffff) * 2 ** 32,
+    );
   }
 
   /** Returns what `get` would have returned before. */
