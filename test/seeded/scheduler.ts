@@ -12,7 +12,7 @@ function requestQueue() {
   const clock = { monotonicMs: () => 0, wallMs: () => 0, after: () => () => undefined };
   const queue = new RequestQueue({
     clock,
-    pace: new Pace(clock),
+    pace: new Pace({ clock, schedule: () => undefined }),
     limits: defaults.limits,
     lag: undefined,
     waitingReads: () => 0,

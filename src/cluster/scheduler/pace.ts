@@ -1,54 +1,122 @@
 /**
- * Tells how much heavy work a node takes on at once. Short turns cost throughput, because less work shares a flush or a
- * message. So they are shortest only while a light caller is there to gain from it.
+ * Tells how much heavy work a node takes on at once. Large allowances give throughput, because more work shares a flush
+ * or a message, but a light call waits behind that work. So the allowances shrink when a light caller has waited too
+ * long, and grow again while none has, as CockroachDB's admission control follows its scheduling latency.
+ *
+ * Two waits are measured, and neither includes the network or the disk of a quiet cluster: the length of a turn of the
+ * event loop, and the time by which a write's commit exceeds the fastest.
  */
 import type { Clock } from '../../base/clock.ts';
 import { nodeAccount, type Account } from './account.ts';
+import { RecentLoad } from './recent-load.ts';
 
-/** How long a light caller is expected to return. */
-const memoryMs = 5000;
-const fullSpeedFactor = 4;
+export interface PaceOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  /** Runs its callback once, after pending I/O has been processed. */
+  readonly schedule: (callback: () => void) => void;
+}
+
+const factorMin = 1;
+const factorMax = 4;
+/** A longer wait shrinks the allowances in proportion. */
+const waitMsMax = 60;
+/** A call waits for about this many turns, on the leader and on a follower. A heartbeat waits for one. */
+const turnsPerCall = 4;
+/** The allowances grow by this factor after each period without a long wait. */
+const growth = 1.5;
+const periodMs = 250;
+/** A node is busy from this recent load on. Less would fit in the smallest allowance of a single turn. */
+const busyCostMin = 128;
+/** How long an owner is expected to return. */
+const ownerMemoryMs = 5000;
 
 export class Pace {
   /** Multiplies the scheduler's allowances. */
-  factor = fullSpeedFactor;
+  factor = factorMax;
   /** Whether steps of more than one owner have arrived lately. The node's own do not count. */
   hasSeveralOwners = false;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
-  #light = nodeAccount;
-  #lightAt = -Infinity;
-  #sharedUntil = -Infinity;
-  /** The owner of the latest step, and when the latest step of any other owner arrived. */
+  readonly #options: PaceOptions;
+  readonly #load = new RecentLoad();
+  #periodStartedAt: number;
+  #hasShrunk = false;
+  #isTimingTurn = false;
+  /** The caller of this period's latest step. */
+  #latest: Account | undefined;
+  /** That of the previous period, while the node is not busy. */
+  #bystander: Account | undefined;
+  /** The owner of the latest step, and the start of the period of that step and of the latest of any other owner. */
   #owner = nodeAccount.owner;
   #ownerAt = -Infinity;
   #otherOwnerAt = -Infinity;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>) {
-    this.#clock = clock;
+  constructor(options: PaceOptions) {
+    this.#options = options;
+    this.#periodStartedAt = options.clock.monotonicMs();
   }
 
-  /** Call it for each step that arrives. */
-  note(account: Account, isLight: boolean): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.noteOwner(account, nowMs);
-    if (!isLight) {
-      const isOther = account.client !== this.#light.client || account.owner !== this.#light.owner;
-      if (isOther) this.#sharedUntil = this.#lightAt + memoryMs;
-      this.factor = nowMs < this.#sharedUntil ? 1 : fullSpeedFactor;
-    } else if (account !== nodeAccount) {
-      // The light steps of a busy owner must not make the node forget a light caller of another.
-      if (account.owner !== this.#light.owner) this.#sharedUntil = this.#lightAt + memoryMs;
-      this.#light = account;
-      this.#lightAt = nowMs;
-    }
+  /** Call it for each step that arrives. Returns whether the caller is light, so that its waits count. */
+  note(account: Account, cost: number): boolean {
+    const isLight = this.#load.add(account, cost);
+    if (this.#bystander !== undefined && this.#isBusy) this.#beginBurst(account, this.#bystander);
+    if (account.owner === nodeAccount.owner) return false;
+    this.#latest = account;
+    this.#noteOwner(account.owner);
+    if (isLight) this.#timeTurn(turnsPerCall);
+    return isLight;
   }
 
-  /** For a step that says nothing about the pace. */
-  noteOwner({ owner }: Account, nowMs = this.#clock.monotonicMs()): void {
-    if (owner === nodeAccount.owner) return;
+  /** A light caller has waited this much longer than on a quiet node. */
+  waited(waitMs: number): void {
+    if (waitMs > waitMsMax) this.#shrink((this.factor * waitMsMax) / waitMs);
+  }
+
+  /** Call it at least once per tick. */
+  advance(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs < this.#periodStartedAt + periodMs) return;
+    this.#periodStartedAt = nowMs;
+    if (!this.#hasShrunk) this.factor = Math.min(factorMax, this.factor * growth);
+    this.#hasShrunk = false;
+    // Heartbeats need short turns even if no caller is light.
+    if (this.#isBusy) this.#timeTurn(1);
+    this.#bystander = this.#isBusy ? undefined : this.#latest;
+    this.#latest = undefined;
+    this.#load.fade();
+  }
+
+  get #isBusy(): boolean {
+    return this.#load.total >= busyCostMin;
+  }
+
+  /** A wait is known only when it is over. A burst beside another caller therefore starts small. */
+  #beginBurst({ owner, client }: Account, bystander: Account): void {
+    if (owner !== bystander.owner || client !== bystander.client) this.#shrink(factorMin);
+    this.#bystander = undefined;
+  }
+
+  #shrink(factor: number): void {
+    this.factor = Math.max(factorMin, factor);
+    this.#hasShrunk = true;
+  }
+
+  #noteOwner(owner: string): void {
     if (owner !== this.#owner) this.#otherOwnerAt = this.#ownerAt;
     this.#owner = owner;
-    this.#ownerAt = nowMs;
-    this.hasSeveralOwners = nowMs < this.#otherOwnerAt + memoryMs;
+    this.#ownerAt = this.#periodStartedAt;
+    this.hasSeveralOwners = this.#ownerAt < this.#otherOwnerAt + ownerMemoryMs;
+  }
+
+  /** Measures the next whole turn of the event loop, for work that waits for `turns` of them. */
+  #timeTurn(turns: number): void {
+    if (this.#isTimingTurn) return;
+    this.#isTimingTurn = true;
+    const { clock, schedule } = this.#options;
+    schedule(() => {
+      const startedAt = clock.monotonicMs();
+      schedule(() => {
+        this.#isTimingTurn = false;
+        this.waited(turns * (clock.monotonicMs() - startedAt));
+      });
+    });
   }
 }

@@ -90,9 +90,8 @@ export class RangeQueue {
   /** Returns a slot if the read may start now. If not, call `wait`. */
   maybeTake({ account, keys }: RangeRead): RangeSlot | undefined {
     const cost = this.#costOf(keys);
+    this.#options.pace.note(account, cost);
     const endLight = this.#lightSteps.maybeBegin(account, cost);
-    if (endLight === undefined) this.#options.pace.note(account, false);
-    else this.#options.pace.noteOwner(account);
     if (!this.#queue.maybeStart(cost, endLight !== undefined)) {
       endLight?.();
       return undefined;

@@ -121,8 +121,8 @@ export class RequestQueue {
 
   /** Returns whether the request may start now. If not, call `wait`. */
   maybeStart(account: Account, { cost, readsRanges }: RequestWork): boolean {
+    this.#options.pace.note(account, cost);
     const isLight = this.#lightSteps.maybeBegin(account, cost) !== undefined;
-    this.#options.pace.note(account, isLight);
     return (readsRanges ? this.#rangeQueue : this.#queue).maybeStart(cost, isLight);
   }
 
@@ -132,7 +132,7 @@ export class RequestQueue {
 
   readonly takeTurn: TakeTurn = (cost, { account = nodeAccount, deadlineAt } = {}) => {
     const { clock, pace } = this.#options;
-    pace.note(account, false);
+    pace.note(account, cost);
     if (this.#queue.maybeStart(cost, false)) return undefined;
     const nowMs = clock.monotonicMs();
     const giveUpAt = deadlineAt === undefined ? nowMs + ownWaitMsMax : deadlineAt - (deadlineAt - nowMs) / 4;

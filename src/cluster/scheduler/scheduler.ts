@@ -55,6 +55,7 @@ export class Scheduler {
   readonly #schedule: SchedulerOptions['schedule'];
   readonly #lag: LoopLag | undefined;
   readonly #clock: Clock;
+  readonly #pace: Pace;
   #isScheduled = false;
   #hasAccepted = false;
   #fullTurnAt = -Infinity;
@@ -68,7 +69,8 @@ export class Scheduler {
     this.#schedule = options.schedule;
     this.#clock = clock;
     this.#lag = limits.loopLagMsMax === defaults.limits.loopLagMsMax ? undefined : new LoopLag(clock);
-    const pace = new Pace(clock);
+    const pace = new Pace({ clock, schedule: options.schedule });
+    this.#pace = pace;
     this.ranges = new RangeQueue({ clock, pace, threads, readsMax, wake, onProgress: () => this.requests.readEnded() });
     this.requests = new RequestQueue({
       clock,
@@ -93,6 +95,7 @@ export class Scheduler {
 
   /** Call it before the replicas run, and at least once per tick. */
   turnWrites(): void {
+    this.#pace.advance();
     this.forwards.turn();
     this.writes.turn();
   }

@@ -94,12 +94,12 @@ export class WriteQueue {
   add(write: ClientWrite): void {
     const { account, body } = write;
     const cost = operationsIn(body) + Math.floor(body.length / bytesPerCost);
+    const isCallerLight = this.#options.pace.note(account, cost);
     const endLight = this.#lightSteps.maybeBegin(account, cost);
     const isLight = endLight !== undefined;
-    this.#options.pace.note(account, isLight);
     if (this.#queue.maybeStart(cost, isLight)) {
       this.#shares.add(account, 1);
-      return write.start(this.#admit(account, cost, endLight));
+      return write.start(this.#admit(account, cost, endLight, isLight && isCallerLight));
     }
     endLight?.();
     const { clock, limits } = this.#options;
@@ -171,8 +171,9 @@ export class WriteQueue {
     this.#queue.wait({ account, cost, giveUpAt, start, refuse });
   }
 
-  #admit(account: Account, cost: number, endLight?: EndLightStep): AdmittedWrite {
-    const { admission, clock, wake } = this.#options;
+  /** `setsPace`: the write's wait counts as that of a light caller. */
+  #admit(account: Account, cost: number, endLight?: EndLightStep, setsPace = false): AdmittedWrite {
+    const { admission, clock, pace, wake } = this.#options;
     let place: WindowPlace | undefined = this.#window.take(cost, clock.monotonicMs());
     const leaveWindow = (): void => {
       if (place !== undefined) {
@@ -190,7 +191,10 @@ export class WriteQueue {
       },
       resume: () => admission.begin(),
       end: (isCommitted) => {
-        if (isCommitted && place !== undefined) this.#window.measure(place, clock.monotonicMs(), this.#queue.size > 0);
+        if (isCommitted && place !== undefined) {
+          const waitMs = this.#window.measure(place, clock.monotonicMs(), this.#queue.size > 0);
+          if (setsPace) pace.waited(waitMs);
+        }
         admission.end();
         this.#shares.add(account, -1);
         leaveWindow();

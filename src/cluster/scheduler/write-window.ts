@@ -72,14 +72,16 @@ export class WriteWindow {
     else if (age === 1) this.#olderCost -= cost;
   }
 
-  /** The write was committed. `isContended`: other writes wait for the window. */
-  measure({ cost, startedAt }: WindowPlace, nowMs: number, isContended: boolean): void {
+  /** The write was committed. Returns how much longer it took than the fastest. `isContended`: others wait to start. */
+  measure({ cost, startedAt }: WindowPlace, nowMs: number, isContended: boolean): number {
     const tookMs = nowMs - startedAt;
     this.#fastestMs = Math.min(this.#fastestMs, Math.max(1, tookMs));
-    if (this.#size === undefined) return;
-    const isSlow = tookMs - this.#fastestMs > Math.min(delayFactor * this.#fastestMs, delayMsMax);
+    const waitMs = tookMs - this.#fastestMs;
+    if (this.#size === undefined) return waitMs;
+    const isSlow = waitMs > Math.min(delayFactor * this.#fastestMs, delayMsMax);
     if (isSlow) this.#size = Math.max(windowMin, this.#size - cost / 2);
     else if (isContended) this.#size += cost / 2;
+    return waitMs;
   }
 
   /** The disk has stalled, and may have become slow. A large batch would then make the leaders seem stuck. */

@@ -122,7 +122,7 @@ export class World {
     const wake = (): void => queueMicrotask(() => rangeSlots.turn(false));
     const rangeSlots = new RangeQueue({
       clock: this.clock,
-      pace: new Pace(this.clock),
+      pace: new Pace({ clock: this.clock, schedule: queueMicrotask }),
       threads: 8,
       readsMax: limits.rangeReadsMax,
       wake,

@@ -12,11 +12,11 @@ const [heavy, light] = [client('heavy'), client('light')];
 function node(changed: { limits?: Partial<Config['limits']>; raft?: Partial<Config['raft']>; threads?: number } = {}) {
   const clock = new VirtualClock();
   const limits = { ...defaults.limits, ...changed.limits };
-  let nextTurn: (() => void) | undefined;
+  const scheduled: (() => void)[] = [];
   const scheduler = new Scheduler({
     config: { ...defaults, limits, raft: { ...defaults.raft, ...changed.raft } },
     clock,
-    schedule: (turn) => (nextTurn = turn),
+    schedule: (callback) => void scheduled.push(callback),
     threads: changed.threads ?? 8,
     admission: new WriteAdmission({ limits, now: () => clock.monotonicMs() }),
     pendingBytes: () => 0,
@@ -27,17 +27,22 @@ function node(changed: { limits?: Partial<Config['limits']>; raft?: Partial<Conf
   const started: string[] = [];
   const refused: string[] = [];
   const slots: RangeSlot[] = [];
+  const turn = (): void => {
+    for (const callback of scheduled.splice(0)) callback();
+  };
   return {
     clock,
     scheduler,
     started,
     refused,
     slots,
-    /** Runs the turn that the scheduler has asked for, if any. */
-    turn: (): void => {
-      const turn = nextTurn;
-      nextTurn = undefined;
-      turn?.();
+    /** Ends a turn of the event loop. */
+    turn,
+    /** Ends this turn, and the next one after `ms`. */
+    longTurn: async (ms: number): Promise<void> => {
+      turn();
+      await clock.advance(ms);
+      turn();
     },
     send: (account: Account, count = 1, { cost = 1, readsRanges = false, isRenewal = false } = {}): void => {
       const start = (): void => void started.push(account.client);
@@ -77,18 +82,32 @@ describe('requests', () => {
     expect(started.length).toBe(2001);
   });
 
-  test('get shorter turns while a light caller is about', async () => {
-    const { send, turn, started, clock } = node();
+  test.each([
+    { turnMs: 10, starts: 512 },
+    { turnMs: 30, starts: 256 },
+    { turnMs: 100, starts: 128 },
+  ])('start $starts in a turn after a light caller has met one of $turnMs ms', async ({ turnMs, starts }) => {
+    const { send, turn, longTurn, started } = node();
+    send(heavy, 3000);
+    send(light);
+    await longTurn(turnMs);
+    started.length = 0;
+    turn();
+    expect(started.length).toBe(starts);
+  });
+
+  test('get long turns again once the light caller has left', async () => {
+    const { send, turn, longTurn, started, clock, scheduler } = node();
     send(heavy, 100);
     send(light);
-    send(heavy, 1000);
+    await longTurn(100);
+    for (let period = 0; period < 5; period += 1) {
+      await clock.advance(250);
+      scheduler.turnWrites();
+    }
+    send(heavy, 2000);
     started.length = 0;
     turn();
-    expect(started.length).toBe(128);
-    await clock.advance(5000);
-    turn();
-    started.length = 0;
-    send(heavy, 1000);
     expect(started.length).toBe(512);
   });
 
@@ -200,10 +219,12 @@ describe('the client names of a token', () => {
     expect(refused).toEqual([]);
   });
 
-  test.each(Object.entries(namings))('neither delay a light token nor lengthen the turns: %s', (_, nameOf) => {
-    const { send, turn, started } = node();
+  test.each(Object.entries(namings))('neither delay a light token nor lengthen the turns: %s', async (_, nameOf) => {
+    const { send, turn, longTurn, started } = node();
     send(other);
     for (const account of [...accountsOf(nameOf), ...accountsOf(nameOf)]) send(account);
+    send(other);
+    await longTurn(100);
     started.length = 0;
     turn();
     for (const account of accountsOf((step) => `new ${nameOf(step)}`)) send(account);
@@ -213,10 +234,11 @@ describe('the client names of a token', () => {
   });
 
   test('get it no more slots for reads than a light client has', async () => {
-    const { send, read, slots } = node();
-    send(other);
+    const { send, read, longTurn, slots } = node();
     read(heavy, 1, 1000);
     slots.pop()?.release(1000);
+    send(other);
+    await longTurn(100);
     read(heavy, 10, 1000);
     for (let name = 0; name < 20; name += 1) read(client(`${name}`), 1, 300);
     await settle();
@@ -246,11 +268,12 @@ describe('range reads', () => {
     expect(slots.length).toBe(expected + 1);
   });
 
-  test('of full pages run one at a time beside a light caller', async () => {
-    const { send, read, turn, slots } = node();
-    send(light);
+  test('of full pages run one at a time while a light caller waits', async () => {
+    const { send, read, turn, longTurn, slots } = node();
     read(heavy, 1, 1000);
     slots.pop()?.release(1000);
+    send(light);
+    await longTurn(100);
     read(heavy, 10, 1000);
     turn();
     await settle();

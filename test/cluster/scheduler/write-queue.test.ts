@@ -35,7 +35,7 @@ beforeEach(() => {
   admission = new WriteAdmission({ limits, now: () => at });
   queue = new WriteQueue({
     clock,
-    pace: new Pace(clock),
+    pace: new Pace({ clock, schedule: () => undefined }),
     limits,
     admission,
     isStateLagging: () => isStateLagging,
@@ -45,17 +45,31 @@ beforeEach(() => {
 });
 
 describe('the window', () => {
-  test('holds a few large writes of a sole caller, and only one beside a light caller', () => {
+  test.each([
+    { waiter: 'light', account: light, waitMs: 50, holds: 3 },
+    { waiter: 'light', account: light, waitMs: 300, holds: 1 },
+    { waiter: 'heavy', account: heavy, waitMs: 300, holds: 3 },
+  ])('holds $holds large writes after a $waiter caller has waited for $waitMs ms', ({ account, waitMs, holds }) => {
+    come(1);
+    answer(1);
+    come(2, megabyte);
+    come(1, { account });
+    expect(startedCount()).toBe(4);
+    at += waitMs;
+    answer(3);
+    come(16, megabyte);
+    expect(inFlight.length).toBe(holds);
+  });
+
+  test('does not take the distance for a wait', () => {
+    for (let round = 0; round < 2; round += 1) {
+      come(2, megabyte);
+      come(1, { account: light });
+      at += 200;
+      answer(3);
+    }
     come(16, megabyte);
     expect(inFlight.length).toBe(3);
-    come(1, { account: light });
-    expect(fates.at(-1)).toBe('started');
-    come(1, megabyte);
-    inFlight.pop()?.end(true);
-    at += 50;
-    answer(3);
-    turn();
-    expect(inFlight.length).toBe(1);
   });
 
   test('starts larger at a distance, so that a burst takes one round trip', () => {
