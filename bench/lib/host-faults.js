@@ -3,7 +3,8 @@
 /** `factorMax` is the most by which two measurements may differ, in either direction. */
 const times = {
   taskMicros: { title: 'the CPU task', factorMax: 1.25 },
-  roundTripMicros: { title: 'a loopback round trip', factorMax: 3 },
+  // On an idle machine, it takes over twice as long if the kernel puts the two processes on different cores.
+  roundTripMicros: { title: 'a loopback round trip', factorMax: 4 },
   fsyncMicros: { title: 'an fsync', factorMax: 3 },
 };
 

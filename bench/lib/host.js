@@ -4,6 +4,8 @@ import { Helper } from './helper.js';
 import { faultsOf, hostText } from './host-faults.js';
 import { clockTicksPerSecond } from './processes.js';
 
+const endRepeatsMax = 4;
+
 /** Resolves to `{ taskMicros, cpuShare, roundTripMicros, fsyncMicros }` after about two seconds. */
 export async function measureHost() {
   const probe = new Helper('host-probe.js');
@@ -22,8 +24,9 @@ export async function withHostCheck(benchmark) {
   await benchmark();
   const host = { before, after: undefined, ...sharesBetween(start, coreTimes()) };
   host.after = await measureHost();
-  // The kernel may still be freeing the benchmark's files. A host that has drifted fails the second time too.
-  if (faultsOf(host).length > faultsOf({ ...host, after: before }).length) host.after = await measureHost();
+  // The kernel may still be freeing the benchmark's files. A host that has drifted fails the repeats too.
+  const isEndFaulty = () => faultsOf(host).length > faultsOf({ ...host, after: before }).length;
+  for (let repeat = 0; repeat < endRepeatsMax && isEndFaulty(); repeat += 1) host.after = await measureHost();
   const [stolen, foreign] = [host.stolenShare, host.foreignShare].map((share) => `${(100 * share).toFixed(1)}%`);
   console.log(`\nHost at the end: ${hostText(host.after)}`);
   console.log(`During the run, other guests took ${stolen} of the cores' time, and other processes ${foreign}.`);

@@ -21,7 +21,7 @@ test('the usual variation of an idle machine passes', () => {
 test.each([
   [drifted, ['the CPU task took 200 µs at the start and 300 µs at the end']],
   [endingWith({ taskMicros: 150 }), ['the CPU task took 200 µs at the start and 150 µs at the end']],
-  [endingWith({ roundTripMicros: 130 }), ['a loopback round trip took 40 µs at the start and 130 µs at the end']],
+  [endingWith({ roundTripMicros: 170 }), ['a loopback round trip took 40 µs at the start and 170 µs at the end']],
   [endingWith({ fsyncMicros: 2000 }), ['an fsync took 200 µs at the start and 2,000 µs at the end']],
   [
     evenly({ cpuShare: 0.6 }),
