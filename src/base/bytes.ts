@@ -138,9 +138,19 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/** Like `Buffer.from`. A small copy shares a page of Node's pool. */
+export function copyOfBytes(bytes: Uint8Array): Buffer {
+  const copy = Buffer.allocUnsafe(bytes.length);
+  writeBytes(copy, bytes, 0);
+  return copy;
+}
+
 /** The lowest key above `key`. */
 export function successor(key: Uint8Array): Buffer {
-  return Buffer.concat([key, Buffer.alloc(1)]);
+  const next = Buffer.allocUnsafe(key.length + 1);
+  writeBytes(next, key, 0);
+  next[key.length] = 0;
+  return next;
 }
 
 /** The lowest key above all that begin with `prefix`; undefined when there is none. */

@@ -3,6 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { binaryPageType, decodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
 import { formatETag } from '../../api/etag.ts';
 import type { ResponseBody } from '../../api/schemas.ts';
+import { copyOfBytes } from '../../base/bytes.ts';
 import type { CallResult } from '../calls/caller.ts';
 import { jsonOf } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
@@ -86,10 +87,15 @@ function entryOfBinary(item: BinaryItem, { keysOnly = false, metadata = false }:
   const key = !keyText.includes('\ufffd') || isUtf8(item.key) ? keyText : Buffer.from(item.key);
   const etag = formatETag(item.generation, revision);
   const expiresAt = item.expiresAtMs === 0 ? undefined : new Date(item.expiresAtMs);
+  if (!keysOnly && !metadata) {
+    // The usual entry is one literal, because adding properties to an object costs several times as much.
+    const { value, text, json } = contentOf(copyOfBytes(item.value));
+    return withJson({ key, keyText, revision, etag, expiresAt, value, text, json });
+  }
   const entry: ScanKey = { key, keyText, revision, etag, expiresAt };
   if (metadata) {
     const shown = { contentType: contentType || 'application/octet-stream', ttlMs: ttlMs || undefined, leased };
     Object.assign(entry, { metadata: shown });
   }
-  return withJson(keysOnly ? entry : Object.assign(entry, contentOf(Buffer.from(item.value))));
+  return withJson(keysOnly ? entry : Object.assign(entry, contentOf(copyOfBytes(item.value))));
 }

@@ -2,7 +2,7 @@
  * Encodes a command's result, which is stored for retries and sent between nodes. Integers are big-endian, and each
  * code documents its layout. `test/core/kv/result-codec.test.ts` has golden bytes.
  */
-import { writeU64 } from '../../base/bytes.ts';
+import { writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { readDecision, writeDecision } from './intents.ts';
@@ -105,7 +105,7 @@ export function resultBytes(result: CommandResult): number {
       return 2 + versionBytes + 8 + restoreRecordBytes(result.record);
     case 'value': {
       const { contentType, value } = result.record;
-      return 1 + versionBytes + 8 + 2 + Buffer.byteLength(contentType) + 4 + value.length;
+      return 1 + versionBytes + 8 + 2 + (contentType === '' ? 0 : Buffer.byteLength(contentType)) + 4 + value.length;
     }
     case 'condition_failed':
       return 2 + (result.current === undefined ? 0 : versionBytes);
@@ -209,10 +209,9 @@ function writeRecord(bytes: Buffer, from: number, record: ValueRecord): number {
   const expiresAt = writeVersion(bytes, from, record);
   writeU64(bytes, record.expiresAt, expiresAt);
   const typeAt = expiresAt + 8;
-  const typeBytes = bytes.write(record.contentType, typeAt + 2);
-  bytes.writeUInt16BE(typeBytes, typeAt);
-  const valueAt = bytes.writeUInt32BE(record.value.length, typeAt + 2 + typeBytes);
-  bytes.set(record.value, valueAt);
+  const typeBytes = record.contentType === '' ? 0 : bytes.write(record.contentType, typeAt + 2);
+  const valueAt = writeU32(bytes, record.value.length, writeU16(bytes, typeBytes, typeAt) + typeBytes);
+  writeBytes(bytes, record.value, valueAt);
   return valueAt + record.value.length;
 }
 
@@ -304,6 +303,6 @@ function readReason(reader: ByteReader): RejectionReason {
 function readRecord(reader: ByteReader): ValueRecord {
   const { revision, incarnation } = readVersion(reader);
   const expiresAt = reader.u64();
-  const contentType = reader.bytes(reader.u16()).toString();
+  const contentType = reader.text(reader.u16());
   return { revision, incarnation, expiresAt, contentType, value: reader.bytes(reader.u32()) };
 }

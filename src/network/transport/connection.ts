@@ -158,7 +158,10 @@ export class PeerConnection {
     return this.#sendFrame(FrameType.request, 4 + 1 + kind.length + head.length, write, { tail });
   }
 
-  /** A small response may use the reserve, because it is the caller's only confirmation of an applied write. */
+  /**
+   * Copies `payload` before it returns. A small response may use the reserve, because it is the caller's only
+   * confirmation of an applied write.
+   */
   sendResponse(id: number, payload: Uint8Array): SendResult {
     const isControl = payload.length <= this.#config.smallAnswerBytesMax;
     const write = (page: Buffer, at: number): void => {

@@ -13,7 +13,7 @@ import { PeerConnection } from './connection.ts';
 import { carriesRaft, helloTo, maybeReportOtherCluster, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
 import { congestionReasons } from '../../core/ports/failure-reasons.ts';
-import { encodePayload } from './payloads.ts';
+import { encodeTransient } from './payloads.ts';
 import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
 
 /** The peer listener could not start. `code` is stable, and the message includes the address. */
@@ -336,8 +336,8 @@ export class PeerListener {
 
   async #respond({ peer, lane, connection }: Inbound, { id, kind, payload }: ReceivedRequest): Promise<void> {
     try {
-      const result = encodePayload(await this.#context.handlers.onRequest(peer, kind, payload, lane));
-      const sent = connection.sendResponse(id, result);
+      const result = await this.#context.handlers.onRequest(peer, kind, payload, lane);
+      const sent = connection.sendResponse(id, encodeTransient(result));
       // Without a failure frame, the caller would wait until its timeout.
       if (sent === 'too_large') connection.sendFailure(id, 'the response exceeds frameBytesMax');
       if (sent === 'queue_full') connection.sendFailure(id, congestionReasons.responses);

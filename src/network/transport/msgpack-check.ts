@@ -92,6 +92,6 @@ function skipValue(reader: WireReader): number {
 }
 
 function skip(reader: WireReader, length: number): 0 {
-  reader.view(length);
+  reader.skip(length);
   return 0;
 }

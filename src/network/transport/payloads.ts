@@ -27,6 +27,11 @@ export function encodePayload(payload: unknown): Uint8Array {
   return encoder.encode(payload);
 }
 
+/** Like `encodePayload`, without a copy. The result is valid only until the next payload is encoded. */
+export function encodeTransient(payload: unknown): Uint8Array {
+  return encoder.encodeSharedRef(payload);
+}
+
 /** The msgpack header that fits a byte string of any size: a type byte and a u32 length. */
 const bin32 = 0xc6;
 const bin32HeaderBytes = 1 + 4;

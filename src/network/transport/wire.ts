@@ -96,6 +96,10 @@ export class WireReader {
     return value === 1;
   }
 
+  skip(length: number): void {
+    this.#take(length);
+  }
+
   /** A view: valid only while the frame is being handled. */
   view(length: number): Buffer {
     const at = this.#take(length);
