@@ -5,10 +5,11 @@
  * Safety: a hit is never stale. Values are stored with their revision, and looked up by the key's newest header
  * (`HeaderCache`). Writes therefore need no invalidation, and no interleaving can bring back an old value.
  *
- * Values are appended to one ring buffer, which V8's garbage collector neither copies nor scans. A key has a pair of
- * slots in the index, and replaces the older key in it. With one slot, a listing of cached keys missed one in seven.
+ * Values are appended to one ring buffer, which V8's garbage collector neither copies nor scans. A key has a set of
+ * slots in the index, and replaces the oldest key in it. With only two slots, a listing of keys that fill half of the
+ * buffer would miss some on every page, and each miss would evict another of them.
  */
-import { viewOf, writeBytes } from '../../base/bytes.ts';
+import { copyOfBytes, viewOf, writeBytes } from '../../base/bytes.ts';
 import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
 import { slotHash } from './slot-hash.ts';
 
@@ -17,6 +18,8 @@ const bytesPerSlot = 128;
 /** The offsets of a slot's fields. `position` is 0 in an empty slot, and `offset` is the position within the buffer. */
 const Field = { position: 0, revision: 8, offset: 16, group: 20, keyBytes: 24, typeBytes: 26 } as const;
 const slotBytes = 28;
+const setSlots = 4;
+const setBytes = setSlots * slotBytes;
 
 export class ValueCache {
   /** Each entry is the key, the value and the content type. */
@@ -24,17 +27,17 @@ export class ValueCache {
   readonly #entryBytesMax: number;
   /** The next write position. Positions never wrap, so an overwritten entry is recognized by its distance. */
   #end = 1;
-  readonly #slots: number;
+  readonly #sets: number;
   /** The fields of each slot, side by side, so that a lookup misses the CPU's cache once. */
   readonly #fields: DataView;
 
   /** `bytesMax` includes keys; 0 disables the cache. An entry above `entryBytesMax` would evict too many. */
   constructor(bytesMax: number, entryBytesMax = 4096) {
-    this.#slots = 2 * Math.ceil(bytesMax / bytesPerSlot / 2);
+    this.#sets = Math.ceil(bytesMax / bytesPerSlot / setSlots);
     // The kernel commits only the pages that are written.
     this.#bytes = Buffer.allocUnsafeSlow(bytesMax);
     this.#entryBytesMax = Math.min(entryBytesMax, bytesMax);
-    this.#fields = new DataView(new ArrayBuffer(this.#slots * slotBytes));
+    this.#fields = new DataView(new ArrayBuffer(this.#sets * setBytes));
   }
 
   /** The record with this header, with a copy of its value, if cached. `group` is from `HeaderCache.newGroup`. */
@@ -46,8 +49,7 @@ export class ValueCache {
     const slot = this.#find(group, key, revision);
     if (slot < 0) return undefined;
     const from = this.#fields.getUint32(slot + Field.offset) + key.length;
-    const value = Buffer.allocUnsafe(valueBytes);
-    writeBytes(value, viewOf(this.#bytes, from, from + valueBytes), 0);
+    const value = copyOfBytes(viewOf(this.#bytes, from, from + valueBytes));
     const typeBytes = this.#fields.getUint16(slot + Field.typeBytes);
     const typeAt = from + valueBytes;
     const contentType = typeBytes === 0 ? '' : this.#bytes.toString('utf8', typeAt, typeAt + typeBytes);
@@ -83,21 +85,23 @@ export class ValueCache {
 
   /** The slot that holds this revision of the key, or -1. A slot is named by its offset in `#fields`. */
   #find(group: number, key: Uint8Array, revision: number): number {
-    if (this.#slots === 0) return -1;
-    const first = this.#pairOf(group, key);
-    for (let slot = first; slot <= first + slotBytes; slot += slotBytes) {
+    if (this.#sets === 0) return -1;
+    const first = this.#setOf(group, key);
+    for (let slot = first; slot < first + setBytes; slot += slotBytes) {
       if (this.#fields.getFloat64(slot + Field.revision) === revision && this.#holds(slot, group, key)) return slot;
     }
     return -1;
   }
 
-  /** The slot of the key's pair that holds the key already, or else the older one. */
+  /** The slot of the key's set that holds the key already, or else the oldest one. */
   #slotFor(group: number, key: Uint8Array): number {
-    const first = this.#pairOf(group, key);
-    const second = first + slotBytes;
-    if (this.#holds(first, group, key)) return first;
-    if (this.#holds(second, group, key)) return second;
-    return this.#positionOf(first) <= this.#positionOf(second) ? first : second;
+    const first = this.#setOf(group, key);
+    let oldest = first;
+    for (let slot = first; slot < first + setBytes; slot += slotBytes) {
+      if (this.#holds(slot, group, key)) return slot;
+      if (this.#positionOf(slot) < this.#positionOf(oldest)) oldest = slot;
+    }
+    return oldest;
   }
 
   #holds(slot: number, group: number, key: Uint8Array): boolean {
@@ -120,8 +124,8 @@ export class ValueCache {
     return true;
   }
 
-  /** The first slot of the key's pair. */
-  #pairOf(group: number, key: Uint8Array): number {
-    return Math.floor((slotHash(group, key) * this.#slots) / 2 ** 33) * 2 * slotBytes;
+  /** The first slot of the key's set. */
+  #setOf(group: number, key: Uint8Array): number {
+    return Math.floor((slotHash(group, key) * this.#sets) / 2 ** 32) * setBytes;
   }
 }
