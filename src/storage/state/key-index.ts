@@ -5,8 +5,11 @@
  * The index is a set of disjoint spans of the key space, each with all keys that it contains. Only listings load spans,
  * so the index costs nothing on followers, and little for writes outside the listed ranges.
  *
- * Safety: a span always equals the applied state. It is loaded by a verified scan, amended with every write that the
- * scan may have missed, and then updated by every write. A state that replaces the group's gets a new index.
+ * A short listing loads a span with a scan of its own, which reads ahead. A long page has read enough keys already, so
+ * the index adopts those.
+ *
+ * Safety: a span always equals the applied state. It comes from a verified scan, is amended with every write that the
+ * scan may have missed, and is then updated by every write. A state that replaces the group's gets a new index.
  */
 import { lowest } from '../binary-search.ts';
 import type { NameBounds } from './overlay.ts';
@@ -28,6 +31,14 @@ export type FirstKey =
   | { readonly type: 'none' }
   /** The range has no key before `gap`, which no span covers. */
   | { readonly type: 'unknown'; readonly gap: NameRange };
+
+/** `names` includes every key that was within the bounds at the start of a scan. */
+export interface ScannedNames extends NameBounds {
+  readonly names: readonly string[];
+}
+
+/** Whether each key exists now that a scan may show out of date. */
+type Changes = Map<string, boolean>;
 
 interface Span {
   readonly from: string;
@@ -57,8 +68,9 @@ export class KeyIndex {
   readonly #budget: KeyIndexBudget;
   /** Disjoint and ascending. */
   readonly #spans: Span[] = [];
-  /** During a load: whether each key that its scan may show out of date exists now. */
-  #changed: Map<string, boolean> | undefined;
+  /** One for each scan in flight whose keys may enter the index. */
+  readonly #scans: Changes[] = [];
+  #isLoading = false;
   /** Oldest first. */
   readonly #missedRegions: string[] = [];
   #misses = 0;
@@ -102,7 +114,7 @@ export class KeyIndex {
 
   /** Call for every put and delete. */
   write(name: string, exists: boolean): void {
-    this.#changed?.set(name, exists);
+    for (const changes of this.#scans) changes.set(name, exists);
     const span = this.#spans[this.#firstEndingAfter(name)];
     if (span === undefined || span.from > name) return;
     const at = positionOf(span.names, name);
@@ -115,7 +127,7 @@ export class KeyIndex {
 
   /** Counts a read that met a gap, and returns whether to call `load` in this turn. Nearby keys share a `region`. */
   missed(region: string): boolean {
-    if (this.#changed !== undefined || this.#budget.bytesMax === 0) return false;
+    if (this.#isLoading || this.#budget.bytesMax === 0) return false;
     this.#misses += 1;
     const missesMin = this.#budget.isFull ? missesPerLoad.whenFull : missesPerLoad.withRoom;
     if (this.#missedRegions.includes(region)) return this.#misses >= missesMin;
@@ -123,22 +135,33 @@ export class KeyIndex {
     return false;
   }
 
-  /**
-   * Covers the start of a gap with a new span. `staged` says whether each key that is not durable yet exists. Only one
-   * load runs at a time, so the gap stays one.
-   */
-  async load(gap: NameRange, staged: Map<string, boolean>, stored: StoredNames): Promise<void> {
+  /** Covers the start of a gap. `staged` says whether each key that is not durable yet exists. */
+  async load(gap: NameRange, staged: Changes, stored: StoredNames): Promise<void> {
     this.#misses = 0;
-    this.#changed = staged;
+    this.#isLoading = true;
     try {
-      const { from, to, names } = await readStart(gap, stored, this.#budget.spanBytesMax);
-      for (const [name, exists] of staged) {
-        if (!exists) names.delete(name);
-        else if (name >= from && name < to) names.add(name);
-      }
-      if (!this.#closed && names.size <= spanKeysMax) this.#add({ from, to, names: [...names].sort(), bytes: 0 });
+      await this.adopt(readStart(gap, stored, this.#budget.spanBytesMax), staged);
     } finally {
-      this.#changed = undefined;
+      this.#isLoading = false;
+    }
+  }
+
+  /** Whether a long page may be adopted although it is the first listing of its region. */
+  get isHalfEmpty(): boolean {
+    return this.#budget.bytes < this.#budget.bytesMax / 2;
+  }
+
+  /**
+   * Adds the keys that a scan finds, if any. Safety: call it in the turn in which the scan starts, so that it sees every
+   * later write. `changes` holds the earlier ones that the scan does not show.
+   */
+  async adopt(scan: Promise<ScannedNames | undefined>, changes: Changes = new Map()): Promise<void> {
+    this.#scans.push(changes);
+    try {
+      const scanned = await scan;
+      if (scanned !== undefined && !this.#closed) this.#cover(amended(scanned, changes));
+    } finally {
+      this.#scans.splice(this.#scans.indexOf(changes), 1);
     }
   }
 
@@ -146,6 +169,26 @@ export class KeyIndex {
   close(): void {
     this.#closed = true;
     for (const span of this.#spans.toReversed()) this.#budget.evict(span);
+  }
+
+  /** Adds spans where there are none. `names` is ascending. */
+  #cover({ from, to, names }: ScannedNames): void {
+    // One scan must not evict most other spans.
+    if (names.reduce((sum, name) => sum + bytesOf(name), 0) > this.#budget.bytesMax / 4) return;
+    for (let start = from; start < to;) {
+      const next = this.#spans[this.#firstEndingAfter(start)];
+      if (next !== undefined && next.from <= start) {
+        start = next.to;
+        continue;
+      }
+      const gapEnd = next !== undefined && next.from < to ? next.from : to;
+      const at = positionOf(names, start);
+      const count = Math.min(loadKeysMax, positionOf(names, gapEnd) - at);
+      const after = names[at + count];
+      const end = after !== undefined && after < gapEnd ? after : gapEnd;
+      this.#add({ from: start, to: end, names: names.slice(at, at + count), bytes: 0 });
+      start = end;
+    }
   }
 
   #add(span: Span): void {
@@ -210,23 +253,26 @@ export class KeyIndexBudget {
 }
 
 /** The stored keys at the start of a gap, and the part of the gap that they cover. */
-async function readStart(
-  gap: NameRange,
-  stored: StoredNames,
-  heapBytesMax: number,
-): Promise<NameRange & { readonly names: Set<string> }> {
-  const names = new Set<string>();
+async function readStart(gap: NameRange, stored: StoredNames, heapBytesMax: number): Promise<ScannedNames> {
+  const names: string[] = [];
   let [readBytes, heapBytes] = [0, 0];
   for await (const chunk of stored(gap)) {
     for (const [name, recordBytes] of chunk) {
-      names.add(name);
+      names.push(name);
       readBytes += recordBytes;
       heapBytes += bytesOf(name);
-      if (names.size < loadKeysMax && readBytes < loadBytesMax && heapBytes < heapBytesMax) continue;
+      if (names.length < loadKeysMax && readBytes < loadBytesMax && heapBytes < heapBytesMax) continue;
       return gap.reverse ? { ...gap, from: name, names } : { ...gap, to: `${name}\0`, names };
     }
   }
   return { ...gap, names };
+}
+
+/** The keys that exist now, in ascending order. */
+function amended({ from, to, names }: ScannedNames, changes: Changes): ScannedNames {
+  const current = names.filter((name) => !changes.has(name));
+  for (const [name, exists] of changes) if (exists && name >= from && name < to) current.push(name);
+  return { from, to, names: current.sort() };
 }
 
 function unknown(from: string, to: string, reverse: boolean): FirstKey {

@@ -161,6 +161,11 @@ export class Page {
     this.#range = range;
   }
 
+  /** The number of values so far. */
+  get length(): number {
+    return this.#values.length;
+  }
+
   get unusedBytes(): number {
     return this.#unusedBytes;
   }

@@ -6,8 +6,15 @@ import type { StateDatabase } from '../database.ts';
 import { areaPrefixBytes, valueKey, valuesEnd, type Place } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
 import type { GroupKeys } from './group-keys.ts';
-import { afterAllNames, loadKeysMax, type KeyIndex, type NameRange, type StoredName } from './key-index.ts';
-import { keyOfOverlay, type Overlay } from './overlay.ts';
+import {
+  afterAllNames,
+  loadKeysMax,
+  type KeyIndex,
+  type NameRange,
+  type ScannedNames,
+  type StoredName,
+} from './key-index.ts';
+import { keyOfOverlay, overlayKey, type Overlay } from './overlay.ts';
 import { namesOf, stagedWithin } from './named-ranges.ts';
 import { Page, readRange } from './range-read.ts';
 
@@ -34,6 +41,9 @@ export interface LiveValues extends Place {
 const getsMax = 128;
 const getBytesMax = 256 * 1024;
 
+/** The index adopts no shorter page, because a load covers several of them with one span. */
+const adoptedKeysMin = 32;
+
 /**
  * Safety: the index, its keys' records, and the overlay are read in the step that starts the scan, so the page shows
  * one state. A key that corruption hides from the database is still in the index, and its get then fails.
@@ -41,7 +51,7 @@ const getBytesMax = 256 * 1024;
 export async function readValues(live: LiveValues, range: ValueRange): Promise<ValuePage> {
   const { index, reader } = live;
   const page = new Page(range);
-  if (range.isBulk === true) return scanRest(live, range, page, undefined);
+  if (range.isBulk === true) return scan(live, range, page);
   const needsValues = !range.keysOnly || range.markLeased === true;
   // A long count would only evict the keys that listings need.
   const mayLoad = range.countOnly !== true || range.limit <= loadKeysMax;
@@ -52,7 +62,7 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
     if (first.type === 'none') break;
     if (first.type === 'unknown') {
       const region = live.keys.spans.spanOf(names.from).from;
-      return scanRest(live, rest, page, mayLoad && index.missed(region) ? first.gap : undefined);
+      return scanAndIndex(live, rest, page, mayLoad && index.missed(region) ? first.gap : undefined);
     }
     let last: Buffer | undefined;
     for (const name of index.runFrom(first.name, names, range.limit + 1)) {
@@ -62,11 +72,11 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
       else if (bytes <= getBytesMax) record = reader.cached(key);
       if (record === undefined) {
         const isCold = live.isCold(key);
-        // The scan caches what the gets would have, or a range that is listed often would stay cold.
-        if (isCold && range.countOnly !== true) page.onValue = live.cache;
         gets += 1;
         if (isCold || gets > getsMax || bytes + (reader.header(key)?.valueBytes ?? 0) > getBytesMax) {
-          return scanRest(live, last === undefined ? rest : afterKey(rest, last), page, undefined);
+          // The scan caches what the gets would have, or a range that is listed often would need a scan every time.
+          if ((isCold || needsValues) && range.countOnly !== true) page.onValue = live.cache;
+          return scan(live, last === undefined ? rest : afterKey(rest, last), page);
         }
         record = reader.get(key);
       }
@@ -82,22 +92,49 @@ export async function readValues(live: LiveValues, range: ValueRange): Promise<V
   return page.complete();
 }
 
-/** The read waits for the load of `gap`, so that the load's errors are reported and a closing storage waits for it. */
-async function scanRest(
+/**
+ * Scans the rest of a page from a gap in the index. `gap` is set if the index wants to load it. The read waits for the
+ * load, so that the load's errors are reported and a closing storage waits for it.
+ */
+async function scanAndIndex(
   live: LiveValues,
   rest: ValueRange,
   page: Page,
   gap: NameRange | undefined,
 ): Promise<ValuePage> {
-  if (gap === undefined) return scan(live, rest, page);
-  const staged = new Map([...(live.overlay ?? [])].map(([name, { record }]) => [name, record !== undefined]));
-  const [read, load] = await Promise.allSettled([
-    scan(live, rest, page),
-    live.index.load(gap, staged, (range) => storedNames(live, range)),
-  ]);
-  if (read.status === 'rejected') throw read.reason;
-  if (load.status === 'rejected') throw load.reason;
-  return read.value;
+  const { index, overlay } = live;
+  const scanning = scan(live, rest, page);
+  const indexing: Promise<void>[] = [];
+  if (gap !== undefined) {
+    const staged = new Map([...(overlay ?? [])].map(([name, { record }]) => [name, record !== undefined]));
+    indexing.push(index.load(gap, staged, (range) => storedNames(live, range)));
+  }
+  if ((gap !== undefined || index.isHalfEmpty) && mayBeAdopted(rest)) {
+    const taken = page.length;
+    indexing.push(index.adopt(scanning.then((found) => cacheIfLong(live, rest, found, taken))));
+  }
+  for (const result of await Promise.allSettled([scanning, ...indexing])) {
+    if (result.status === 'rejected') throw result.reason;
+  }
+  return scanning;
+}
+
+/** Safety: a page with folders, or of a partition that has split, omits stored keys that the index must have. */
+function mayBeAdopted({ limit, countOnly, folding, hashMax }: ValueRange): boolean {
+  return limit >= adoptedKeysMin && countOnly !== true && folding === undefined && hashMax === undefined;
+}
+
+/** Caches the values that the scan of `rest` has added to the `taken` ones of a page, and returns its keys. */
+function cacheIfLong(live: LiveValues, rest: ValueRange, page: ValuePage, taken: number): ScannedNames | undefined {
+  const values = page.values.slice(taken);
+  if (values.length < adoptedKeysMin) return undefined;
+  // Safety: the records of any other page lack their values.
+  if (!rest.keysOnly && rest.sizesOnly !== true) for (const { key, record } of values) live.cache(key, record);
+  let { from, to } = namesOf(rest);
+  if (page.moreAfter !== undefined && rest.reverse) from = overlayKey(page.moreAfter);
+  else if (page.moreAfter !== undefined) to = `${overlayKey(page.moreAfter)}\0`;
+  // Expired keys stay in the index until they are swept.
+  return { from, to, names: [...values, ...page.expired].map(({ key }) => overlayKey(key)) };
 }
 
 async function scan(live: LiveValues, range: ValueRange, page: Page): Promise<ValuePage> {

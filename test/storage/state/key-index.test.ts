@@ -13,7 +13,7 @@ test('every read equals a scan, whatever happens while it and the loads of the i
     from: fc.oneof(key, fc.constant('')).map(bytes),
     to: fc.option(key.map(bytes), { nil: undefined }),
     reverse: fc.boolean(),
-    limit: fc.constantFrom(1, 3, 100),
+    limit: fc.constantFrom(1, 3, 35, 100),
     bytesMax: fc.constantFrom(5, 1000),
     keysOnly: fc.boolean(),
     expiredBy: fc.constantFrom(0, 10),
@@ -31,10 +31,14 @@ test('every read equals a scan, whatever happens while it and the loads of the i
   const sizes = fc.record({
     indexBytes: fc.constantFrom(900, 2000, 1 << 20),
     headerBytes: fc.constantFrom(0, 1 << 14),
+    valueBytes: fc.constantFrom(0, 1 << 14),
+    // Enough for pages that the index adopts.
+    first: fc.oneof(fc.constant([]), fc.array(key, { minLength: 200, maxLength: 200 })),
   });
   let [reads, unscanned] = [0, 0];
   const property = fc.asyncProperty(sizes, fc.array(step, { minLength: 60, maxLength: 120 }), async (size, steps) => {
     const group = new Group(size);
+    group.put(size.first);
     const pairs: Promise<ValuePage[]>[] = [];
     for (const one of steps) {
       if ('read' in one) {
@@ -138,8 +142,73 @@ describe('a range that has been listed twice', () => {
   });
 });
 
+describe('a long page', () => {
+  const keys = numbered('k', 700);
+  const cachingGroup = (indexBytes = 1 << 20) => groupWith(keys, { indexBytes, valueBytes: 1 << 20 });
+
+  test.each([false, true])('is read from the database only once (reverse: %s)', async (reverse) => {
+    const group = await cachingGroup();
+    const gets = vi.spyOn(group.database, 'get');
+    await group.read({ reverse, limit: 600 });
+    const page = await group.read({ reverse, limit: 599 });
+    expect([group.opened, gets.mock.calls.length]).toEqual([1, 0]);
+    expect(page).toEqual(await group.scan({ reverse, limit: 599 }));
+    expect(keysOf(await group.read())).toEqual(keys);
+  });
+
+  test('enters the index with the writes that it has missed', async () => {
+    const group = await cachingGroup();
+    const reading = group.read();
+    group.put(['k0001', 'k0300+'], { value: 'w' });
+    group.delete(['k0002']);
+    await reading;
+    expect(await group.scans()).toBe(false);
+    expect(await group.read()).toEqual(await group.scan({}));
+  });
+
+  test('covers only the gaps, if pages overlap', async () => {
+    const [group, single] = [await cachingGroup(), await cachingGroup()];
+    await Promise.all([group.read(between('k0100', 'k0200')), group.read(), group.read()]);
+    await single.read();
+    expect(group.budget.bytes).toBeLessThan(1.1 * single.budget.bytes);
+    group.delete(['k0150']);
+    expect(keysOf(await group.read())).toEqual(keys.toSpliced(150, 1));
+  });
+
+  test.each([
+    ['expired keys', { expiredBy: 10 }],
+    ['the keys of a folder', { folding: { delimiter: bytes('/'), prefixBytes: 0 } }],
+    ['the keys that a split has moved', { hashMax: 2 ** 31 }],
+    ['values', { keysOnly: true }],
+    ['all but the sizes of values', { sizesOnly: true as const }],
+  ])('that omits %s does not hide them from later reads', async (_, range) => {
+    const group = await cachingGroup();
+    group.put(['a/1', 'a/2'], { expiresAt: 5 });
+    await group.flush();
+    await group.read(range);
+    expect(await group.read()).toEqual(await group.scan({}));
+  });
+
+  test('must be listed again once the index is half full', async () => {
+    const group = await cachingGroup(16_000);
+    const parts = [0, 1, 2, 3].map((part) => between(keys[80 * part]!, keys[80 * (part + 1)]!));
+    // Without this, the parts would count as repeated listings of one region.
+    vi.spyOn(group.values.keys.spans, 'spanOf').mockImplementation((from) => ({ from }) as never);
+    for (const part of parts) await group.read(part);
+    const scans = [];
+    for (const part of [...parts, parts[3]]) scans.push(await group.scans(part));
+    expect(scans).toEqual([false, false, false, true, false]);
+  });
+
+  test('refills the value cache with one scan, if only its keys are in the index', async () => {
+    const group = await cachingGroup();
+    await group.read({ keysOnly: true });
+    expect([await group.scans(), await group.scans()]).toEqual([true, false]);
+  });
+});
+
 describe('the memory of the index', () => {
-  test('is not used by writes, or by a single listing', async () => {
+  test('is not used by writes, or by a single short listing', async () => {
     const group = await groupWith(numbered('k', 10));
     await group.read();
     expect(group.budget.bytes).toBe(0);
