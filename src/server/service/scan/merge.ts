@@ -102,7 +102,15 @@ export class ScanFailure extends Error {
   }
 }
 
-/** Without a minimum, a scan with a low limit would need many tiny pages. */
+/**
+ * Keys are spread by hash, so the standard deviation of a partition's share is about the square root of an even share.
+ * With this margin, a few percent of the scans over twelve partitions need a second read. A larger one costs every scan
+ * more keys that are read and not delivered.
+ */
+const shareDeviations = 2.5;
+/** The merge needs a partition's next key too. */
+const spareKeys = 2;
+/** For a partition that has run dry. Without a minimum, a scan with a low limit could need many tiny pages. */
 const pageKeysMin = 8;
 const pageBytesMin = 16 * 1024;
 /** An upper bound for the version, times and lengths of one value in a response. */
@@ -167,8 +175,8 @@ export async function* scan(
  * sent alone, and the configuration rules ensure that it fits.
  */
 function pageSize({ partitions, limits, frameBytesMax }: ScanPorts, wanted: number): PageSize {
-  // Keys are spread by hash, so an even share plus a third is usually enough. A sole partition needs no third.
-  const share = Math.ceil(Math.min(wanted, (wanted / partitions.length) * 1.33)) + pageKeysMin;
+  const even = wanted / partitions.length;
+  const share = Math.ceil(Math.min(wanted, even + shareDeviations * Math.sqrt(even))) + spareKeys;
   const keysInFrame = Math.floor(frameBytesMax / 4 / (limits.contentTypeBytesMax + valueFieldsBytes));
   const bytes = Math.max(pageBytesMin, Math.floor(limits.scanBytesMax / partitions.length));
   const limitMax = Math.max(1, Math.min(limits.scanPieceKeysMax, keysInFrame));
@@ -296,7 +304,7 @@ class Stream implements PageRead {
     if (delivered === 0 || this.#itemsRead === 0) return;
     const { wanted, limitMax } = this.#options;
     const expected = Math.ceil((wanted - delivered) * Math.min(1, this.#itemsRead / delivered));
-    const limit = Math.min(limitMax, expected);
+    const limit = Math.min(limitMax, Math.max(pageKeysMin, expected));
     if (limit > this.#range.limit) this.#range = { ...this.#range, limit };
   }
 

@@ -121,7 +121,7 @@ describe('a scan', () => {
     }
     expect(keys[100]).toBe('0010-0');
     expect(store.asked.length).toBe(10);
-    expect(Math.max(...store.asked.map(({ range }) => range.limit))).toBe(22);
+    expect(Math.max(...store.asked.map(({ range }) => range.limit))).toBe(21);
     expect(store.mostUnderWay).toBe(4);
   });
 
