@@ -19,6 +19,7 @@ export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>,
   let lastCursor: (() => string) | undefined;
   const flush = (): void => {
     if (lastCursor === undefined) return;
+    usage?.delivered(items);
     const page = encodeBinaryPage({}, items.splice(0)).toString('base64');
     stream.send(`${asLines.head('page', lastCursor())}"${page}"${asLines.tail}`);
     bytes = 0;
@@ -38,7 +39,6 @@ export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>,
       const { key, value, contentType, revision, incarnation: generation } = put;
       items.push({ key, value, contentType, generation, revision, expiresAtMs: 0, ttlMs: 0, leased: false });
       bytes += bytesOfChange(put);
-      usage?.delivered(put);
       lastCursor = cursor;
       if (bytes >= pageBytesMax) flush();
     },

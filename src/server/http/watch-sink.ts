@@ -92,7 +92,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
   return {
     event: (change, partition, cursor) => {
       if (stream.gone) return;
-      exchange.usage.delivered(change);
+      exchange.usage.delivered([change]);
       const head = format.head(change.type, cursor);
       if (change.type !== 'put' || change.value.length < sharedValueBytesMin) {
         return stream.send(head + bodies.text(change, partition) + format.tail);

@@ -108,10 +108,11 @@ export class RequestUsage {
     this.#tables.calls.add('write', this.#ofTarget('delete_prefix', { cost: keys.length }));
   }
 
-  /** Counts an event of a watch. */
-  delivered({ key, value }: { readonly key: Uint8Array; readonly value?: Uint8Array }): void {
-    const read = key.length + (value?.length ?? 0);
-    this.#tables.calls.add('other', this.#ofTarget('watch', { read, cost: eventCost + read / valueBytesPerCost }));
+  /** Counts events of a watch. */
+  delivered(events: readonly { readonly key: Uint8Array; readonly value?: Uint8Array }[]): void {
+    const read = events.reduce((bytes, { key, value }) => bytes + key.length + (value?.length ?? 0), 0);
+    const cost = events.length * eventCost + read / valueBytesPerCost;
+    this.#tables.calls.add('other', this.#ofTarget('watch', { read, cost }));
   }
 
   /** Counts a watch as open until the returned function is called. */

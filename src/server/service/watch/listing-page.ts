@@ -1,7 +1,8 @@
 /** One page of a watch's initial listing: read by a scan, then updated from the log until it is sent. */
-import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
+import { asBuffer, copyOfBytes, prefixEnd, successor } from '../../../base/bytes.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
+import type { KeyValue } from '../../../core/kv/types.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { RequestContext } from '../context.ts';
 import type { Layout } from '../layout.ts';
@@ -31,21 +32,18 @@ export function listingReader(
   return async (from) => {
     const query = { from: asBuffer(from), to, reverse: false, keysOnly: false };
     const partitions = type === 'key' ? { partitions: (layout: Layout) => partitionsOfKey(layout, bytes) } : {};
-    const request = { query, limit: ports.limits.scanKeysMax, mayBeEmpty: true, marked: true, ...partitions };
+    const limit = ports.limits.scanKeysMax;
+    // The page is only copied here. `WatchBuffers` counts its entries once they are encoded.
+    const request = { query, limit, mayBeEmpty: true, marked: true, isBinary: true, ...partitions };
     const readAhead = new RequestMemory(budget);
     const found = await readPage(ports, request, pageContext, readAhead).finally(() => readAhead.finish(0));
     if (found.type !== 'page') return found;
     const last = found.more ? (found.passed ?? found.items.at(-1)?.key) : undefined;
     const { more, spans = new Map() } = found;
     const page = new ListingPage({ from, to: last === undefined ? to : successor(last), more, spans }, budget);
-    for (const { key, record } of found.items) {
-      const { value, contentType, revision, incarnation } = record;
-      const refused = page.apply({ type: 'put', key, value, contentType, revision, incarnation });
-      if (refused === undefined) continue;
-      page.release();
-      return refused;
-    }
-    return page;
+    const refused = page.fill(found.items);
+    if (refused !== undefined) page.release();
+    return refused ?? page;
   };
 }
 
@@ -64,7 +62,8 @@ export class ListingPage {
   readonly #from: string;
   readonly #to: string | undefined;
   readonly #memory: RequestMemory;
-  readonly #entries = new Map<string, Change>();
+  /** In key order as they were read, or by name from the first change on, which most pages never see. */
+  #entries: readonly Change[] | Map<string, Change> = [];
 
   constructor({ from, to, more, spans }: PageExtent, budget: MemoryBudget) {
     this.next = more ? to : undefined;
@@ -74,10 +73,22 @@ export class ListingPage {
     this.#memory = new RequestMemory(budget);
   }
 
+  /** Takes the result of the scan, before any change. Returns a refusal if it does not fit the memory budget. */
+  fill(items: readonly KeyValue[]): ListingFailure | undefined {
+    const puts = items.map(({ key, record }) => {
+      const { value, contentType, revision, incarnation } = record;
+      return { type: 'put', key, value, contentType, revision, incarnation } as const;
+    });
+    if (!this.#memory.maybeReserve(puts.reduce((bytes, put) => bytes + bytesOf(put), 0))) return this.#memory.refusal;
+    this.#entries = puts.map(copyOf);
+    return undefined;
+  }
+
   /** Ignores a key outside the page. Returns a refusal if the page would outgrow the memory budget. */
   apply(change: Change): ListingFailure | undefined {
     const name = nameOf(change.key);
     if (name < this.#from || (this.#to !== undefined && name >= this.#to)) return undefined;
+    if (!(this.#entries instanceof Map)) this.#entries = new Map(this.#entries.map((put) => [nameOf(put.key), put]));
     if (!this.#memory.maybeReserve(bytesOf(change) - bytesOf(this.#entries.get(name)))) return this.#memory.refusal;
     if (change.type !== 'put') this.#entries.delete(name);
     else this.#entries.set(name, copyOf(change));
@@ -90,11 +101,12 @@ export class ListingPage {
 
   /** The entries as puts, in key order. */
   puts(): readonly Change[] {
-    return [...this.#entries.keys()].sort().map((name) => this.#entries.get(name) as Change);
+    const entries = this.#entries;
+    return entries instanceof Map ? [...entries.keys()].sort().map((name) => entries.get(name) as Change) : entries;
   }
 
   release(): void {
-    this.#entries.clear();
+    this.#entries = [];
     this.#memory.finish(0);
   }
 }
@@ -106,7 +118,7 @@ function nameOf(key: Uint8Array): string {
 
 /** A view would retain a whole log entry or peer message that the budget does not count. */
 function copyOf({ type, key, value, contentType, revision, incarnation }: Extract<Change, { type: 'put' }>): Change {
-  return { type, key: Buffer.from(key), value: Buffer.from(value), contentType, revision, incarnation };
+  return { type, key: copyOfBytes(key), value: copyOfBytes(value), contentType, revision, incarnation };
 }
 
 function bytesOf(change: Change | undefined): number {
