@@ -183,7 +183,7 @@ export type RequestBodies = { readonly [Name in keyof typeof requestSchemas]: In
 export type JsonOperation = Infer<typeof batchOperations.items>;
 export type JsonComparison = Infer<typeof comparison>;
 export type JsonTransaction = RequestBodies['transaction'];
-export type JsonBatch = { readonly idempotencyKey?: string } & (
+export type JsonBatch = { readonly idempotencyKey?: string; readonly idempotencyKeys?: readonly string[] } & (
   | RequestBodies['batch']
   | { readonly txn: JsonTransaction }
 );
@@ -219,6 +219,7 @@ const idempotencyKey = {
   pattern: '^[!-~]{1,128}$',
   description: '1 to 128 visible ASCII characters, without spaces',
 } as const;
+const idempotencyKeys = { ...list(idempotencyKey), maxItems: operationsMax } as const;
 const batchOperations = operationList(conditionFields);
 /** No conditions: one failed operation would leave the others applied. The route enforces the exception below. */
 const transactionOperations = operationList(
@@ -258,7 +259,7 @@ export const requestSchemas = {
       minItems: 1,
       maxItems: operationsMax,
       items: {
-        ...object({}, { ops: batchOperations, txn: transaction, idempotencyKey }),
+        ...object({}, { ops: batchOperations, txn: transaction, idempotencyKey, idempotencyKeys }),
         oneOf: [needs('ops'), needs('txn')],
       },
     },

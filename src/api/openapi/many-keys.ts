@@ -179,7 +179,9 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'Each batch runs as in `POST /v1/batch`, with its own `idempotencyKey`. The response has one line per batch, ' +
           'sent when that batch completes, so a slow partition delays only the batches that use it. A line has the ' +
           "batch's index, and its results or the error that refused it. `servedBy` lists the leaders that served it. " +
-          'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get.',
+          'An item with `txn` instead of `ops` runs as in `POST /v1/txn`, but cannot contain a get. ' +
+          'A batch of puts and deletes may have `idempotencyKeys` instead of `idempotencyKey`: one for each ' +
+          'operation, which acts as the `Idempotency-Key` of a `PUT` or `DELETE`. They cannot be keys of retry slots.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'requestId'],
         body: jsonBody('batches', {
           batches: [{ ops: [{ op: 'put', key: 'user/1', value: 'Ada' }] }, { ops: [{ op: 'get', key: 'user/2' }] }],

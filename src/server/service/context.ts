@@ -15,6 +15,8 @@ export interface RequestContext {
   readonly timeoutMs: number | undefined;
   /** 1 to 128 visible ASCII characters. A retry with the same key gets the first result. Reads ignore it. */
   readonly idempotencyKey: string | undefined;
+  /** For a batch, instead of `idempotencyKey`: the key that each operation would have in a request of its own. */
+  readonly idempotencyKeys?: readonly string[] | undefined;
   /**
    * With `redirect`, a node that is not the leader returns `not_leader`. It applies to transactions, single-key writes
    * and linearizable gets. Everything else is forwarded, which is also the default.

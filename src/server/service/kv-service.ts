@@ -24,6 +24,7 @@ import type { RequestRates } from './auth/request-rates.ts';
 import { guardScan, guardWatch } from './auth/streams.ts';
 import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
+import { checkIdempotencyKeys } from './batch/records.ts';
 import { deadlineOf, routed, until, type RequestContext } from './context.ts';
 import { dedupFor } from './idempotency.ts';
 import type { Layout } from './layout.ts';
@@ -137,6 +138,7 @@ export class KvService {
   async batch(operations: readonly Operation[], context: RequestContext, memory: RequestMemory): Promise<BatchOutcome> {
     return (
       this.#admitOperations(context, operations) ??
+      checkIdempotencyKeys(operations, context) ??
       checkSession(this.#ports, context.idempotencyKey) ??
       this.charge(context, operations.length) ??
       this.#withLeases(operations, context, (checked, rest, layout) => {

@@ -64,3 +64,6 @@ export function rejectionOf(reason: RejectionReason, limitAdvice: string | undef
   if (limitAdvice === undefined || !limitReasons.includes(reason)) return rejection;
   return { ...rejection, detail: `${rejection.detail} ${limitAdvice}` };
 }
+
+export const keyReusedDetail =
+  'This Idempotency-Key was already used for a different request. Use a new key for each request.';

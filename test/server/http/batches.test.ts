@@ -51,6 +51,37 @@ describe('batches', () => {
     }
   });
 
+  test('may give each write the idempotency key of a single request', async () => {
+    const { post, request } = await startServer();
+    const putAlone = (key: string, idempotencyKey: string) =>
+      request({ method: 'PUT', path: `/v1/kv/${key}`, body: 'x', headers: { 'Idempotency-Key': idempotencyKey } });
+    await putAlone('a', 'one');
+    const batch = { ops: [put('b'), put('a'), put('c'), put('b')], idempotencyKeys: ['two', 'one', 'two', 'two'] };
+    const b = { status: 201, revision: 2 };
+    expect(linesOf(await post('/v1/batches', { batches: [batch] }))).toMatchObject([
+      { results: [b, { status: 201, revision: 1 }, { error: { code: 'idempotency_key_reused' } }, b] },
+    ]);
+    expect(await putAlone('b', 'two')).toMatchObject({ status: 201, headers: { 'idempotency-replayed': 'true' } });
+  });
+
+  test.each([
+    ['too few', { ops: [put('a'), put('b')], idempotencyKeys: ['a'] }],
+    ['too many', { ops: [put('a')], idempotencyKeys: ['a', 'b'] }],
+    ['beside a key of the batch', { ops: [put('a')], idempotencyKeys: ['a'], idempotencyKey: 'b' }],
+    ['for a get', { ops: [get('a')], idempotencyKeys: ['a'] }],
+    ['for an increment', { ops: [increment('a')], idempotencyKeys: ['a'] }],
+    ['for a transaction', { txn: { then: [put('a')] }, idempotencyKeys: ['a'] }],
+    ['of a retry slot', { ops: [put('a')], idempotencyKeys: [`flotilla-session:${'f'.repeat(32)}:1:1`] }],
+    ['with a control character', { ops: [put('a')], idempotencyKeys: ['token\x01a'] }],
+    ['that are too long', { ops: [put('a')], idempotencyKeys: ['a'.repeat(129)] }],
+    ['that are null', { ops: [put('a')], idempotencyKeys: [null] }],
+  ])('write nothing with idempotencyKeys %s', async (_, batch) => {
+    const { post, node } = await startServer();
+    const [line] = linesOf(await post('/v1/batches', { batches: [batch] })) as { error?: object }[];
+    expect(line?.error ?? line).toMatchObject({ code: 'invalid_request', outcome: 'not_applied' });
+    expect(node.seen).toEqual([]);
+  });
+
   test('may be transactions, whose idempotency keys also hold on their own route', async () => {
     const { post } = await startServer();
     const counting = { compare: [{ key: '{t}k', exists: false }], then: [increment('{t}n')] };

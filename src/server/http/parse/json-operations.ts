@@ -10,7 +10,7 @@ import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../../core/kv/types.ts';
 import { checkValue } from '../../service/limits.ts';
-import { rejectionOf, sessionExpired } from '../../service/refusal.ts';
+import { keyReusedDetail, rejectionOf, sessionExpired } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
 import { storedContentType } from './content-type.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
@@ -175,10 +175,8 @@ export function resultInJson(key: Uint8Array, result: OperationResult, context: 
       return failedInJson(key, refusalFailure(rejectionOf(result.reason, context.limitAdvice)), context);
     case 'session_expired':
       return failedInJson(key, refusalFailure(sessionExpired), context);
-    case 'key_reused': {
-      const detail = 'This Idempotency-Key was used for a different request. Use a new key for each new request.';
-      return failedInJson(key, failure('idempotency_key_reused', detail), context);
-    }
+    case 'key_reused':
+      return failedInJson(key, failure('idempotency_key_reused', keyReusedDetail), context);
   }
 }
 

@@ -46,7 +46,8 @@ async function serveBatches(context: HttpContext, exchange: Exchange, _: string,
 
   const lines = new Lines(exchange, batches.length);
   const run = async (one: JsonBatch, batch: number): Promise<void> => {
-    const request: RequestContext = { ...options, idempotencyKey: one.idempotencyKey, route: 'forward' };
+    const { idempotencyKey, idempotencyKeys } = one;
+    const request: RequestContext = { ...options, idempotencyKey, idempotencyKeys, route: 'forward' };
     const done = await ('ops' in one
       ? runJsonBatch(context, exchange, { ops: one.ops, request, memory })
       : runJsonTransaction({ context, exchange }, one.txn, request));
@@ -67,6 +68,9 @@ function checkLimits(batches: readonly JsonBatch[]): Failure | undefined {
     const operations = operationsOf(batch);
     if ('txn' in batch && operations.some(({ op }) => op === 'get')) {
       return failure('invalid_request', `batches[${index}].txn cannot contain a get. Send it to /v1/txn.`);
+    }
+    if ('txn' in batch && batch.idempotencyKeys !== undefined) {
+      return failure('invalid_request', `batches[${index}] is a transaction, which takes one idempotencyKey.`);
     }
     count +=
       operations.length + ('txn' in batch ? (batch.txn.compare?.length ?? 0) + (batch.txn.ranges?.length ?? 0) : 0);

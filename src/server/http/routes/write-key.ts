@@ -24,7 +24,7 @@ import {
 import { forwardedInstead } from './redirect.ts';
 import { keyInJson } from '../parse/key.ts';
 import { freeBytesPerRequest, RequestMemory } from '../../service/memory-budget.ts';
-import { rejections, sessionExpired } from '../../service/refusal.ts';
+import { keyReusedDetail, rejections, sessionExpired } from '../../service/refusal.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import { unknownLease } from '../../service/leases/leases.ts';
 import { releaseWhenSent } from '../response-memory.ts';
@@ -177,10 +177,8 @@ export function writeFailure(call: Call, outcome: KeyOutcome): Failure {
       return { ...refusalFailure(rejections[result.reason]), partition, headers: writtenHeaders(call, outcome) };
     case 'session_expired':
       return callFailure(call, sessionExpired);
-    case 'key_reused': {
-      const detail = 'This Idempotency-Key was already used for a different request. Use a new key for each request.';
-      return failure('idempotency_key_reused', detail, { partition, headers: originHeaders(call, origin) });
-    }
+    case 'key_reused':
+      return failure('idempotency_key_reused', keyReusedDetail, { partition, headers: originHeaders(call, origin) });
     default:
       return callFailure(call, outcome);
   }

@@ -3,11 +3,11 @@ import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
-import { dedupFor } from '../idempotency.ts';
 import type { Layout } from '../layout.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import type { ReadSlots } from './reads.ts';
+import { dedupOfBatch } from './records.ts';
 import { runBatch, type BatchPorts, type BatchResult } from './run.ts';
 
 /** There is one result per operation, in request order. `servedBy` lists the leaders that produced them. */
@@ -37,7 +37,6 @@ export class Batches {
     planned: BatchLayout,
   ): Promise<BatchOutcome> {
     const { limits } = this.#ports;
-    const { idempotencyKey } = context;
     const servedBy: NodeId[] = [];
     let { layout } = planned;
     const results = await runBatch(operations, {
@@ -49,7 +48,7 @@ export class Batches {
       },
       execute: this.#executor(context, servedBy),
       maybeReserve: (value) => memory.maybeReserve(bytesToEncode(value)),
-      dedupOf: idempotencyKey === undefined ? undefined : dedupFor(idempotencyKey, context.principal.id),
+      dedupOf: dedupOfBatch(context),
       commandBytesMax: limits.commandBytesMax,
       readBytesMax: limits.batchReadBytesMax,
       readSlots: this.#readSlots,

@@ -3,7 +3,7 @@ import { asBuffer } from '../../../base/bytes.ts';
 import { keyHash } from '../../../base/key-hash.ts';
 import { anyOperation, type Operation } from '../../../core/kv/commands/table.ts';
 import type { BatchItem } from '../../../core/kv/commands/batch.ts';
-import type { DedupOf } from '../idempotency.ts';
+import type { BatchDedupOf } from './records.ts';
 
 export interface PlannedOperation extends BatchItem {
   /** The index in the request. */
@@ -27,7 +27,10 @@ const itemOverheadBytes = 300;
  * With an idempotency key every write gets a record. So does a get whose key the batch writes afterwards: a retry that
  * read the key again would see that later write.
  */
-export function planOperations(operations: readonly Operation[], dedupOf: DedupOf | undefined): PlannedOperation[] {
+export function planOperations(
+  operations: readonly Operation[],
+  dedupOf: BatchDedupOf | undefined,
+): PlannedOperation[] {
   const planned: PlannedOperation[] = [];
   const written = new Set<string>();
   for (let position = operations.length - 1; position >= 0; position -= 1) {

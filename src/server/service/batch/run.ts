@@ -16,9 +16,9 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { OperationResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { DedupOf } from '../idempotency.ts';
 import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';
 import { ReadQueue, type ReadSlots } from './reads.ts';
+import type { BatchDedupOf } from './records.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
 export type ReadRefusal = { readonly type: 'reads_too_large' } | { readonly type: 'out_of_memory' };
@@ -50,7 +50,7 @@ export interface BatchPorts {
   /** Reserves memory for a value that was read. */
   maybeReserve(value: Uint8Array): boolean;
   /** Undefined for a batch without an idempotency key. */
-  readonly dedupOf: DedupOf | undefined;
+  readonly dedupOf: BatchDedupOf | undefined;
   readonly commandBytesMax: number;
   /** The limit on the total size of the values returned. */
   readonly readBytesMax: number;

@@ -219,16 +219,22 @@ export class Leases {
     }
     const checkOwner = (owner: string): Refusal | undefined => this.#checkOwner(owner, context);
     const unissued = new Set<string>();
+    // Safety: the digest covers the lease as it is sent. With a key of its own, a put must get the digest that it would
+    // have alone, whatever was learned about its lease for the other partitions.
+    const nameOf = ({ id, partition }: Target): string =>
+      context.idempotencyKeys === undefined ? formatLeaseId(id) : `${formatLeaseId(id)} ${partition}`;
     const failures = await Promise.all(
       [...targets.values()].map(async (target) => {
         const readiness = await this.#stubs.prepare(partitions, target, checkOwner);
-        if (readiness === 'unissued') unissued.add(formatLeaseId(target.id));
+        if (readiness === 'unissued') unissued.add(nameOf(target));
         return typeof readiness === 'string' ? undefined : readiness;
       }),
     );
     const checked = <One extends Operation>(operation: One): One => {
       const id = unissued.size > 0 && operation.type === 'put' ? operation.lease : undefined;
-      return id !== undefined && unissued.has(formatLeaseId(id)) ? { ...operation, lease: unknownLease } : operation;
+      if (id === undefined) return operation;
+      const target = { id, partition: partitions.layout.ownerOf(operation.key) };
+      return unissued.has(nameOf(target)) ? { ...operation, lease: unknownLease } : operation;
     };
     return failures.find(isRefusal) ?? { type: 'prepared', layout: partitions.layout, checked };
   }
