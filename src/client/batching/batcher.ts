@@ -10,7 +10,7 @@ import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
-import type { Caller, CallLimits } from '../calls/caller.ts';
+import type { Caller } from '../calls/caller.ts';
 import type { Sender, WriteSettings } from '../keys/sender.ts';
 import type { Sessions } from '../calls/sessions.ts';
 import { HoldTime } from './hold-time.ts';
@@ -27,8 +27,10 @@ interface Load {
   bytes: number;
 }
 
-/** Three classes of operation, times the 33 results of `Math.clz32` for a timeout. See `#laneOf`. */
-const kinds = 3 * 33;
+/** The results of `classOf`. */
+const classes = 4;
+/** Each class has a kind for each of the 33 results of `Math.clz32` for a timeout. See `#laneOf`. */
+const kinds = classes * 33;
 
 export class Batcher {
   readonly #parts: SharedRequestParts;
@@ -48,9 +50,18 @@ export class Batcher {
   #closed = false;
   /** A moving average of the sizes of the values read. */
   #readBytes = 0;
+  #keysUnsupportedUntilMs = 0;
 
   constructor(caller: Caller, sessions: Sessions, sender: Sender) {
-    this.#parts = { caller, sessions, wake: (lane) => this.#wake(lane), detach: (call) => this.#detach(call) };
+    this.#parts = {
+      caller,
+      sessions,
+      wake: (lane) => this.#wake(lane),
+      detach: (call) => this.#detach(call),
+      onKeysUnsupported: () => {
+        this.#keysUnsupportedUntilMs = performance.now() + clientLimits.suppliedKeysUnsupportedMs;
+      },
+    };
     this.#sender = sender;
   }
 
@@ -59,11 +70,19 @@ export class Batcher {
     return this.#readBytes <= clientLimits.sharedValueBytesMax;
   }
 
+  /**
+   * Whether writes with an idempotency key from the application share requests. One older node stops that for all nodes,
+   * because a load balancer may hide which one it was.
+   */
+  get sharesSuppliedKeys(): boolean {
+    return performance.now() >= this.#keysUnsupportedUntilMs;
+  }
+
   countRead(bytes: number): void {
     this.#readBytes += (bytes - this.#readBytes) / 8;
   }
 
-  run(operation: SharedCall, key: Buffer, limits: CallLimits): Promise<SharedResult> {
+  run(operation: SharedCall, key: Buffer, limits: WriteSettings): Promise<SharedResult> {
     const opening = this.#parts.sessions.use(1);
     if (!this.#canShare()) this.#discover(opening);
     if (this.#closed || limits.signal?.aborted === true || (!this.#canShare() && this.#discovery === undefined)) {
@@ -108,9 +127,10 @@ export class Batcher {
    * two, so that the timeout of one request suits all its calls. A batch that names a lease depends on that lease's
    * home partition, whose number begins the id, so each home has its own lanes.
    */
-  #laneOf(partition: number, { operation, limits }: Pending): Lane {
+  #laneOf(partition: number, call: Pending): Lane {
+    const { operation, limits } = call;
     const { op } = operation;
-    const kind = 3 * Math.clz32(limits.timeoutMs) + (op === 'get' ? 0 : op === 'txn' ? 2 : 1);
+    const kind = classes * Math.clz32(limits.timeoutMs) + classOf(call);
     const lease = op === 'put' ? operation.lease : undefined;
     const number = partition * kinds + kind;
     const name = lease === undefined ? number : `${number} ${/^\d{0,4}/.exec(lease)?.[0] ?? ''}`;
@@ -166,7 +186,7 @@ export class Batcher {
   #flushLane(lane: Lane, loads: Map<string, Load>): 'done' | 'blocked' | 'more' {
     const { recentRequestsMax, sharedCallsMax, sharedBytesMax, laneCallBytes } = clientLimits;
     const { routing } = this.#parts.caller;
-    if (!this.sharesReads) this.#detachReads(lane);
+    this.#detachUnshared(lane);
     while (this.#closed || lane.requestsInFlight < lane.requestsMax) {
       const call = lane.retries.shift() ?? (this.#canShare() ? undefined : lane.waiting.shift());
       if (call === undefined) break;
@@ -220,11 +240,17 @@ export class Batcher {
     return caller.routing.travelsBeyond(node, partition, roundTripMsMin) && caller.hasSpareConnections(node);
   }
 
-  /** Detaches the reads that were queued before values turned out to be too large for shared requests. */
-  #detachReads({ retries, waiting }: Lane): void {
+  /** Detaches the calls that were queued before values turned out to be too large, or a node to be too old. */
+  #detachUnshared({ retries, waiting }: Lane): void {
+    const first = retries.peek() ?? waiting.peek();
+    if (first === undefined || this.#isShared(first)) return;
     for (const queue of [retries, waiting]) {
-      while (queue.peek()?.operation.op === 'get') this.#detach(queue.shift() as Pending);
+      for (let call = queue.shift(); call !== undefined; call = queue.shift()) this.#detach(call);
     }
+  }
+
+  #isShared({ operation, limits }: Pending): boolean {
+    return operation.op === 'get' ? this.sharesReads : limits.idempotencyKey === undefined || this.sharesSuppliedKeys;
   }
 
   /** The application handles the error, through the call's own promise. */
@@ -294,6 +320,13 @@ export class Batcher {
       ? this.#sender.transaction(operation, settings)
       : this.#sender.single(operation, settings);
   }
+}
+
+/** Writes with a key from the application have requests of their own, because an older node rejects those as a whole. */
+function classOf({ operation: { op }, limits }: Pending): number {
+  if (op === 'get') return 0;
+  if (op === 'txn') return 2;
+  return limits.idempotencyKey === undefined ? 1 : 3;
 }
 
 /** Each lane gets its share of the store's limit. */

@@ -5,7 +5,7 @@ import { moreInformative, type Refusal } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { Latency } from '../calls/latency.ts';
 import { clientLimits } from '../limits.ts';
-import { isDecided } from '../calls/outcome.ts';
+import { isDecided, transientRefusalOf } from '../calls/outcome.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';
 
 export class Lane implements QueueProgress {
@@ -54,11 +54,9 @@ export class Lane implements QueueProgress {
 
   failed(error: unknown): void {
     if (!(error instanceof FlotillaError)) return;
-    const { code, detail, status, outcome, retryable } = error;
-    if (isDecided(code)) this.succeeded();
-    else if (outcome === 'not_applied' && retryable) {
-      this.obstacle = moreInformative(this.obstacle, { code, detail, status, outcome, retryable });
-    }
+    if (isDecided(error.code)) return this.succeeded();
+    const refusal = transientRefusalOf(error);
+    if (refusal !== undefined) this.obstacle = moreInformative(this.obstacle, refusal);
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Runs key operations for `Store`, which has checked their arguments. Decides which may share a request. */
+import { parseSessionKey } from '../../api/session-keys.ts';
 import { Batcher } from './batcher.ts';
 import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
 import { clientLimits } from '../limits.ts';
@@ -35,8 +36,9 @@ export class Operations {
 
   async get(key: Key, options: GetOptions, limits: CallLimits): Promise<Entry | undefined> {
     const bytes = keyBytes(key);
-    const isPlain = options.consistency !== 'stale' && (options.maxStalenessMs ?? options.fallback) === undefined;
-    const batcher = isPlain && this.#batcher?.sharesReads === true ? this.#batcher : undefined;
+    const isLinearizable =
+      options.consistency !== 'stale' && (options.maxStalenessMs ?? options.fallback) === undefined;
+    const batcher = isLinearizable && this.#batcher?.sharesReads === true ? this.#batcher : undefined;
     const entry =
       batcher === undefined
         ? await readKey(this.#caller, bytes, options, limits)
@@ -80,11 +82,14 @@ export class Operations {
   }
 
   #write(operation: Write, settings: WriteSettings): Promise<Success> {
-    if (settings.idempotencyKey !== undefined) return this.#sender.single(operation, settings);
-    if (this.#batcher !== undefined && canShare(operation)) {
-      return this.#batcher.run(operation, keyBytes(operation.key), settings) as Promise<Success>;
+    const { idempotencyKey } = settings;
+    const batcher = this.#batcher;
+    if (batcher !== undefined && canShare(operation)) {
+      if (idempotencyKey === undefined || (batcher.sharesSuppliedKeys && canShareKey(operation, idempotencyKey))) {
+        return batcher.run(operation, keyBytes(operation.key), settings) as Promise<Success>;
+      }
     }
-    void this.#sessions.use(1);
+    if (idempotencyKey === undefined) void this.#sessions.use(1);
     return this.#sender.single(operation, settings);
   }
 }
@@ -93,13 +98,26 @@ export class Operations {
 function canShare(operation: Write): boolean {
   if (operation.op !== 'put') return true;
   const { value, contentType } = operation;
-  return value.length <= clientLimits.sharedValueBytesMax && (contentType === undefined || plainText.test(contentType));
+  return value.length <= clientLimits.sharedValueBytesMax && isPlain(contentType);
+}
+
+/**
+ * Safety: the application may retry the write in a request of its own, so both requests must give it the same record.
+ * An increment or a touch is recorded as a transaction, and the key of a retry slot comes from an error of this client.
+ */
+function canShareKey({ op, ifMatch, ifNoneMatch }: Write, idempotencyKey: string): boolean {
+  if (op !== 'put' && op !== 'delete') return false;
+  return isPlain(ifMatch) && isPlain(ifNoneMatch) && parseSessionKey(idempotencyKey) === undefined;
 }
 
 function canShareTransaction({ reads, keys, ranges, body }: PreparedTransaction): boolean {
   return (
     !reads && keys.length + ranges <= clientLimits.sharedCallsMax && body.length <= clientLimits.sharedValueBytesMax
   );
+}
+
+function isPlain(header: string | undefined): boolean {
+  return header === undefined || plainText.test(header);
 }
 
 const plainText = /^[!-~](?:[ -~]*[!-~])?$/;

@@ -10,7 +10,7 @@ import type { LoopStalls } from '../http/loop-stalls.ts';
 import type { KeyOperation } from '../keys/key-operation.ts';
 import type { TxnResult } from '../options.ts';
 import type { Latency } from '../calls/latency.ts';
-import { labelledError } from '../calls/outcome.ts';
+import { labelledError, type RetryPolicy } from '../calls/outcome.ts';
 import type { WriteSettings } from '../keys/sender.ts';
 import type { Success } from '../keys/single.ts';
 import type { PreparedTransaction } from '../keys/txn.ts';
@@ -35,12 +35,13 @@ export interface Burst {
 export class Pending {
   readonly operation: SharedCall;
   readonly key: Buffer;
-  readonly limits: CallLimits;
+  readonly limits: WriteSettings;
   /** The operation in batch format. Encoded at once, so that a bad argument fails only its own call. */
   readonly json: object;
   /**
    * Safety: this idempotency key is set before the write enters a shared request, and cleared only by a response that
-   * rules out any effect. While it is set, every error is `unknown` and every retry uses it.
+   * rules out any effect. While it is set, every error is `unknown` and every retry uses it. If the application has
+   * supplied a key, every attempt uses that one.
    */
   sentAs: string | undefined;
   /** The failure of its attempt in a shared request. */
@@ -85,6 +86,14 @@ export class Pending {
     const { operation, key } = this;
     if (operation.op === 'txn') return operation.body.length;
     return key.length + (operation.op === 'put' ? operation.value.length : 0);
+  }
+
+  /** Labels its errors. A write that has not been sent gets a key with which the application can repeat it. */
+  get policy(): RetryPolicy {
+    if (this.operation.op === 'get') return {};
+    const { idempotencyKey } = this.limits;
+    if (idempotencyKey !== undefined) return { idempotencyKey, keySupplied: true };
+    return { idempotencyKey: this.sentAs ?? randomUUID() };
   }
 
   /** The call has ended, or was handed to `Caller`. It must not be sent from here any more. */
@@ -145,7 +154,7 @@ export class Pending {
     this.#extendDeadline();
     this.#end();
     const obstacle = this.#queue?.obstacle;
-    const { timeoutMs, defaultTimeout, signal, trace } = this.limits;
+    const { timeoutMs, defaultTimeout, signal, trace, idempotencyKey } = this.limits;
     // The fields are listed, because V8 makes a new shape for each object that extends a leading spread.
     const result = send({
       timeoutMs,
@@ -155,6 +164,7 @@ export class Pending {
       onNoLeader,
       onStall,
       deadlineAtMs: this.#deadlineAtMs,
+      idempotencyKey,
       sentAs: this.sentAs,
       earlier: this.earlier ?? (obstacle?.code === 'no_leader' ? obstacle : undefined),
     });
@@ -189,8 +199,7 @@ export class Pending {
   }
 
   #fail(refusal: Refusal): void {
-    const policy = this.operation.op === 'get' ? {} : { idempotencyKey: this.sentAs ?? randomUUID() };
-    this.reject(labelledError(refusal, policy, this.sentAs !== undefined));
+    this.reject(labelledError(refusal, this.policy, this.sentAs !== undefined));
   }
 
   #end(): void {

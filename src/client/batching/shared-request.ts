@@ -8,6 +8,7 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import { positionKey } from '../../api/session-keys.ts';
 import { resultOf } from '../keys/batch.ts';
 import type { Caller } from '../calls/caller.ts';
+import type { AttemptResult } from '../calls/call.ts';
 import { refusalOf } from '../calls/responses.ts';
 import { clientLimits } from '../limits.ts';
 import { isDecided, labelledError, type RetryPolicy } from '../calls/outcome.ts';
@@ -32,6 +33,8 @@ export interface SharedRequestParts {
   readonly wake: (lane: Lane) => void;
   /** Continues a call in a request of its own that does not count against its lane. */
   readonly detach: (call: Pending) => void;
+  /** Called when a node turns out to be too old for `idempotencyKeys`. */
+  readonly onKeysUnsupported: () => void;
 }
 
 export class SharedRequest {
@@ -70,6 +73,7 @@ export class SharedRequest {
     const request = { path: '/v1/batches', headers, body, timeoutMs, deadlineAtMs, onLine };
     const attempt = await caller.attempt(this.#node, request);
     if (attempt.status === 404 || attempt.status === 405) sessions.suspend();
+    if (rejectsKeys(attempt)) this.#parts.onKeysUnsupported();
     for (const batch of this.#outstanding) {
       for (const call of batch.calls) this.#retry(batch, call, attempt.mayApply);
       this.#finish(batch);
@@ -80,9 +84,14 @@ export class SharedRequest {
     const { lane, calls } = batch;
     this.#outstanding.add(batch);
     for (const call of calls) call.limits.trace?.countAttempt(this.#node);
-    const ticket = calls[0]?.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
-    batch.ticket = ticket;
     const [first] = calls as [Pending];
+    // The calls of one lane all have a key from the application, or none has.
+    if (first.limits.idempotencyKey !== undefined) {
+      for (const call of calls) call.sentAs = call.limits.idempotencyKey;
+      return { idempotencyKeys: calls.map(({ sentAs }) => sentAs), ops: calls.map(({ json }) => json) };
+    }
+    const ticket = first.operation.op === 'get' ? undefined : this.#parts.sessions.takeSlot(lane.partition);
+    batch.ticket = ticket;
     if (first.operation.op === 'txn') {
       first.sentAs = ticket?.key;
       return { idempotencyKey: ticket?.key, txn: first.json };
@@ -131,7 +140,7 @@ export class SharedRequest {
       // A transaction leaves state under its key even if it is aborted.
       return error.stalled === true && !mayApply && operation.op !== 'txn';
     }
-    const policy = call.sentAs === undefined ? {} : { idempotencyKey: call.sentAs };
+    const { policy } = call;
     if (operation.op === 'txn') return settleTransaction(call, operation, line, policy);
     const result = resultOf(operation, json ?? { status: 0, error: error as Problem }, policy, false);
     if (result.type === 'failed') call.reject(result.error);
@@ -157,6 +166,14 @@ export class SharedRequest {
     if (left === 0) lane.requestsInFlight -= 1;
     this.#parts.wake(lane);
   }
+}
+
+/**
+ * Safety: every release that has this route rejects a request with an unknown field before it runs any batch, so no node
+ * applies these writes without their keys.
+ */
+function rejectsKeys({ status, body }: AttemptResult): boolean {
+  return status === 400 && /Unknown field: \S*idempotencyKeys/.test(String(body));
 }
 
 function weightOf(calls: readonly Pending[]): number {

@@ -58,10 +58,20 @@ export function labelledError(refusal: Refusal, policy: RetryPolicy, mayApply: b
   }
   if (undecided && policy.keySupplied === true) {
     // `retryable` stays as it is: repeating this call repeats its key.
-    const detail = `${asSentence(refusal.detail)} This call changed nothing, but an earlier one with its idempotencyKey may have.`;
+    const detail = asSentence(refusal.detail) + earlierCallNote;
     return new FlotillaError({ ...details, detail, outcome: 'unknown' });
   }
   return new FlotillaError({ ...details, outcome: 'not_applied' });
+}
+
+const earlierCallNote = ' This call changed nothing, but an earlier one with its idempotencyKey may have.';
+
+/** The reverse of `labelledError` for a transient failure of a call that had no effect. Undefined for other errors. */
+export function transientRefusalOf({ code, detail, status, outcome, retryable }: FlotillaError): Refusal | undefined {
+  const hasNote = detail.endsWith(earlierCallNote);
+  if (!retryable || (outcome !== 'not_applied' && !hasNote)) return undefined;
+  const own = hasNote ? detail.slice(0, -earlierCallNote.length) : detail;
+  return { code, detail: own, status, outcome: 'not_applied', retryable };
 }
 
 function adviceFor({ once, repeatable }: RetryPolicy): string {

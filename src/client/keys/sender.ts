@@ -53,7 +53,10 @@ export class Sender {
   ): Promise<Result> {
     const { idempotencyKey, sentAs } = settings;
     const limits = limitsOf(settings);
-    if (idempotencyKey !== undefined) return send({ ...limits, idempotencyKey, keySupplied: true });
+    if (idempotencyKey !== undefined) {
+      const supplied = { idempotencyKey, keySupplied: true, ...limits };
+      return send(sentAs === undefined ? supplied : { sentBefore: true, ...supplied });
+    }
     if (sentAs !== undefined) return send({ ...limits, idempotencyKey: sentAs, sentBefore: true });
     const ticket = this.#sessions.take();
     try {

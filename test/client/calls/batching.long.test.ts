@@ -1,7 +1,9 @@
 /** Sessions and automatic batching, against a scripted node with two partitions. */
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../../src/api/errors.ts';
-import { connect, type ConnectOptions, type FlotillaError } from '../../../src/client/connect.ts';
+import { connect, type ConnectOptions, type FlotillaError, type Store } from '../../../src/client/connect.ts';
+import { Lane } from '../../../src/client/batching/lane.ts';
+import { labelledError } from '../../../src/client/calls/outcome.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from '../support/stub-node.ts';
@@ -9,6 +11,7 @@ import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
 
 interface SentBatch {
   readonly idempotencyKey?: string;
+  readonly idempotencyKeys?: readonly string[];
   readonly ops: readonly { readonly op: string; readonly key: string }[];
 }
 
@@ -345,6 +348,102 @@ describe('concurrent transactions', () => {
     }));
     expect(new Set(retries)).toEqual(new Set(first));
     expect(errors).toMatchObject(first.map(({ idempotencyKey }) => ({ outcome: 'unknown', idempotencyKey })));
+  });
+});
+
+describe("writes with the application's idempotency keys", () => {
+  const setEach = (store: Store, keys: string[], options = {}) =>
+    keys.map((key) => store.set(key, 'v', { idempotencyKey: `for-${key}`, ...options }));
+  const named = (keys: string[]) => keys.map((key) => `for-${key}`);
+
+  it('share a request with each other, but not with other writes', async () => {
+    const { store, sent, setAll } = await started();
+    const keys = keysIn(1, 3);
+    await Promise.all([
+      ...setEach(store, keys.slice(0, 2)),
+      store.delete(keys[2]!, { idempotencyKey: `for-${keys[2]}` }),
+      ...setAll(keys),
+    ]);
+    const batches = sent('/').map((request) => batchesOf(request).map(({ ops: _ops, ...names }) => names));
+    expect(new Set(batches)).toEqual(
+      new Set([[{ idempotencyKeys: named(keys) }], [{ idempotencyKey: expect.stringContaining(id) as string }]]),
+    );
+  });
+
+  it('are sent alone if their record would differ in a shared request', async () => {
+    const { store, scripts, sent } = await started();
+    scripts['/v1/txn'] = () => ok({ succeeded: true, results: [{ ...stored, value: '1' }] });
+    const calls = (key: string) => [
+      store.increment(key, { idempotencyKey: 'a' }),
+      store.touch(key, 60, { idempotencyKey: 'b' }),
+      store.set(key, 'v', { idempotencyKey: `flotilla-session:${id}:1:1` }),
+      store.set(key, 'v', { idempotencyKey: 'c', ifMatch: ' "1-1"' }),
+    ];
+    await Promise.all(keysIn(1, 2).flatMap(calls));
+    expect(sent('/v1/batches')).toEqual([]);
+  });
+
+  it.each([
+    ['a broken response', lines(() => undefined, 'break'), { retryable: false }],
+    ['a refusal', lines(() => failed('overloaded')), { detail: expect.stringContaining('changed nothing') as string }],
+  ])('are retried alone under their own keys after %s', async (_, script, label) => {
+    const { store, scripts, sent } = await started();
+    const keys = keysIn(1, 2);
+    scripts['/v1/batches'] = script;
+    scripts['other'] = () => refusal('forbidden');
+    const errors = await Promise.all(setEach(store, keys).map(errorOf));
+    expect(errors).toMatchObject(
+      named(keys).map((idempotencyKey) => ({ idempotencyKey, outcome: 'unknown', ...label })),
+    );
+    expect(errors[0]!.detail.includes('may have been applied')).toBe('retryable' in label);
+    expect(sent('/v1/kv').map(keyOf).toSorted()).toEqual(named(keys).toSorted());
+  });
+
+  it('end unknown with their own keys even before they are sent, because an earlier call may have used them', async () => {
+    const { store, sent } = await started();
+    const keys = keysIn(1, 2);
+    const controller = new AbortController();
+    const calls = setEach(store, keys, { signal: controller.signal }).map(errorOf);
+    controller.abort();
+    expect(await Promise.all(calls)).toMatchObject(
+      named(keys).map((idempotencyKey) => ({ code: 'aborted', outcome: 'unknown', idempotencyKey })),
+    );
+    expect(sent('/')).toEqual([]);
+  });
+
+  it('report why the calls ahead of them have failed, if they expire in the queue', () => {
+    const full = { code: 'disk_full', detail: 'The disk is full.', outcome: 'not_applied', retryable: true } as const;
+    const lane = new Lane(1, 0);
+    lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, true));
+    expect(lane.obstacle).toBeUndefined();
+    lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, false));
+    expect(lane.obstacle).toEqual(full);
+  });
+
+  it('are sent alone for a while after an older node has rejected them, while other writes share', async () => {
+    const { store, scripts, sent, setAll } = await started();
+    const error = problem({
+      code: 'invalid_request',
+      detail: 'Unknown field: batches[0].idempotencyKeys.',
+      requestId: 'r',
+    });
+    const headers = { 'Content-Type': 'application/problem+json' };
+    scripts['/v1/batches'] = () => ({ ...ok(error, headers), status: 400 });
+    // Most of these are still queued when the rejection arrives.
+    const keys = keysIn(1, 4 * clientLimits.laneWindowMin);
+    await Promise.all(setEach(store, keys));
+    await Promise.all(setEach(store, keys));
+    expect(sent('/v1/batches')).toHaveLength(1);
+    expect(sent('/v1/kv').map(keyOf).toSorted()).toEqual(named([...keys, ...keys]).toSorted());
+
+    scripts['/v1/batches'] = lines(() => stored);
+    await Promise.all(setAll(keys.slice(0, 2)));
+    expect(sent('/v1/batches')).toHaveLength(2);
+    const now = performance.now.bind(performance);
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + clientLimits.suppliedKeysUnsupportedMs);
+    onTestFinished(() => clock.mockRestore());
+    await Promise.all(setEach(store, keys.slice(0, 2)));
+    expect(sent('/v1/batches')).toHaveLength(3);
   });
 });
 

@@ -6,10 +6,11 @@ import { settled, useFakeTimersFromZero } from '../support/virtual-network.ts';
 beforeEach(useFakeTimersFromZero);
 
 it('a burst of small requests starts slowly, however many connections are allowed', async () => {
-  const { store, takeCalls } = virtualCluster({ roundTripsMs: [10], quorumMs: 90, connectionsPerNode: 100_000 });
+  const options = { connectionsPerNode: 100_000, autoBatch: false };
+  const { store, takeCalls } = virtualCluster({ roundTripsMs: [10], quorumMs: 90, ...options });
   await settled(store.set('first', 'v'));
   takeCalls();
-  const sets = Array.from({ length: 1000 }, (_, n) => store.set(`k${n}`, 'v', { idempotencyKey: `id-${n}` }));
+  const sets = Array.from({ length: 1000 }, (_, n) => store.set(`k${n}`, 'v'));
   await vi.advanceTimersByTimeAsync(50);
   expect(takeCalls()).toHaveLength(256);
   await vi.advanceTimersByTimeAsync(100);
