@@ -4,7 +4,8 @@
  *   npm run bench -- client [--cases set:256,get:256] [--targets auto,flotilla,secure,etcd3]
  *       [--seconds 3] [--turns 3] [--warm-up 30] [--keys 10000] [--settings JSON] [--baseline DIR] [--out FILE]
  *
- * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The targets are:
+ * A case is OPERATION:CALLERS[:VALUE_BYTES], with 256-byte values by default. The operations are get, set and
+ * keyed-set, which passes a new `idempotencyKey` each time. etcd has none, and runs a plain put. The targets are:
  *
  *   flotilla    connect(urls), with default options
  *   auto        the same on a cluster with bootstrap.partitions "auto", which has one partition
@@ -120,7 +121,8 @@ export async function client(args) {
 }
 
 function parseCase(text) {
-  const [, operation, callers, bytes = valueBytesDefault] = /^(set|get):([1-9]\d*)(?::([1-9]\d*))?$/.exec(text) ?? [];
+  const [, operation, callers, bytes = valueBytesDefault] =
+    /^(set|keyed-set|get):([1-9]\d*)(?::([1-9]\d*))?$/.exec(text) ?? [];
   if (operation === undefined) throw new Error(`--cases takes cases such as get:256 or set:16:16384, not "${text}"`);
   const valueBytes = Number(bytes);
   const name = valueBytes === valueBytesDefault ? `${operation}:${callers}` : text;

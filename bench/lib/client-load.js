@@ -2,7 +2,7 @@
  * The application of `npm run bench -- client`: one client library in a process of its own, so that its CPU time and
  * heap are its own. Each message is a job, `{ connection, job, ...arguments }`, and gets one reply.
  */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { importBuilt } from './checkout.js';
 import { closedLoop } from './closed-loop.js';
 import { inParallel } from './requests.js';
@@ -17,6 +17,7 @@ const libraries = {
     const store = connect(urls, options);
     return {
       set: (key, value) => store.set(key, value),
+      'keyed-set': (key, value) => store.set(key, value, { idempotencyKey: randomUUID() }),
       get: (key) => store.get(key).then((entry) => entry?.value),
       close: () => store.close(),
     };
@@ -26,6 +27,7 @@ const libraries = {
     const client = new Etcd3({ hosts: urls });
     return {
       set: (key, value) => client.put(key).value(value).exec(),
+      'keyed-set': (key, value) => client.put(key).value(value).exec(),
       get: (key) => client.get(key).buffer(),
       close: () => client.close(),
     };
@@ -45,7 +47,7 @@ const jobs = {
     const errors = {};
     const call = async () => {
       try {
-        if (operation === 'set') await client.set(anyOf(keys), anyOf(values));
+        if (operation !== 'get') await client[operation](anyOf(keys), anyOf(values));
         else if ((await client.get(anyOf(keys)))?.length !== valueBytes) throw new Error('wrong value');
         return true;
       } catch (error) {
