@@ -18,10 +18,12 @@ export interface PaceOptions {
 
 const factorMin = 1;
 const factorMax = 4;
-/** A longer wait shrinks the allowances in proportion. */
-const waitMsMax = 60;
-/** A call waits for about this many turns, on the leader and on a follower. A heartbeat waits for one. */
-const turnsPerCall = 4;
+/** A longer wait of a light caller shrinks the allowances in proportion. */
+const waitMsMax = 32;
+/** A call waits for about four turns, on the leader and on a follower. */
+const lightTurnMsMax = waitMsMax / 4;
+/** Without a light caller, a turn need only be short enough for heartbeats. */
+const turnMsMax = 60;
 /** The allowances grow by this factor after each period without a long wait. */
 const growth = 1.5;
 const periodMs = 250;
@@ -61,13 +63,13 @@ export class Pace {
     if (account.owner === nodeAccount.owner) return false;
     this.#latest = account;
     this.#noteOwner(account.owner);
-    if (isLight) this.#timeTurn(turnsPerCall);
+    if (isLight) this.#timeTurn(lightTurnMsMax);
     return isLight;
   }
 
   /** A light caller has waited this much longer than on a quiet node. */
   waited(waitMs: number): void {
-    if (waitMs > waitMsMax) this.#shrink((this.factor * waitMsMax) / waitMs);
+    this.#limit(waitMs, waitMsMax);
   }
 
   /** Call it at least once per tick. */
@@ -77,8 +79,7 @@ export class Pace {
     this.#periodStartedAt = nowMs;
     if (!this.#hasShrunk) this.factor = Math.min(factorMax, this.factor * growth);
     this.#hasShrunk = false;
-    // Heartbeats need short turns even if no caller is light.
-    if (this.#isBusy) this.#timeTurn(1);
+    if (this.#isBusy) this.#timeTurn(turnMsMax);
     this.#bystander = this.#isBusy ? undefined : this.#latest;
     this.#latest = undefined;
     this.#load.fade();
@@ -94,6 +95,10 @@ export class Pace {
     this.#bystander = undefined;
   }
 
+  #limit(ms: number, msMax: number): void {
+    if (ms > msMax) this.#shrink((this.factor * msMax) / ms);
+  }
+
   #shrink(factor: number): void {
     this.factor = Math.max(factorMin, factor);
     this.#hasShrunk = true;
@@ -106,8 +111,8 @@ export class Pace {
     this.hasSeveralOwners = this.#ownerAt < this.#otherOwnerAt + ownerMemoryMs;
   }
 
-  /** Measures the next whole turn of the event loop, for work that waits for `turns` of them. */
-  #timeTurn(turns: number): void {
+  /** Measures the next whole turn of the event loop. */
+  #timeTurn(msMax: number): void {
     if (this.#isTimingTurn) return;
     this.#isTimingTurn = true;
     const { clock, schedule } = this.#options;
@@ -115,7 +120,7 @@ export class Pace {
       const startedAt = clock.monotonicMs();
       schedule(() => {
         this.#isTimingTurn = false;
-        this.waited(turns * (clock.monotonicMs() - startedAt));
+        this.#limit(clock.monotonicMs() - startedAt, msMax);
       });
     });
   }

@@ -25,7 +25,7 @@ function node() {
 describe('the allowances', () => {
   test('stay large beside a light caller that hardly waits', () => {
     const { pace, run } = node();
-    run({ ms: 3000, turnMs: 10 }, () => [
+    run({ ms: 3000, turnMs: 5 }, () => [
       [heavy, 100],
       [light, 1],
     ]);

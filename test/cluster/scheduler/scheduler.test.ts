@@ -83,8 +83,8 @@ describe('requests', () => {
   });
 
   test.each([
-    { turnMs: 10, starts: 512 },
-    { turnMs: 30, starts: 256 },
+    { turnMs: 8, starts: 512 },
+    { turnMs: 16, starts: 256 },
     { turnMs: 100, starts: 128 },
   ])('start $starts in a turn after a light caller has met one of $turnMs ms', async ({ turnMs, starts }) => {
     const { send, turn, longTurn, started } = node();

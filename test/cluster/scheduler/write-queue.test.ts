@@ -46,7 +46,7 @@ beforeEach(() => {
 
 describe('the window', () => {
   test.each([
-    { waiter: 'light', account: light, waitMs: 50, holds: 3 },
+    { waiter: 'light', account: light, waitMs: 30, holds: 3 },
     { waiter: 'light', account: light, waitMs: 300, holds: 1 },
     { waiter: 'heavy', account: heavy, waitMs: 300, holds: 3 },
   ])('holds $holds large writes after a $waiter caller has waited for $waitMs ms', ({ account, waitMs, holds }) => {
