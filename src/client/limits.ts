@@ -29,6 +29,8 @@ export const clientLimits = {
   /** How long a failed node is avoided while another is available. It doubles with each consecutive failure. */
   coolDownMsMin: 500,
   coolDownMsMax: 15_000,
+  /** This many concurrent grants go to the same node, if none leads most partitions. */
+  grantsPerTurnMax: 64,
   /** Connections in use to one node. Further calls wait in a queue. */
   connectionsPerNodeDefault: 64,
   /** The fraction of those connections that one kind of call may use for partitions without a known leader. */

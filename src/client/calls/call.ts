@@ -47,6 +47,8 @@ export interface Call extends CallPolicy {
   readonly key?: Uint8Array;
   /** The call is a linearizable read of `key`, which a much nearer follower may forward. */
   readonly viaFollower?: boolean;
+  /** Routes the grant of a lease that may live in any partition. `concurrent`: another such grant is in flight. */
+  readonly grant?: 'alone' | 'concurrent';
   /** Routes a call for many keys to the node that leads most of their partitions. All the keys start with this. */
   readonly prefix?: Uint8Array;
   /** Routes a call that any node would forward to the leader of this partition. */

@@ -281,6 +281,7 @@ export class Caller {
       return call.viaFollower === true ? routing.forRead(partition, refusedBy) : routing.choose(partition, refusedBy);
     }
     if (call.partition !== undefined) return routing.forPartition(call.partition, refusedBy);
+    if (call.grant !== undefined) return routing.forGrant(call.grant === 'concurrent', refusedBy);
     if (call.prefix === undefined) return routing.anyNode(refusedBy);
     if (call.method === 'DELETE') return routing.forDelete(call.prefix, refusedBy);
     return routing.nearPrefix(call.prefix, refusedBy);

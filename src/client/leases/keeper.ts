@@ -37,6 +37,8 @@ export class LeaseKeeper {
   /** Keeps the process alive while there is a lease to renew. */
   #timer: NodeJS.Timeout | undefined;
   #wakeAtMs = Infinity;
+  /** Only those without `near`. */
+  #grantsInFlight = 0;
   #closed = false;
 
   constructor(caller: Caller) {
@@ -61,7 +63,11 @@ export class LeaseKeeper {
     // The route takes only text. `near` is a hint, so other bytes go without it.
     const hint = near !== undefined && isUtf8(near) ? near.toString() : undefined;
     const json = { ttl: ttlText(ttl ?? leaseLimits.leaseTtlDefault), near: hint };
-    return this.#start({ ...change('POST', '/v1/leases', json), ...(near ? { key: near } : anyPartition), ...limits });
+    const call = { ...change('POST', '/v1/leases', json), ...limits };
+    if (near !== undefined) return this.#start({ key: near, ...call });
+    this.#grantsInFlight += 1;
+    const grant = this.#grantsInFlight > 1 ? 'concurrent' : 'alone';
+    return this.#start({ grant, ...call }).finally(() => (this.#grantsInFlight -= 1));
   }
 
   renewOnce(id: string, limits: CallLimits): Promise<LeaseState> {

@@ -54,6 +54,8 @@ export class Nodes {
   readonly #health = new Map<string, Health>();
   #turn = -1;
   #lastResponder: string | undefined;
+  /** The node whose turn it is to grant leases, and how many it has been asked for. */
+  #granter = { url: '', grants: 0 };
 
   constructor(
     named: readonly string[],
@@ -127,6 +129,16 @@ export class Nodes {
   /** Chooses near nodes round-robin, for requests that any node can coordinate. */
   next(except: ReadonlySet<string>): string {
     return this.#takeTurn(this.distances.nearest(this.#preferred(except)));
+  }
+
+  /** Like `next`, but concurrent grants share a node's turn. */
+  nextForGrant(isConcurrent: boolean, except: ReadonlySet<string>): string {
+    const urls = this.distances.nearest(this.#preferred(except));
+    const { url, grants } = this.#granter;
+    const isOver = !isConcurrent || grants === clientLimits.grantsPerTurnMax || !urls.includes(url);
+    if (isOver) this.#granter = { url: this.#takeTurn(urls), grants: 0 };
+    this.#granter.grants += 1;
+    return this.#granter.url;
   }
 
   /** Like `next`, among all nodes that are not much farther than the nearest. */

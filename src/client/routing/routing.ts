@@ -103,6 +103,19 @@ export class Routing {
     return node === undefined ? this.choose(partition, except) : { node, forward: true };
   }
 
+  /**
+   * Like `nearPrefix`, but concurrent grants go to the same node. That node leads their homes, so the renewals of
+   * these leases share a request.
+   */
+  forGrant(isConcurrent: boolean, except: ReadonlySet<string>): Target {
+    const { nodes } = this.#parts;
+    const leader = this.leaders.leaderOfMost();
+    if (leader !== undefined && !nodes.hasShortcutTo(leader, except)) return this.#prefer(leader, except);
+    const node = nodes.nextForGrant(isConcurrent, except);
+    if (nodes.isUsable(node)) this.probeAll();
+    return this.#prefer(node, except);
+  }
+
   /** For a call that any node can serve, and the partition's leader without asking a peer. */
   forPartition(partition: number, except: ReadonlySet<string>): Target {
     return this.#prefer(this.leaders.leaderOf(partition), except);

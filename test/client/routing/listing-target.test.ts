@@ -2,10 +2,12 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { keyHash } from '../../../src/base/key-hash.ts';
 import { connect } from '../../../src/client/connect.ts';
+import { clientLimits } from '../../../src/client/limits.ts';
 import { fixDistances } from '../support/fixed-distances.ts';
 import { ok, refusal, startStub, type StubNode } from '../support/stub-node.ts';
 
 const width = 2 ** 32 / 4;
+const { grantsPerTurnMax } = clientLimits;
 
 /** Three nodes and four partitions. `state.leaders` has the index of each partition's leader. */
 async function start(leaders: number[]) {
@@ -93,10 +95,19 @@ it('sends the calls of a lease to the leader of its home, and grants to the lead
   }
 });
 
-it('spreads grants if no node leads most partitions', async () => {
+it('spreads grants if no node leads most partitions, but concurrent ones share a turn', async () => {
   const { store, nodesOf } = await start([0, 1, 2, 2]);
+  const grantAtOnce = (length: number) => Promise.all(Array.from({ length }, () => store.leases.grant()));
   await expect.poll(() => nodesOf(() => store.leases.revoke('1-7'))).toEqual([1]);
+  expect(await nodesOf(() => grantAtOnce(grantsPerTurnMax), 1)).toHaveLength(1);
+  expect(await nodesOf(() => grantAtOnce(grantsPerTurnMax + 1), 1)).toHaveLength(2);
   expect(await nodesOf(() => store.leases.grant())).toEqual([0, 1, 2]);
+});
+
+it('moves concurrent grants away from a node that refuses them', async () => {
+  const { state, store, nodesOf } = await start([0, 1, 2, 2]);
+  state.refusing = 0;
+  expect(await nodesOf(() => Promise.all([store.leases.grant(), store.leases.grant()]))).toEqual([1, 2]);
 });
 
 it('sends a prefix delete to the node that responded last if no node leads most partitions', async () => {

@@ -1,12 +1,17 @@
 /**
  * Chooses the home of a lease that may live anywhere. The partitions that this node leads take turns, because they need
  * no forwarding. The others take over for those that are full or do not respond.
+ *
+ * Concurrent grants share a turn. Leases that are granted together are usually renewed together, and the renewals of
+ * one home share a log entry.
  */
 import type { ServicePorts } from '../backend.ts';
 import { isRefusal, type Refusal } from '../refusal.ts';
 import type { Records } from './partitions.ts';
 
 const attemptsMax = 3;
+/** A steady stream of grants must still use every partition. */
+const grantsPerTurnMax = 64;
 const avoidMs = 10_000;
 /** After these, another partition may still grant the lease. */
 const partitionFailures: ReadonlySet<Refusal['code']> = new Set([
@@ -19,7 +24,9 @@ const partitionFailures: ReadonlySet<Refusal['code']> = new Set([
 export class Homes {
   readonly #ports: ServicePorts;
   readonly #avoidedUntil = new Map<number, number>();
-  #turn = 0;
+  #turn = -1;
+  #grantsInTurn = 0;
+  #grantsInFlight = 0;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;
@@ -45,8 +52,10 @@ export class Homes {
           hasMovedOn = true;
         };
         const cancelTimer = clock.after(Math.ceil(timeoutMs / attemptsMax), moveOn);
+        this.#grantsInFlight += 1;
         grantIn(home).then((result) => {
           cancelTimer();
+          this.#grantsInFlight -= 1;
           pending -= 1;
           if (!isRefusal(result)) {
             left = 0;
@@ -68,6 +77,9 @@ export class Homes {
     const usable = all.filter((home) => (this.#avoidedUntil.get(home) ?? -Infinity) <= nowMs);
     const preferred = usable.filter((home) => backend.leads(home) === isLocal);
     const homes = [preferred, usable].find(({ length }) => length > 0) ?? all;
-    return homes[this.#turn++ % homes.length] as number;
+    const sharesTurn = isLocal && this.#grantsInFlight > 0 && this.#grantsInTurn < grantsPerTurnMax;
+    if (!sharesTurn) this.#turn += 1;
+    this.#grantsInTurn = sharesTurn ? this.#grantsInTurn + 1 : 1;
+    return homes[this.#turn % homes.length] as number;
   }
 }
