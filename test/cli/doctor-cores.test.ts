@@ -97,6 +97,13 @@ test.each<[string, Cluster]>([
   expect(advice(cluster)).toEqual([]);
 });
 
+test.each<[Cluster, string]>([
+  [{ full: [] }, 'the busiest event loop is 30% busy'],
+  [{ shares: [0.95] }, 'not checked: no node has a minute of history yet'],
+])('without a full node, it says what was measured: %j', (cluster, message) => {
+  expect(cores(observe(cluster))).toMatchObject([{ message }]);
+});
+
 test('nodes without a history do not fail --strict', () => {
   const history = new FlotillaError({ code: 'route_not_found', detail: '', outcome: 'not_applied', retryable: false });
   expect(cores({ ...observe({}), history })).toMatchObject([{ level: 'ok' }]);

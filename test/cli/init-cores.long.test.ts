@@ -55,6 +55,14 @@ test.each([
   await init(expected);
 });
 
+test.each([
+  [`${three} --cores 4 --partitions auto`, 'It has 24 partitions instead of auto, with their leaders spread.'],
+  ['--nodes a=h1@x,b=h2@y,c=h3@z --cores 4 --leader-zones x', 'with their leaders spread within --leader-zones.'],
+  [`${three} --cores 2 --nodes-per-host 8 --replication-factor 5`, 'Its 5 copies need more nodes than that.'],
+])('init %s explains its suggestion', async (flags, expected) => {
+  expect(await init(`${flags} --out c`)).toContain(expected);
+});
+
 test('the suggested directory does not exist yet', async () => {
   mkdirSync(join(cwd, 'c-x2'));
   expect(suggestedFlags(await init('--nodes a=h --cores 4 --out c'))).toMatch(/--out c-x2-2$/);

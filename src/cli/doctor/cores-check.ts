@@ -27,7 +27,7 @@ interface FullNode {
 export const cores: Check = (observed) => {
   if (observed.stats instanceof FlotillaError) return [statsMissing(observed.stats)];
   const full = fullNodes(observed);
-  if (full[0] === undefined) return [ok("no node's event loop is known to stay full")];
+  if (full[0] === undefined) return [ok(busiestLoop(observed))];
   const besideIdleCores = full.filter(({ nodesToAdd }) => nodesToAdd > 0);
   const [busiest] = besideIdleCores;
   if (busiest === undefined) return [ok(full[0].summary)];
@@ -36,6 +36,12 @@ export const cores: Check = (observed) => {
   const onePerHost = besideIdleCores.filter((node, at, all) => all.findIndex(({ host }) => host === node.host) === at);
   return addNodes(observed, onePerHost);
 };
+
+function busiestLoop({ status, history }: Observation): string {
+  const shares = status.nodes.flatMap(({ nodeId }) => sustainedMean(history, nodeId, 'eventLoopUtilization') ?? []);
+  if (shares.length === 0) return 'not checked: no node has a minute of history yet';
+  return `the busiest event loop is ${Math.round(100 * Math.max(...shares))}% busy`;
+}
 
 /** Busiest first. */
 function fullNodes({ status, history }: Observation): FullNode[] {

@@ -33,7 +33,8 @@ export function coreLines(options: InitOptions, created: Layout): string[] {
   const wanted = Math.min(Math.floor((suitable * nodesPerHost) / present), Math.floor(initialMembersMax / entries));
   const suggested = Math.max(wanted, Math.ceil(created.replicationFactor / entries));
   if (suggested === nodesPerHost) return ['', summary];
-  return ['', summary, ...suggestion(options, created, suggested)];
+  const copies = suggested > wanted ? [`Its ${created.replicationFactor} copies need more nodes than that.`] : [];
+  return ['', summary, ...copies, ...suggestion(options, created, suggested)];
 }
 
 function suggestion(given: InitOptions, created: Layout, nodesPerHost: number): string[] {
@@ -61,13 +62,16 @@ function suggestion(given: InitOptions, created: Layout, nodesPerHost: number): 
   const instead = 'create this cluster instead, and discard the one above:';
   if (!isMore) return [`Nodes that compete for cores delay each other. To run fewer, ${instead}`, '', `  ${command}`];
   const isTogether = created.nodes.length > 1 && created.leaders === 'together';
+  const insteadOfGiven = dropsPartitions ? ` instead of ${given.partitions}` : '';
+  const where = given.leaderZones === undefined ? '' : ' within --leader-zones';
   return [
     ...(isTogether ? ['In this cluster one node leads every partition, so all leader work shares one core.'] : []),
     `If you expect heavy load on many keys, ${instead}`,
     '',
     `  ${command}`,
     '',
-    `It has ${layout.partitions} partitions, with their leaders spread. Each node needs ${needsOfANode}.`,
+    `It has ${layout.partitions} partitions${insteadOfGiven}, with their leaders spread${where}.`,
+    `Each node needs ${needsOfANode}.`,
     'More nodes do not speed up one hot key, and they make listings and transactions cost more.',
   ];
 }
