@@ -1,7 +1,7 @@
 /**
  * Compares this build with a release under busy loads, in alternating turns.
  *
- *   npm run bench -- release [--release COMMIT | --baseline DIR] [--loads NAME,NAME] [--seconds 1] [--turns 11]
+ *   npm run bench -- release [--release bb443d0b | --baseline DIR] [--loads NAME,NAME] [--seconds 1] [--turns 11]
  *       [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * Each side has three nodes with default settings and spread leaders, and its own client library in another process.
@@ -18,7 +18,8 @@
  * affects both sides alike.
  *
  * --release builds a commit of this repository in the temporary directory, and keeps it there for later runs. It needs
- * a full clone. --baseline takes a checkout that is built already. Exits with 1 if a call fails or a goal is missed.
+ * a full clone. The default is version 0.6, the last without a scheduler, so the ratios show what fairness costs.
+ * --baseline takes a checkout that is built already. Exits with 1 if a call fails or a goal is missed.
  */
 import { resolve } from 'node:path';
 import { buildOnce, cachedBuild } from '../test/release/support/builds.js';
@@ -34,7 +35,6 @@ const allLoads = { ...loads, ...busyLoads };
 const usualLoads = ['sets', 'gets', 'small', 'hot', 'http'];
 
 const defaults = {
-  // The last release without a scheduler, so the ratios show what fairness costs.
   release: 'bb443d0b',
   baseline: '',
   loads: usualLoads.join(),

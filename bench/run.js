@@ -67,16 +67,24 @@ function overview() {
   ].join('\n');
 }
 
+async function run() {
+  // It checks the host around each of its benchmarks.
+  if (name === 'publish') return benches.publish();
+  const { withHostCheck } = await import('./lib/host.js');
+  const { saveReport } = await import('./lib/report.js');
+  saveReport(await withHostCheck(benches[name]));
+}
+
 if (!Object.hasOwn(benches, name)) {
   console.error(`Unknown benchmark "${name}". Choose one of: ${Object.keys(benches).join(', ')}`);
   process.exitCode = 2;
 } else if (args.includes('--help') || args.includes('-h')) {
   console.log(named ? helpOf(name) : overview());
-} else if (name === 'publish') {
-  // It checks the host around each of its benchmarks.
-  await benches.publish();
 } else {
-  const { withHostCheck } = await import('./lib/host.js');
-  const { saveReport } = await import('./lib/report.js');
-  saveReport(await withHostCheck(benches[name]));
+  await run().catch((error) => {
+    // A message about a flag begins with the flag's name.
+    if (!error.code?.startsWith?.('ERR_PARSE_ARGS') && !error.message.startsWith('--')) throw error;
+    console.error(`${error.message}\nSee npm run bench -- ${name} --help`);
+    process.exit(2);
+  });
 }

@@ -18,3 +18,12 @@ test('--help lists every benchmark with a one-line summary', () => {
 test('NAME --help prints the flags of that benchmark', () => {
   expect(help('failover')).toContain('\n  npm run bench -- failover [--rounds 50]');
 });
+
+test.each([
+  ['--bogus', "Unknown option '--bogus'"],
+  ['--attempts=many', '--attempts must be a number, not "many"'],
+])('%s gets a message without a stack trace', (flag, message) => {
+  const run = spawnSync(process.execPath, ['run.js', 'publish', flag], { cwd: directory, encoding: 'utf8' });
+  expect(run.stderr).toBe(`${message}\nSee npm run bench -- publish --help\n`);
+  expect(run.status).toBe(2);
+});
