@@ -1,10 +1,10 @@
 /** The tables that compare Flotilla with etcd. Each function takes saved results and returns Markdown. */
 import { capitalized, figure, geometricMean, ratio, table } from './format.js';
 
-const layouts = { auto: 'One partition', together: '12, leaders together', spread: '12, leaders spread' };
+export const layouts = { auto: 'One partition', together: '12, leaders together', spread: '12, leaders spread' };
 
 /** The leaders remember a count, so the ratios of the first and of a repeated one would outweigh all others. */
-const isCount = ({ row }) => row === 'uncounted' || row === 'count';
+export const isCount = ({ row }) => row === 'uncounted' || row === 'count';
 
 const isComparable = (median) => median.byTarget.etcd3 !== undefined && !isCount(median);
 
@@ -28,18 +28,18 @@ export function byLayout({ medians }) {
 
 export function cold({ medians }) {
   // The slowest calls take several seconds.
-  const rate = ({ perSecond }) => (perSecond < 1 ? perSecond.toFixed(2) : perSecond);
-  const rows = medians.map(({ title, callers, byTarget: { etcd3, flotilla } }) => [
+  const rate = ({ perSecond }) => (perSecond < 1 ? perSecond.toFixed(2) : figure(perSecond));
+  const targets = ['flotilla', 'spread'];
+  const rows = medians.map(({ title, callers, byTarget }) => [
     capitalized(title),
     callers,
-    rate(etcd3),
-    rate(flotilla),
-    ratio(flotilla.ratio),
+    rate(byTarget.etcd3),
+    ...targets.map((target) => `${rate(byTarget[target])} (${ratio(byTarget[target].ratio)})`),
   ]);
-  const mean = ratio(geometricMean(medians.map(({ byTarget }) => byTarget.flotilla.ratio)));
+  const means = targets.map((target) => ratio(geometricMean(medians.map(({ byTarget }) => byTarget[target].ratio))));
   return table(
-    ['Calls per second', 'Callers', '`etcd3`', layouts.auto, 'Ratio'],
-    [...rows, ['Geometric mean', '', '', '', `**${mean}**`]],
+    ['Calls per second', 'Callers', '`etcd3`', layouts.auto, layouts.spread],
+    [...rows, ['Geometric mean of the ratios', '', '', ...means.map((mean) => `**${mean}**`)]],
   );
 }
 
@@ -68,44 +68,6 @@ export function plainHttp({ ratios }) {
     ]),
   );
   return table(['Request', 'Store', 'Requests/s', 'p50 ms', 'p99 ms', 'CPU µs', 'Peak MiB'], rows, 2);
-}
-
-/** The README's table: four common calls, the first count, a cold listing, and the worst other call in each layout. */
-export function headline({ everyday, fleet, client, cold: coldResult }) {
-  const compared = [...everyday.medians, ...fleet.medians].filter(isComparable);
-  const worstIn = (layout) =>
-    compared.reduce((worst, one) => (one.byTarget[layout].ratio < worst.byTarget[layout].ratio ? one : worst));
-  const common = compared.filter(({ row }) => ['get', 'set', 'mixed'].includes(row));
-  const firstCount = fleet.medians.find(({ row }) => row === 'uncounted');
-  const rows = [...new Set([concurrentSets(client), ...common, worstIn('auto'), worstIn('spread'), firstCount])];
-  return table(
-    ['Calls per second', 'Callers', '`etcd3`', layouts.auto, layouts.spread],
-    [...rows, coldListing(coldResult)]
-      .toSorted((one, other) => other.byTarget.auto.ratio - one.byTarget.auto.ratio)
-      .map(({ title, callers, byTarget: { etcd3, auto, spread } }) => [
-        capitalized(title),
-        callers,
-        etcd3.perSecond,
-        rateAndRatio(auto),
-        spread === undefined ? '–' : rateAndRatio(spread),
-      ]),
-  );
-}
-
-/** A result of `cold` as a row of `everyday`. It has only one layout. */
-function coldListing({ medians, flags }) {
-  const { callers, byTarget } = medians.find(({ row }) => row === 'list-1000');
-  const title = `list 1,000 of ${figure(flags.keys)} keys, cold`;
-  return { title, callers, byTarget: { auto: byTarget.flotilla, etcd3: byTarget.etcd3 } };
-}
-
-/** A result of `client` as a row of `everyday`. */
-function concurrentSets({ medians }) {
-  const of = (target) => {
-    const { perSecond, ratios } = medians.find((one) => one.case === 'set:256' && one.target === target);
-    return { perSecond, ratio: ratios?.perSecond };
-  };
-  return { title: 'set', callers: 256, byTarget: { auto: of('auto'), spread: of('flotilla'), etcd3: of('etcd3') } };
 }
 
 function rateAndRatio(own) {

@@ -28,15 +28,6 @@ export function distance({ flags, trips, callers }) {
   ].join('\n\n');
 }
 
-/** The README's sentence. */
-export function distanceHeadline({ distance: { flags, trips } }) {
-  return (
-    `With a round trip of ${flags['round-trip']} ms between all processes, ${trips.length} kinds of call average ` +
-    `${relativeSpeed(trips, 'auto')} times \`etcd3\`'s speed with one\n` +
-    `partition, and ${relativeSpeed(trips, 'spread')} with twelve.`
-  );
-}
-
 function relativeSpeed(trips, layout) {
   return ratio(geometricMean(trips.map(({ byTarget }) => byTarget.etcd3.p50Ms / byTarget[layout].p50Ms)));
 }

@@ -1,5 +1,5 @@
 /** The figures of `neighbours`. Each function takes saved results and returns Markdown. */
-import { p99Ratio } from '../lib/neighbour-figures.js';
+import { electionsOf, p99Ratio, shareOfAlone } from '../lib/neighbour-figures.js';
 import { capitalized, figure, ratio, table } from './format.js';
 
 /** A cell with a slash shows Flotilla and then etcd. */
@@ -11,13 +11,22 @@ export function neighbours({ runs }) {
       both(({ neighbour }) => figure(neighbour.p99Ms)),
       own.slowdown,
       both(({ neighbour }) => figure(neighbour.failed) + (neighbour.isLeaseLost ? ', lease lost' : '')),
-      both(({ elections }) => elections),
+      both(electionsOf),
       own.load === 'quiet' ? '' : both(({ heavy }) => speedText(heavy)),
+      own.alone === undefined ? '' : both((run) => ratio(shareOfAlone(run))),
     ];
   });
   return table(
-    ['Heavy load: Flotilla / etcd', "Neighbour's p99 ms", 'Times quiet', 'Failed calls', 'Elections', 'Heavy client'],
-    [...rows, ['Geometric mean of the ratios', `**${ratio(p99Ratio(runs))}**`, '', '', '', '']],
+    [
+      'Heavy load: Flotilla / etcd',
+      "Neighbour's p99 ms",
+      'Times quiet',
+      'Failed calls',
+      'Elections',
+      'Heavy client',
+      'Times its rate alone',
+    ],
+    [...rows, ['Geometric mean of the ratios', `**${ratio(p99Ratio(runs))}**`, '', '', '', '', '']],
   );
 }
 

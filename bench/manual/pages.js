@@ -5,11 +5,13 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { faultsOf } from '../lib/host-faults.js';
-import { byLayout, cold, headline, manyCallers, plainHttp } from './comparisons.js';
-import { distance, distanceHeadline } from './distance.js';
+import { byLayout, cold, manyCallers, plainHttp } from './comparisons.js';
+import { distance } from './distance.js';
+import { headline } from './families.js';
 import { source } from './format.js';
 import { neighbours, neighboursHeadline } from './neighbours.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
+import { release } from './release.js';
 import { zones } from './zones.js';
 import { scale, traffic } from './scaling.js';
 
@@ -19,17 +21,18 @@ export const pageFiles = ['README.md', 'docs/reference/benchmarks.md'].map(
 
 /** By the name of the benchmark. */
 const sections = {
-  ...{ everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
+  ...{ ycsb: byLayout, everyday: byLayout, fleet: byLayout, client: manyCallers, compare: plainHttp },
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
   cold,
   distance,
   neighbours,
+  release,
   scale,
   traffic,
 };
 
 /** The parts of the README, which draw on all results. */
-const headlines = { headline, distanceHeadline, neighboursHeadline };
+const headlines = { headline, neighboursHeadline };
 
 export const generatedPart = /<!-- bench (\w+) -->\n[^]*?<!-- end -->/g;
 

@@ -1,7 +1,8 @@
 /** The figures of the README and the benchmark page are those of the saved results. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { byLayout, headline } from '../../bench/manual/comparisons.js';
+import { byLayout } from '../../bench/manual/comparisons.js';
+import { headline } from '../../bench/manual/families.js';
 import { generatedPart, pageFiles, readResults, withFigures } from '../../bench/manual/pages.js';
 
 interface Run {
@@ -23,9 +24,7 @@ test('no figure or version is missing', () => {
 
 test('every saved result is shown, and no table of figures is written by hand', () => {
   const shown = pages.flatMap((page) => [...page.matchAll(generatedPart)].map(([, name]) => name));
-  expect(shown.toSorted()).toEqual(
-    ['headline', 'distanceHeadline', 'neighboursHeadline', ...Object.keys(results)].toSorted(),
-  );
+  expect(shown.toSorted()).toEqual(['headline', 'neighboursHeadline', ...Object.keys(results)].toSorted());
   const tracked = readFileSync(new URL('../../bench/results/.gitignore', import.meta.url), 'utf8');
   const saved = readdirSync(new URL('../../bench/results', import.meta.url)).filter(
     (file) => file.endsWith('.json') && tracked.includes(`!${file}`),
@@ -70,10 +69,21 @@ describe('a comparison', () => {
     expect(shown).toContain('| Geometric mean, without the counts |  |  | **0.25** |');
   });
 
-  test('in the README includes the worst call of each layout', () => {
-    const everyday = { medians: [row('get', 2000, 2000), row('slow', 300, 900), row('other', 400, 400)] };
-    const fleet = { medians: [row('uncounted', 20, 20), row('far', 3000, 100)] };
-    const titles = headline({ ...results, everyday, fleet }).match(/^\| \w+/gm);
-    expect(titles?.slice(1).toSorted()).toEqual(['| Far', '| Get', '| List', '| Set', '| Slow', '| Uncounted']);
+  test('in the README has its mean beside its worst row, also if the mean omits that', () => {
+    const medians = [row('uncounted', 20, 2000), row('near', 4000, 900), row('far', 1000, 100)];
+    const lines = headline({ ...results, fleet: { ...results.fleet, medians } }).split('\n');
+    const at = lines.findIndex((line) => line.includes('A fleet of services'));
+    expect(lines[at]).toContain('| One partition | Uncounted | 0.02 | **2.00** | 1 of 3 |');
+    expect(lines[at + 1]).toBe('|  | 12, leaders spread | Far | 0.10 | **0.30** | 2 of 3 |');
   });
+});
+
+test.each([
+  ['another run', { run: 'other' }],
+  ['a run of its own', { run: undefined }],
+  ['another machine', { machine: { ...results.neighbours?.machine, cores: 64 } }],
+])('the README refuses a result of %s', (_, changes) => {
+  expect(() => headline({ ...results, neighbours: { ...results.neighbours, ...changes } })).toThrow(
+    'bench/results/neighbours.json does not belong',
+  );
 });

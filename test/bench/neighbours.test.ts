@@ -49,8 +49,8 @@ describe('a comparison with etcd', () => {
     run('revoke', 'flotilla', 80, { seconds: 2.5 }),
     run('revoke', 'baseline', 9000, { seconds: 20 }),
     run('revoke', 'etcd3', 1280, { seconds: 4, failed: 3 }),
-    run('scan', 'flotilla', 40, { perSecond: 4.5 }),
-    run('scan', 'etcd3', 40, { perSecond: 20 }),
+    { ...run('scan', 'flotilla', 40, { perSecond: 4.5 }), alone: { perSecond: 6, elections: 1 } },
+    { ...run('scan', 'etcd3', 40, { perSecond: 20 }), alone: { perSecond: 20, elections: 0 } },
   ];
 
   test('has no mean without etcd', () => {
@@ -59,10 +59,10 @@ describe('a comparison with etcd', () => {
 
   test('shows both stores, and leaves the quiet run out of the mean', () => {
     expect(neighbours({ runs }).split('\n').slice(2)).toEqual([
-      '| Quiet | 8 / 4 | 1 | 0 / 0 | 0 / 0 |  |',
-      '| Revoke | 80 / 1,280 | 10 | 0 / 0, lease lost | 0 / 0 | 2.50 s / 4.00 s, 3 failed |',
-      '| Scan | 40 / 40 | 5 | 0 / 0 | 0 / 0 | 4.50 per s / 20 per s |',
-      '| Geometric mean of the ratios | **0.25** |  |  |  |  |',
+      '| Quiet | 8 / 4 | 1 | 0 / 0 | 0 / 0 |  |  |',
+      '| Revoke | 80 / 1,280 | 10 | 0 / 0, lease lost | 0 / 0 | 2.50 s / 4.00 s, 3 failed |  |',
+      '| Scan | 40 / 40 | 5 | 0 / 0 | 1 / 0 | 4.50 per s / 20 per s | 0.75 / 1.00 |',
+      '| Geometric mean of the ratios | **0.25** |  |  |  |  |  |',
     ]);
   });
 
