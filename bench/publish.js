@@ -4,7 +4,7 @@
  *   npm run bench -- publish [--resume] [--attempts 3] [--directory DIR [--quick]]
  *
  * It runs ycsb, everyday, fleet, cold, client, distance, neighbours and release with their default methods, each in a
- * process of its own. That needs etcd, a full clone, and an idle machine for about 40 minutes.
+ * process of its own. That needs etcd, a full clone, and an idle machine for about 45 minutes.
  *
  * A benchmark runs again, up to --attempts times in all, if it ends without results, fails its host check, or finds
  * the host changed since the first benchmark. A missed goal is published like any other figure. The attempts are kept

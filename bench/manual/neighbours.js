@@ -36,7 +36,7 @@ export function neighboursHeadline({ neighbours: { runs } }) {
   const etcdWins = pairs.filter(({ own, etcd }) => etcd.neighbour.p99Ms < own.neighbour.p99Ms).length;
   return (
     `Beside ${pairs.length} [heavy loads](docs/reference/benchmarks.md#beside-a-heavy-client), a light client's p99 averages ` +
-    `${ratio(p99Ratio(runs))} times its p99 on etcd under the same load (geometric mean). ` +
+    `${ratio(p99Ratio(runs))} times its p99 on etcd under the same load (geometric mean; lower is better). ` +
     `etcd has the lower p99 beside ${etcdWins} of the ${pairs.length}.`
   );
 }
