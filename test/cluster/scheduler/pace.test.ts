@@ -43,6 +43,16 @@ describe('the allowances', () => {
     expect(pace.factor).toBe(4);
   });
 
+  test('grow only after a period without a long wait', () => {
+    const { pace, run } = node();
+    pace.waited(64);
+    const factors = [1, 2].map(() => {
+      run({ ms: 250, turnMs: 250 }, () => []);
+      return pace.factor;
+    });
+    expect(factors).toEqual([2, 3]);
+  });
+
   test('stay large for heavy clients whose batches are sometimes small', () => {
     const { pace, run } = node();
     const batches = (turn: number) =>
