@@ -52,6 +52,11 @@ class Site {
     shell.replace(/db\d\.example\.com/g, 'localhost');
   }
 
+  /** Gives the nodes that a command creates the free ports of a host's second node. */
+  onSecondPorts(command: string): string {
+    return command.replaceAll(/=10\.0\.0\.(\d)/g, `=127.0.0.$1:${this.#port + 1}:${this.#port + 101}`);
+  }
+
   read(path: string): string {
     return readFileSync(join(this.shell.directory, path), 'utf8');
   }
@@ -242,16 +247,43 @@ describe('a cluster from the quick start', () => {
 test('several nodes per host keep the replicas of each partition on different hosts', async ({ onTestFinished }) => {
   const site = await Site.open();
   onTestFinished(() => site.shell.close());
-  await site.shell.run(sizing.block('Several nodes per host'));
+  await site.shell.run(sizing.block('Several nodes per host').replace('cluster-x2', 'cluster'));
   await Promise.all(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'].map((nodeId) => site.start(nodeId, 'cluster')));
   await site.exportVariables();
-  const { nodes, partitions } = await site.status();
-  expect(partitions).toHaveLength(24);
+  expectTwoNodesPerHost(await site.status());
+});
+
+test('a running cluster gets a second node on each host', async ({ onTestFinished }) => {
+  const site = await Site.open();
+  const { shell } = site;
+  onTestFinished(() => shell.close());
+  await shell.run('flotilla init --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 --out cluster');
+  await Promise.all(['a', 'b', 'c'].map((nodeId) => site.start(nodeId, 'cluster')));
+  await site.exportVariables();
+  await shell.run('flotilla put before kept');
+
+  await shell.run(site.onSecondPorts(sizing.block('Add nodes to a host', 0)));
+  for (const nodeId of ['a2', 'b2', 'c2']) {
+    const node = shell.start(sizing.block('Add nodes to a host', 1).replace('a2/', `${nodeId}/`), 'cluster');
+    await vi.waitFor(() => expect(node.output()).toMatch(/^ready /m), patiently);
+  }
+  await shell.run(sizing.block('Add nodes to a host', 2));
+
+  await vi.waitFor(async () => {
+    const status = await site.status();
+    expectTwoNodesPerHost(status);
+    expect(new Set(status.partitions.flatMap(({ leader }) => leader ?? [])).size).toBe(6);
+  }, sparingly);
+  expect(await shell.run('flotilla get before')).toContain('kept');
+});
+
+function expectTwoNodesPerHost({ nodes, partitions }: StoreStatus): void {
+  expect([nodes.length, partitions.length]).toEqual([6, 24]);
   const hostOf = new Map(nodes.map(({ nodeId, labels }) => [nodeId, labels['host']]));
   for (const { replicas } of partitions) {
     expect(replicas.map(({ nodeId }) => hostOf.get(nodeId)).sort()).toEqual(['127.0.0.1', '127.0.0.2', '127.0.0.3']);
   }
-});
+}
 
 const [opensslCa = '', opensslNode = ''] = tls.block('With OpenSSL').split('\n\n');
 
