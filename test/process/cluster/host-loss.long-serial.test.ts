@@ -9,6 +9,7 @@ import { HttpClient } from '../../../src/testing/http.ts';
 import { NodeProcess } from '../../../src/testing/node-process.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
 import { run } from '../../cli/program.ts';
+import { hasNoMovesLeft } from '../support/moves-left.ts';
 
 const hosts = ['a', 'b', 'c'];
 const addressOf = (host: string): string => `127.0.0.${hosts.indexOf(host) + 1}`;
@@ -81,7 +82,7 @@ test.runIf(process.platform === 'linux')(
     const isHealthy = async (): Promise<boolean> => {
       const { partitions } = await client.status();
       const isWhole = partitions.every(({ replicas }) => replicas.every(({ state }) => state === 'ok'));
-      return isWhole && (await client.cluster.operations()).length === 0;
+      return isWhole && (await hasNoMovesLeft(client));
     };
 
     const http = new HttpClient({ ca: read('ca.pem'), token });
@@ -91,6 +92,7 @@ test.runIf(process.platform === 'linux')(
       return (response.json() as { leader: string | null }).leader?.charAt(0);
     };
 
+    // A move between two nodes of the lost host would stay listed until one of them returns.
     await expect.poll(isHealthy, patiently).toBe(true);
     expect(await gathered()).toEqual([]);
     const lost = await vi.waitUntil(controllerHost, patiently);

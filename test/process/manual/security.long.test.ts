@@ -11,8 +11,9 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { parse } from 'yaml';
-import { connect as connectStore, type StoreStatus } from '../../../src/client/connect.ts';
+import { connect as connectStore, type Store, type StoreStatus } from '../../../src/client/connect.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';
+import { hasNoMovesLeft } from '../support/moves-left.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
 const security = new ManualPage('docs/operations/security.md');
@@ -124,12 +125,21 @@ class Site {
   }
 
   async expectState(nodeId: string, state: string): Promise<void> {
-    await using store = connectStore(`https://127.0.0.1:${this.#port}`, {
+    await using store = this.#connect();
+    const stateOf = async () => (await store.status()).nodes.find((node) => node.nodeId === nodeId)?.state;
+    await expect.poll(stateOf, patiently).toBe(state);
+  }
+
+  async expectNoMovesLeft(): Promise<void> {
+    await using store = this.#connect();
+    await expect.poll(() => hasNoMovesLeft(store), patiently).toBe(true);
+  }
+
+  #connect(): Store {
+    return connectStore(`https://127.0.0.1:${this.#port}`, {
       tls: { ca: this.read('cluster/ca.pem') },
       token: this.read('cluster/admin.token').trim(),
     });
-    const stateOf = async () => (await store.status()).nodes.find((node) => node.nodeId === nodeId)?.state;
-    await expect.poll(stateOf, patiently).toBe(state);
   }
 }
 
@@ -250,6 +260,7 @@ test('several nodes per host keep the replicas of each partition on different ho
   await site.shell.run(sizing.block('Several nodes per host').replace('cluster-x2', 'cluster'));
   await Promise.all(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'].map((nodeId) => site.start(nodeId, 'cluster')));
   await site.exportVariables();
+  await site.expectNoMovesLeft();
   expectTwoNodesPerHost(await site.status());
 });
 
