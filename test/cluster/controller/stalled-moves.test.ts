@@ -248,6 +248,32 @@ describe('a stalled move', () => {
     },
   );
 
+  test.each([
+    ['source', 'n3'],
+    ['destination', 'n4'],
+  ])('stays while both its ends are lost and no other node is left, and ends when its %s returns', async (_, back) => {
+    const world = unhurried(new ControllerWorld(1));
+    world.placement.replaceDownAfterMs = 10_000;
+    const group = world.group(1);
+    const lost = new Set(['n3', 'n4']);
+    for (const one of world.groups.values()) one.hinder = (host) => (lost.has(host) ? unresponsive : undefined);
+    await world.record({ type: 'move', record: moveRecord(1, ['n1', 'n2', 'n4'], { reason: 'balance' }) });
+    world.join('n4');
+    await world.add('n4');
+    await world.rest(5000);
+    for (const name of lost) world.up.delete(name);
+    await world.rest(150_000);
+    const { operations, waiting } = world.controller.operations();
+    expect(operations).toMatchObject([{ partition: 1, from: ['n1', 'n2', 'n3'], to: ['n1', 'n2', 'n4'] }]);
+    expect(waiting).toContainEqual(expect.objectContaining({ type: 'repair', cause: 'node_down', partitions: [1] }));
+
+    lost.delete(back);
+    world.up.add(back);
+    await world.rest(30_000);
+    expect([moving(world), group.hosts(), group.learners.size]).toEqual([[], ['n1', 'n2', back], 0]);
+    expect([group.fewestVoters, world.astray(), world.failures]).toEqual([3, [], []]);
+  });
+
   test('no longer keeps a wiped node in its group for the sake of its destination', async () => {
     const world = unhurried(await fourNodes());
     const group = world.group(1);
