@@ -3,7 +3,7 @@ import { containsKey } from '../../core/kv/range-record.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { GroupView, MemberProgress } from '../admin/group-members.ts';
-import { Headway, type Marks } from '../admin/headway.ts';
+import { StallDetector, type Marks } from '../admin/stall-detector.ts';
 import { isUnanswered } from '../routing/leader-calls.ts';
 import { OldRows, ratePollMs } from './old-rows.ts';
 import type { Parent } from './parent.ts';
@@ -26,20 +26,20 @@ const stalledWaitMs = 60_000;
 export async function awaitVoters(parent: Parent, child: PartitionId, index: number): Promise<void> {
   const { clock } = parent.ports;
   const mayEndAt = clock.monotonicMs() + tightDiskWaitMs;
-  let headway = new Headway(clock);
+  let stallDetector = new StallDetector(clock);
   for (;;) {
     const view = await parent.ports.members.view(child, parent.deadline());
     parent.leadership.check();
     const voters = isUnanswered(view) ? [] : laggingVoters(view, index);
     const lagging = isUnanswered(view) ? 'a leader' : voters[0] && view.configuration.hosts.get(voters[0].replicaId);
     // No voter can catch up without a leader.
-    if (isUnanswered(view)) headway = new Headway(clock);
-    for (const voter of voters) headway.observe(marksOf(voter));
+    if (isUnanswered(view)) stallDetector = new StallDetector(clock);
+    for (const voter of voters) stallDetector.observe(marksOf(voter));
     parent.status.setObstacle(
       'step',
       lagging && `the moved rows are kept until ${lagging} has them in partition ${child}`,
     );
-    if (lagging === undefined || headway.idleMs >= stalledWaitMs) return;
+    if (lagging === undefined || stallDetector.idleMs >= stalledWaitMs) return;
     if (parent.shortNode(parent.leadership.partition) !== undefined && clock.monotonicMs() >= mayEndAt) return;
     await parent.wait(voterPollMs);
   }

@@ -2,11 +2,11 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Obstacle } from '../../admin/change-types.ts';
-import { Headway } from '../../admin/headway.ts';
+import { StallDetector } from '../../admin/stall-detector.ts';
 
 export class Holdups {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #byNode = new Map<NodeId, { readonly obstacle: Obstacle; readonly headway: Headway }>();
+  readonly #byNode = new Map<NodeId, { readonly obstacle: Obstacle; readonly stallDetector: StallDetector }>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
@@ -15,7 +15,10 @@ export class Holdups {
   /** Records the outcome of a step. */
   set(nodeId: NodeId, obstacle: Obstacle | undefined): void {
     if (obstacle === undefined) return void this.#byNode.delete(nodeId);
-    this.#byNode.set(nodeId, { obstacle, headway: this.#byNode.get(nodeId)?.headway ?? new Headway(this.#clock) });
+    this.#byNode.set(nodeId, {
+      obstacle,
+      stallDetector: this.#byNode.get(nodeId)?.stallDetector ?? new StallDetector(this.#clock),
+    });
   }
 
   /** Forgets all other nodes. */
@@ -24,7 +27,7 @@ export class Holdups {
   }
 
   lasting(): ReadonlyMap<NodeId, Obstacle> {
-    const stalled = [...this.#byNode].filter(([, { headway }]) => headway.isStalled);
+    const stalled = [...this.#byNode].filter(([, { stallDetector }]) => stallDetector.isStalled);
     return new Map(stalled.map(([nodeId, { obstacle }]) => [nodeId, obstacle]));
   }
 }

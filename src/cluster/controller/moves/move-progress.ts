@@ -2,7 +2,7 @@
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Obstacle } from '../../admin/change-types.ts';
 import type { GroupView, MemberProgress } from '../../admin/group-members.ts';
-import type { Marks } from '../../admin/headway.ts';
+import type { Marks } from '../../admin/stall-detector.ts';
 import type { StepContext } from './move.ts';
 import { lowOnSpace, nodeDown, unexplained } from '../obstacles.ts';
 

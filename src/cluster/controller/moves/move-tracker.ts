@@ -3,7 +3,7 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { MoveStep, OperationStatus } from '../../admin/change-types.ts';
 import type { GroupView } from '../../admin/group-members.ts';
 import type { MoveRecord, Revised } from '../../map/records.ts';
-import { Headway, type Marks } from '../../admin/headway.ts';
+import { StallDetector, type Marks } from '../../admin/stall-detector.ts';
 import { awaitsSnapshot, learnersOf, marksOf, obstacleOf, type MoveObstacle } from './move-progress.ts';
 import type { MovesPorts } from './moves.ts';
 import { noLeader } from '../obstacles.ts';
@@ -23,7 +23,7 @@ export interface TrackedMove {
   readonly epoch: number | undefined;
   /** On the monotonic clock, like `steppedAt`. */
   readonly startedAt: number;
-  readonly headway: Headway;
+  readonly stallDetector: StallDetector;
   steppedAt: number;
   /** As of the last step. */
   progress?: MoveProgress;
@@ -58,7 +58,7 @@ export class MoveTracker {
   }
 
   isStalled(id: PartitionId): boolean {
-    return this.#ports.state.moves.has(id) && this.of(id)?.headway.isStalled === true;
+    return this.#ports.state.moves.has(id) && this.of(id)?.stallDetector.isStalled === true;
   }
 
   /** The moves in flight that are not stalled. Only these count against `placement.movesMax`. */
@@ -69,9 +69,9 @@ export class MoveTracker {
   stalled(): readonly StalledMove[] {
     const { state, limits, isLow, isUp } = this.#ports;
     return [...state.moves].flatMap(([id, { record }]): StalledMove[] => {
-      const { headway, seen, progress, isLeaderless } = this.of(id) ?? {};
-      if (headway?.isStalled !== true) return [];
-      const { idleMs } = headway;
+      const { stallDetector, seen, progress, isLeaderless } = this.of(id) ?? {};
+      if (stallDetector?.isStalled !== true) return [];
+      const { idleMs } = stallDetector;
       if (seen === undefined || isLeaderless === true) {
         return [{ record, idleMs, obstacle: noLeader(this.#ports, id), mayBeCopying: false }];
       }
@@ -130,13 +130,18 @@ export class MoveTracker {
     tracked.isLeaderless = view === undefined;
     if (view === undefined) return;
     tracked.seen = { view, revision };
-    tracked.headway.observe({ ...marksOf(view, record.target), ...this.#presumedMarks(tracked, view) });
+    tracked.stallDetector.observe({ ...marksOf(view, record.target), ...this.#presumedMarks(tracked, view) });
   }
 
   #begin(id: PartitionId): TrackedMove {
     const { map, clock } = this.#ports;
     const now = clock.monotonicMs();
-    const tracked = { epoch: map.partition(id)?.epoch, startedAt: now, steppedAt: now, headway: new Headway(clock) };
+    const tracked = {
+      epoch: map.partition(id)?.epoch,
+      startedAt: now,
+      steppedAt: now,
+      stallDetector: new StallDetector(clock),
+    };
     this.#moves.set(id, tracked);
     return tracked;
   }
@@ -151,8 +156,8 @@ export class MoveTracker {
       return { time: Math.min(elapsedMs, (1000 * unreportedCopySlack * view.bytes) / limits.moveBytesPerSecondMax) };
     }
     const ends = [view.configuration.hosts.get(view.leader), ...waiting.map(({ nodeId }) => nodeId)];
-    const isQueued = [...this.#moves.values()].some(({ headway, seen }) => {
-      if (seen === undefined || headway.isStalled) return false;
+    const isQueued = [...this.#moves.values()].some(({ stallDetector, seen }) => {
+      if (seen === undefined || stallDetector.isStalled) return false;
       const sender = seen.view.configuration.hosts.get(seen.view.leader);
       const receivers = learnersOf(seen.view).filter(({ snapshot }) => (snapshot?.sentBytes ?? 0) > 0);
       return receivers.some(({ nodeId }) => ends.includes(nodeId) || ends.includes(sender));

@@ -55,7 +55,7 @@ export class Moves {
   async step(): Promise<void> {
     const { clock, limits } = this.#ports;
     const steps = this.tracker.refresh().map(async ([move, tracked]) => {
-      if (tracked.headway.isStalled && clock.monotonicMs() < tracked.steppedAt + limits.idleStepMs) return;
+      if (tracked.stallDetector.isStalled && clock.monotonicMs() < tracked.steppedAt + limits.idleStepMs) return;
       tracked.steppedAt = clock.monotonicMs();
       await this.#steps.run(move.record.partition, () => this.#stepOf(move, tracked));
     });

@@ -15,7 +15,7 @@ import { partitioningKey, splitPhases, type SplitRecord } from '../../map/split-
 import { isUnanswered } from '../../routing/leader-calls.ts';
 import type { SplitHost, SplitStatus } from '../../split/split-host.ts';
 import { BackgroundSteps } from '../background-steps.ts';
-import { Headway } from '../../admin/headway.ts';
+import { StallDetector } from '../../admin/stall-detector.ts';
 import { notWritten, withSplits } from '../outcomes.ts';
 import type { PartitioningGoal } from './partitioning-goal.ts';
 import type { Cluster } from '../moves/placements.ts';
@@ -36,7 +36,7 @@ export interface SplitsPorts {
 }
 
 interface SplitProgress extends SplitStatus {
-  readonly headway: Headway;
+  readonly stallDetector: StallDetector;
 }
 
 /** How long the status lists an abandoned split. */
@@ -64,13 +64,13 @@ export class Splits {
 
   /** The unfinished splits that are not stalled. */
   advancing(): readonly SplitRecord[] {
-    return this.unfinished().filter(({ child }) => this.#progress.get(child)?.headway.isStalled !== true);
+    return this.unfinished().filter(({ child }) => this.#progress.get(child)?.stallDetector.isStalled !== true);
   }
 
   /** Whether the partition takes part in a split that has come no further for long. */
   isStalled(id: PartitionId): boolean {
     const split = this.of(id);
-    return split !== undefined && this.#progress.get(split.child)?.headway.isStalled === true;
+    return split !== undefined && this.#progress.get(split.child)?.stallDetector.isStalled === true;
   }
 
   /** The unfinished split in which the partition takes part. */
@@ -170,9 +170,9 @@ export class Splits {
     const response = await splitHost.status(record, deadlineAt);
     const unanswered = { phase: record.phase, progress: 0, blockedBy: 'no leader of the partition responds' };
     const status = isUnanswered(response) ? unanswered : response;
-    const headway = this.#progress.get(record.child)?.headway ?? new Headway(clock);
-    headway.observe({ [status.phase]: status.progress });
-    this.#progress.set(record.child, { ...status, headway });
+    const stallDetector = this.#progress.get(record.child)?.stallDetector ?? new StallDetector(clock);
+    stallDetector.observe({ [status.phase]: status.progress });
+    this.#progress.set(record.child, { ...status, stallDetector });
     await this.#recordPhase(record.child, status, deadlineAt);
   }
 

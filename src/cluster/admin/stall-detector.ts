@@ -7,7 +7,7 @@ export type Marks = Readonly<Record<string, number>>;
 /** Work that has come no further for this long is stalled, and other work stops giving way to it. */
 export const stalledAfterMs = 30_000;
 
-export class Headway {
+export class StallDetector {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #peaks = new Map<string, number>();
   #advancedAt: number;
