@@ -106,23 +106,23 @@ export class ClusterPin {
     if ('type' in admitted) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
       if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
-      return this.#excuse(admitted, startedAtMs);
+      return this.#markOwnStall(admitted, startedAtMs);
     }
     const sent = this.#timeoutLimit.apply(admitted);
     const response = await this.#exchanger.send(this.#pinned(sent));
-    return this.#excuse(this.#checkResponse(sent, response) ?? response, startedAtMs);
+    return this.#markOwnStall(this.#checkResponse(sent, response) ?? response, startedAtMs);
   }
 
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
   async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | NodeResponse | HttpFailure> {
     const startedAtMs = performance.now();
     const admitted = await this.#admit(request, signal);
-    if ('type' in admitted) return this.#excuse(admitted, startedAtMs);
+    if ('type' in admitted) return this.#markOwnStall(admitted, startedAtMs);
     const sent = this.#timeoutLimit.apply(admitted);
     const response = await openLines(this.#pinned(sent), this.#exchanger.pooled.dialerFor(request.node), signal);
     const failure = this.#checkResponse(sent, response);
     if (failure !== undefined && response.type === 'stream') response.close();
-    return this.#excuse(failure ?? response, startedAtMs);
+    return this.#markOwnStall(failure ?? response, startedAtMs);
   }
 
   /**
@@ -137,9 +137,9 @@ export class ClusterPin {
   }
 
   /** Marks a timeout during which this process stalled. */
-  #excuse<Result extends LineStream | NodeResponse | HttpFailure>(result: Result, startedAtMs: number): Result {
-    const isExcused = result.type === 'failure' && result.timedOut && this.stalls.endedAtMs > startedAtMs;
-    return isExcused ? { ...result, blameless: true } : result;
+  #markOwnStall<Result extends LineStream | NodeResponse | HttpFailure>(result: Result, startedAtMs: number): Result {
+    const isOwnStall = result.type === 'failure' && result.timedOut && this.stalls.endedAtMs > startedAtMs;
+    return isOwnStall ? { ...result, blameless: true } : result;
   }
 
   /** If a host name stands for several machines, they are asked in turn until one is a node of the cluster. */
@@ -175,7 +175,7 @@ export class ClusterPin {
       const startedAtMs = performance.now();
       const identity = await identify(this.#exchanger, node, timeoutMs);
       if (identity.type !== 'failure' || identity.abandoned === true) return identity;
-      if (this.#excuse(identity, startedAtMs).blameless !== true) return identity;
+      if (this.#markOwnStall(identity, startedAtMs).blameless !== true) return identity;
     }
   }
 

@@ -16,7 +16,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { tryCall } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { BadLinks, type UnlinkedByPeer } from './bad-links.ts';
-import { Excuses } from './leader-excuses.ts';
+import { OwnIncidents } from './own-incidents.ts';
 import { incidentRpc, penaltiesRpc } from './leader-fitness-messages.ts';
 import { Penalties, type Penalty, type UnfitCause } from './leader-penalties.ts';
 import { SlowPeers, type SlownessPorts } from './leader-slowness.ts';
@@ -48,7 +48,7 @@ export class LeaderFitness {
   readonly #ports: LeaderFitnessPorts;
   readonly #penalties: Penalties;
   readonly #slowPeers: SlowPeers;
-  readonly #excuses: Excuses;
+  readonly #ownIncidents: OwnIncidents;
   readonly #badLinks = new BadLinks();
   /** For each node with a bad link, the penalty of any witness that ends last. */
   readonly #linkVotes = new Map<NodeId, Vote>();
@@ -64,7 +64,7 @@ export class LeaderFitness {
   constructor(ports: LeaderFitnessPorts) {
     this.#ports = ports;
     this.#penalties = new Penalties(ports.clock);
-    this.#excuses = new Excuses(ports.clock);
+    this.#ownIncidents = new OwnIncidents(ports.clock);
     this.#slowPeers = new SlowPeers(ports);
   }
 
@@ -107,7 +107,7 @@ export class LeaderFitness {
 
   register(server: RpcRegistry): void {
     server.register(incidentRpc, ({ cause, pauseMs }, from) => {
-      if (!this.#excuses.excuses(from, pauseMs)) this.#incident(from, cause);
+      if (!this.#ownIncidents.offsets(from, pauseMs)) this.#incident(from, cause);
       return null;
     });
     server.register(penaltiesRpc, (penalties, from) => {
@@ -138,7 +138,7 @@ export class LeaderFitness {
 
   /** A timer of this node has fired late. */
   paused(ms: number): void {
-    if (this.#hasSettled(this.#ports.nodeId)) this.#excuses.paused(ms);
+    if (this.#hasSettled(this.#ports.nodeId)) this.#ownIncidents.paused(ms);
   }
 
   /** This node has stalled or lost a leadership, which its peers cannot always see. */
@@ -147,7 +147,7 @@ export class LeaderFitness {
     const now = clock.monotonicMs();
     if (!this.#hasSettled(nodeId) || now < this.#ownIncidentAt + reportGapMs) return;
     this.#ownIncidentAt = now;
-    this.#excuses.ownIncident(peers.members);
+    this.#ownIncidents.recordIncident(peers.members);
     const incident = { cause, pauseMs: Math.round(pauseMs) };
     for (const peer of peers.members) void tryCall(transport, peer, incidentRpc, incident, callTimeoutMs);
   }

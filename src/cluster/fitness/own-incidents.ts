@@ -9,7 +9,7 @@ const recentMs = 60_000;
 /** The pauses of nodes on one overloaded machine differ by about this factor. */
 const similarFactor = 4;
 
-export class Excuses {
+export class OwnIncidents {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** This node's recent pauses, oldest first. Each takes time, which bounds their number. */
   #pauses: { readonly at: number; readonly ms: number }[] = [];
@@ -26,14 +26,14 @@ export class Excuses {
     this.#pauses = [...this.#pauses.filter(({ at }) => now < at + recentMs), { at: now, ms }];
   }
 
-  /** Each incident of this node excuses one of each peer. */
-  ownIncident(peers: readonly NodeId[]): void {
+  /** Each incident of this node offsets one of each peer. */
+  recordIncident(peers: readonly NodeId[]): void {
     this.#incidentAt = this.#clock.monotonicMs();
     this.#unmatched = new Set(peers);
   }
 
-  /** Call once for each incident that a peer reports. Two pauses of similar length here excuse any number of them. */
-  excuses(peer: NodeId, pauseMs: number): boolean {
+  /** Call once for each incident that a peer reports. Two pauses of similar length here offset any number of them. */
+  offsets(peer: NodeId, pauseMs: number): boolean {
     const now = this.#clock.monotonicMs();
     if (this.#unmatched.delete(peer) && now < this.#incidentAt + recentMs) return true;
     return this.#pauses.filter(({ at, ms }) => now < at + recentMs && similarFactor * ms >= pauseMs).length >= 2;
