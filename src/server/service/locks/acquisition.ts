@@ -9,7 +9,7 @@ import { formatLeaseId, type Lease, type LeaseId, type Leases } from '../leases/
 import type { Renewals } from '../leases/renewals.ts';
 import { isRefusal, refusal, rejections, type Refusal } from '../refusal.ts';
 import { ContenderSteps } from './contender.ts';
-import { glance } from './glance.ts';
+import { readQueueTentatively } from './tentative-queue.ts';
 import { contenderKey, lockPrefix } from './names.ts';
 import type { ContenderQueue, Place } from './queue.ts';
 import type { ContenderQueues } from './queues.ts';
@@ -36,7 +36,7 @@ export interface AcquisitionOptions {
   readonly ownTtlMs: number | undefined;
   readonly stay: boolean;
   /** The contenders that this node's own state showed, if the request may try without a copy of the queue. */
-  readonly glanced: readonly Place[] | undefined;
+  readonly tentativePlaces: readonly Place[] | undefined;
   /** On the monotonic clock. */
   readonly waitUntil: number;
 }
@@ -54,14 +54,14 @@ export class Acquisition {
   #denied: Refusal | undefined;
   /** Set while the contender is known to have joined the queue and not to have left it. */
   #queued: { readonly place: Place; readonly ahead: () => Iterable<Place> } | undefined;
-  #glanced: readonly Place[] | undefined;
+  #tentativePlaces: readonly Place[] | undefined;
   #resume: (() => void) | undefined;
 
   constructor(options: AcquisitionOptions) {
     const { ports, context, name, lease, waitUntil } = options;
     this.#options = options;
     this.#waitUntil = waitUntil;
-    this.#glanced = options.glanced;
+    this.#tentativePlaces = options.tentativePlaces;
     this.#deadlineAt = waitUntil + timeoutOf(ports, context);
     const key = contenderKey(name, formatLeaseId(lease));
     this.#contender = new ContenderSteps(
@@ -109,11 +109,12 @@ export class Acquisition {
    * and neither does one that only joins the queue. A standby sends those two for each of its locks.
    */
   async #attempt(): Promise<Grant | Refusal> {
-    const glanced = this.#glanced;
-    this.#glanced = undefined;
-    const own = glanced?.find(({ key }) => key.equals(this.#contender.key));
-    const seemsFirst = glanced?.every(({ revision }) => own !== undefined && revision >= own.revision);
-    if (glanced === undefined || !(seemsFirst === true || this.#onlyJoins())) return this.#attemptWithCopy(undefined);
+    const tentativePlaces = this.#tentativePlaces;
+    this.#tentativePlaces = undefined;
+    const own = tentativePlaces?.find(({ key }) => key.equals(this.#contender.key));
+    const seemsFirst = tentativePlaces?.every(({ revision }) => own !== undefined && revision >= own.revision);
+    if (tentativePlaces === undefined || !(seemsFirst === true || this.#onlyJoins()))
+      return this.#attemptWithCopy(undefined);
     const { ports, name, lease, value } = this.#options;
     const place =
       (await this.#prepare()) ??
@@ -121,7 +122,7 @@ export class Acquisition {
       (own && (await this.#contender.find(lease, () => false))) ??
       (await this.#contender.enqueue(lease, value, undefined));
     if (isRefusal(place)) return place;
-    const seen = await glance(ports, lockPrefix(name), this.#now() + this.#stepContext().timeoutMs);
+    const seen = await readQueueTentatively(ports, lockPrefix(name), this.#now() + this.#stepContext().timeoutMs);
     const ahead = seen?.places.filter(({ revision }) => revision < place.revision) ?? [];
     this.#queued = { place, ahead: () => ahead };
     // Safety: the leader that applied the contender's key has every earlier one, and revisions only rise.

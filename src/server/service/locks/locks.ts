@@ -17,7 +17,7 @@ import { resumeScan } from '../scan/cursor.ts';
 import { prefixBounds } from '../scan/merge.ts';
 import { Acquisition, type Grant } from './acquisition.ts';
 import { ContenderSteps, type NotHeld } from './contender.ts';
-import { glance, type Glance } from './glance.ts';
+import { readQueueTentatively, type TentativeQueue } from './tentative-queue.ts';
 import { inspectLock, listLocks, locksQuery, type LockPage, type LockState } from './inspection.ts';
 import { checkName, contenderKey, lockPrefix } from './names.ts';
 import { probe } from './probe.ts';
@@ -62,7 +62,7 @@ export class Locks {
   readonly #queues: ContenderQueues;
   readonly #renewals: Renewals;
   /** In flight, by name. Later contenders wait for them too, and so join in order of arrival. */
-  readonly #glances = new Map<string, Promise<Glance | undefined>>();
+  readonly #tentativeReads = new Map<string, Promise<TentativeQueue | undefined>>();
   readonly #waitersByName = new Usage();
   readonly #waitersByOwner = new Usage();
 
@@ -167,8 +167,8 @@ export class Locks {
     const { name, value, stay, waitMs } = request;
     const [ports, leases, queues] = [this.#ports, this.#leases, this.#queues];
     const waitUntil = ports.clock.monotonicMs() + waitMs;
-    const glanced = await this.#maybeGlance(name, context);
-    if (waitMs === 0 && !stay && glanced?.length !== 0) {
+    const tentativePlaces = await this.#maybeReadTentatively(name, context);
+    if (waitMs === 0 && !stay && tentativePlaces?.length !== 0) {
       const lease = 'ttlMs' in request.lease ? undefined : request.lease;
       const refused = await probe({ ports, leases, queues, context, name, lease });
       if (refused !== undefined) return refused;
@@ -178,7 +178,7 @@ export class Locks {
         ? await leases.grant({ ttlMs: request.lease.ttlMs, near: lockPrefix(name) }, context)
         : { id: request.lease, ttlMs: undefined };
     if (isRefusal(granted)) return granted;
-    const contender = { name, value, stay, waitUntil, glanced, lease: granted.id, ownTtlMs: granted.ttlMs };
+    const contender = { name, value, stay, waitUntil, tentativePlaces, lease: granted.id, ownTtlMs: granted.ttlMs };
     const acquisition = new Acquisition({ ports, leases, renewals: this.#renewals, queues, context, ...contender });
     const recheck = (): void => {
       const denied = this.#mayContend(name, context);
@@ -196,17 +196,17 @@ export class Locks {
   }
 
   /** Only a hint. Contenders that arrive together need a copy of the queue, and one that exists is as fast. */
-  async #maybeGlance(name: string, context: RequestContext): Promise<Glance['places'] | undefined> {
+  async #maybeReadTentatively(name: string, context: RequestContext): Promise<TentativeQueue['places'] | undefined> {
     const prefix = lockPrefix(name);
     const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && this.#queues.find(prefix) === undefined;
     if (isAlone()) {
-      const glancing = glance(this.#ports, prefix, deadlineOf(this.#ports, context));
-      this.#glances.set(
+      const reading = readQueueTentatively(this.#ports, prefix, deadlineOf(this.#ports, context));
+      this.#tentativeReads.set(
         name,
-        glancing.finally(() => this.#glances.delete(name)),
+        reading.finally(() => this.#tentativeReads.delete(name)),
       );
     }
-    const seen = await this.#glances.get(name);
+    const seen = await this.#tentativeReads.get(name);
     return isAlone() ? seen?.places : undefined;
   }
 

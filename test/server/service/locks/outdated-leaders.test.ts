@@ -12,19 +12,19 @@ test('a lock that is held is not granted because a deposed leader shows it free'
   await depose(nodes);
   const request = { name: 'l', lease: { ttlMs: 60_000 }, value: Buffer.alloc(0), waitMs: 0, stay: false };
   expect(await done(kv('n3').locks.acquire(request, context))).toMatchObject({ type: 'granted' });
-  let glances = 0;
+  let tentativeReads = 0;
   // The node's own state is that of n1, while its writes and its linearizable reads reach the new leader.
   const outdated = serviceWith(nodes, 'n2', {
     leads: () => true,
     execute: (sent, options) => {
-      const isGlance = sent.type === 'range' && sent.isTentative === true;
-      if (isGlance) glances += 1;
-      const at = isGlance ? 'n1' : 'n2';
+      const isTentativeRead = sent.type === 'range' && sent.isTentative === true;
+      if (isTentativeRead) tentativeReads += 1;
+      const at = isTentativeRead ? 'n1' : 'n2';
       return started(nodes, at, backendOf(nodes, at).execute(sent, options));
     },
   });
   const outcome = await done(started(nodes, 'n2', outdated.locks.acquire(request, context)));
-  expect([outcome, glances]).toMatchObject([{ code: 'lock_held' }, 2]);
+  expect([outcome, tentativeReads]).toMatchObject([{ code: 'lock_held' }, 2]);
 });
 
 describe("the node's own state", () => {

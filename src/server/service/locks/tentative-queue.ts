@@ -7,7 +7,7 @@ import { prefixBounds } from '../scan/merge.ts';
 import type { Place } from './queue.ts';
 
 /** All contenders at some committed position, which may be outdated. */
-export interface Glance {
+export interface TentativeQueue {
   readonly origin: Origin;
   readonly places: readonly Place[];
 }
@@ -15,11 +15,11 @@ export interface Glance {
 const page = { reverse: false, keysOnly: true, limit: 16, bytesMax: 64 * 1024, stopsAtLock: true } as const;
 
 /** Undefined if this node does not lead the lock's partition, if the queue is long, or if the read fails. */
-export async function glance(
+export async function readQueueTentatively(
   { backend }: ServicePorts,
   prefix: Buffer,
   deadlineAt: number,
-): Promise<Glance | undefined> {
+): Promise<TentativeQueue | undefined> {
   const layout = backend.layout();
   const partition = layout.ownerOf(prefix);
   if (!backend.leads(partition)) return undefined;
