@@ -189,7 +189,7 @@ export class Replica implements Driven {
     this.#unquiesce();
     for (const { replicaId, nodeId } of placed) {
       if (replicaId !== this.replicaId && this.acceptsSender(replicaId, nodeId))
-        this.#parts.raft.askStranger(replicaId);
+        this.#parts.raft.probeNonVoter(replicaId);
     }
     this.#wake();
   }

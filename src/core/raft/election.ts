@@ -46,8 +46,8 @@ function askForPreVote(member: Member, to: ReplicaId): void {
   send(member, { type: 'PreVoteRequest', from, to, term, lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm });
 }
 
-/** See `RaftCore.askStranger`. Safety: a grant is ignored, because only this member's configuration has voters. */
-export function askStranger(member: Member, to: ReplicaId): void {
+/** See `RaftCore.probeNonVoter`. Safety: a grant is ignored, because only this member's configuration has voters. */
+export function probeNonVoter(member: Member, to: ReplicaId): void {
   if (member.removed || leaderOf(member) !== noReplica || member.membership.voterPeers.includes(to)) return;
   askForPreVote(member, to);
 }

@@ -4,7 +4,15 @@
  * through `receive.ts`, and the output leaves through `ready.ts`.
  */
 import { assert } from '../../base/assert.ts';
-import { askStranger, campaign, countOwnVote, isVoter, defersCampaign, tickElection, wakeLeader } from './election.ts';
+import {
+  probeNonVoter,
+  campaign,
+  countOwnVote,
+  isVoter,
+  defersCampaign,
+  tickElection,
+  wakeLeader,
+} from './election.ts';
 import { installSnapshot } from './install.ts';
 import { Invariants } from './invariants.ts';
 import {
@@ -271,8 +279,8 @@ export class Raft implements RaftCore {
     return isVoter(this.#member);
   }
 
-  askStranger(replica: ReplicaId): void {
-    askStranger(this.#member, replica);
+  probeNonVoter(replica: ReplicaId): void {
+    probeNonVoter(this.#member, replica);
     this.#invariants.check(this.#member);
   }
 

@@ -413,7 +413,7 @@ export interface RaftCore {
    * If there is no leader, requests a pre-vote from a reported member that is no voter in the local configuration.
    * This is how a replica learns of its removal when all the voters that it knows have been removed too.
    */
-  askStranger(replica: ReplicaId): void;
+  probeNonVoter(replica: ReplicaId): void;
   /** `leaderGone` was reported for this member's leader, which has sent nothing since. */
   readonly leaderIsGone: boolean;
   readonly term: Term;

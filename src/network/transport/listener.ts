@@ -45,7 +45,7 @@ interface Inbound {
   readonly connection: PeerConnection;
   readonly carriesRaft: boolean;
   /** At the handshake, the peer named no cluster and was unknown here. */
-  readonly isStranger: boolean;
+  readonly isNonMember: boolean;
   requestsRunning: number;
   /** When the last pong or receipt was sent. */
   confirmedAtMs: number;
@@ -181,7 +181,7 @@ export class PeerListener {
 
   #finishHandshake(connection: PeerConnection, frame: Frame, remote: string): Inbound | undefined {
     const hello = frame.type === 'hello' ? frame.hello : undefined;
-    if (hello !== undefined && this.#isStranger(hello) && !this.#acceptsStrangers()) {
+    if (hello !== undefined && this.#isNonMember(hello) && !this.#acceptsNonMembers()) {
       const reason = 'too many connections from nodes that are not members';
       this.#context.warnings.warn('connection_refused', reason, { peer: hello.nodeId, remote });
       connection.close(reason);
@@ -204,14 +204,14 @@ export class PeerListener {
     return this.#establish(connection, hello);
   }
 
-  #isStranger({ clusterId, nodeId }: Hello): boolean {
+  #isNonMember({ clusterId, nodeId }: Hello): boolean {
     return clusterId === undefined && !this.#peers.isKnown(nodeId);
   }
 
   /** Members hold one connection per lane, but any number of nodes without a cluster can pass the handshake. */
-  #acceptsStrangers(): boolean {
-    const strangers = [...this.#established].filter(({ isStranger }) => isStranger);
-    return strangers.length < this.#context.config.pendingConnectionsMax;
+  #acceptsNonMembers(): boolean {
+    const nonMembers = [...this.#established].filter(({ isNonMember }) => isNonMember);
+    return nonMembers.length < this.#context.config.pendingConnectionsMax;
   }
 
   #establish(connection: PeerConnection, hello: Hello): Inbound {
@@ -237,7 +237,7 @@ export class PeerListener {
       clusterId: hello.clusterId,
       connection,
       carriesRaft: carriesRaft(self, hello),
-      isStranger: this.#isStranger(hello),
+      isNonMember: this.#isNonMember(hello),
       requestsRunning: 0,
       confirmedAtMs: this.#context.clock.monotonicMs(),
       draining: false,

@@ -154,17 +154,17 @@ type Dialer =
   /** The hello is incomplete. */
   | { readonly type: 'unfinished' }
   /** Not a node of this cluster. */
-  | { readonly type: 'stranger' };
+  | { readonly type: 'unknown_peer' };
 
 function dialerOf(bytes: Buffer): Dialer {
   if (bytes.length < frameHeaderBytes) return { type: 'unfinished' };
   const end = frameHeaderBytes + bytes.readUInt32BE(0);
-  if (end > helloBytesMax) return { type: 'stranger' };
+  if (end > helloBytesMax) return { type: 'unknown_peer' };
   if (bytes.length < end) return { type: 'unfinished' };
   try {
     const frame = decodeFrame(bytes.subarray(frameHeaderBytes, end));
-    return frame.type === 'hello' ? { type: 'known', nodeId: frame.hello.nodeId } : { type: 'stranger' };
+    return frame.type === 'hello' ? { type: 'known', nodeId: frame.hello.nodeId } : { type: 'unknown_peer' };
   } catch {
-    return { type: 'stranger' };
+    return { type: 'unknown_peer' };
   }
 }

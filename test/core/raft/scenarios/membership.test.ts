@@ -471,11 +471,11 @@ describe('a removed replica', () => {
   test('contacts a non-member only without a leader, and does not count its grant', () => {
     const member = new TestMember({ configuration: configurationOf([1, 2, 3]), term: 1 });
     member.receive(heartbeat({ from: 2, term: 1 }));
-    member.raft.askStranger(replica(7));
+    member.raft.probeNonVoter(replica(7));
     expect(member.settle().messages).toEqual([]);
     member.raft.campaign();
     member.settle();
-    for (const id of [2, 7, 8]) member.raft.askStranger(replica(id));
+    for (const id of [2, 7, 8]) member.raft.probeNonVoter(replica(id));
     expect(member.settle().messages).toEqual(
       [7, 8].map((to) => preVoteRequest({ from: 1, to, term: 2, last: [0, 0] })),
     );
@@ -488,7 +488,7 @@ describe('a removed replica', () => {
   test('contacts a member that it knows only as a learner, which no election would ask', () => {
     const member = new TestMember({ id: 3, configuration: withLearner, term: 1 });
     const [learner] = withLearner.learners;
-    member.raft.askStranger(learner!);
+    member.raft.probeNonVoter(learner!);
     expect(member.settle().messages).toEqual([preVoteRequest({ from: 3, to: learner!, term: 2, last: [0, 0] })]);
     member.receive(removedWord({ from: learner!, to: 3, term: 9 }));
     expect(member.raft.removed).toBe(true);
