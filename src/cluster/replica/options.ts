@@ -10,7 +10,7 @@ import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { CatchUpPorts } from './catch-up/catch-up.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { Lineage } from './lineage.ts';
-import type { Collected } from './read/collections.ts';
+import type { Collected } from './read/atomic-reads.ts';
 import type { CompactionLimits } from './compaction.ts';
 import type { ProposalBatchLimits } from './write/batch-proposals.ts';
 import type { SweepLimits } from './expiry/sweeper.ts';

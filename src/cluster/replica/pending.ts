@@ -7,7 +7,7 @@ import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { WholeRange } from './lineage.ts';
-import type { CollectQuery } from './read/collections.ts';
+import type { CollectQuery } from './read/atomic-reads.ts';
 
 export interface Waiting<Outcome> {
   /** Monotonic ms. The request gets a response by then in any case. */

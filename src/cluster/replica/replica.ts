@@ -25,7 +25,7 @@ import { type Components, createComponents } from './components.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
 import type { AppliedRead } from './read/applied-read.ts';
-import { observe, type Observation } from './read/collections.ts';
+import { observe, type Observation } from './read/atomic-reads.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';

@@ -5,7 +5,7 @@ import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/
 import { anyCommand } from '../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { isBytes } from '../../network/rpc/shapes.ts';
-import type { Collected, CollectQuery, Observation } from '../replica/read/collections.ts';
+import type { Collected, CollectQuery, Observation } from '../replica/read/atomic-reads.ts';
 
 export function encodeCollect({ type, share, readBytesMax, previous }: CollectQuery): Fields {
   return { type, share: encodeCommand(share), readBytesMax, previous: previous ?? null };

@@ -9,7 +9,7 @@ import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery, Tentative } from '../replica/pending.ts';
-import type { Collected, CollectQuery } from '../replica/read/collections.ts';
+import type { Collected, CollectQuery } from '../replica/read/atomic-reads.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 import type { Account } from '../scheduler/account.ts';
 

@@ -3,7 +3,7 @@ import { featureLevels } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import type { LiveMap } from '../../cluster/map/live-map.ts';
 import type { LogEnd } from '../../cluster/replica/options.ts';
-import type { Observation } from '../../cluster/replica/read/collections.ts';
+import type { Observation } from '../../cluster/replica/read/atomic-reads.ts';
 import type { Delegated, Delegation, LeaderTask, TaskScope } from '../../cluster/routing/delegation.ts';
 import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../cluster/routing/requests.ts';
 import type { Router } from '../../cluster/routing/router.ts';

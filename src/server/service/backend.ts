@@ -13,7 +13,7 @@ import type { LeaseId } from '../../core/kv/leases.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { AppliedRead } from '../../cluster/replica/read/applied-read.ts';
-import type { Observation } from '../../cluster/replica/read/collections.ts';
+import type { Observation } from '../../cluster/replica/read/atomic-reads.ts';
 import type { Account } from '../../cluster/scheduler/account.ts';
 import type { Layout } from './layout.ts';
 import type { WatchCall, WatchOutcome } from './watch/hub.ts';

@@ -1,7 +1,7 @@
 /** The wire form of a `collect` read. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { CollectQuery } from '../../../src/cluster/replica/read/collections.ts';
+import type { CollectQuery } from '../../../src/cluster/replica/read/atomic-reads.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from '../../../src/cluster/routing/collect-messages.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { get, put, transaction } from '../../core/kv/partition.ts';

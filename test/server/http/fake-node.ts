@@ -25,7 +25,7 @@ import type {
   Origin,
   RequestOptions,
 } from '../../../src/cluster/routing/requests.ts';
-import { evaluate } from '../../../src/cluster/replica/read/collections.ts';
+import { evaluate } from '../../../src/cluster/replica/read/atomic-reads.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import { KvService } from '../../../src/server/service/kv-service.ts';

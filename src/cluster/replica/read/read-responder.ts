@@ -14,7 +14,7 @@ import { isExpired } from '../../../core/kv/types.ts';
 import { lineageOf } from '../lineage.ts';
 import type { ReplicaOutcome } from '../options.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
-import { collect, type CollectionsOptions } from './collections.ts';
+import { collect, type AtomicReadOptions } from './atomic-reads.ts';
 import { removeExpired } from './expired-keys.ts';
 import type { LargeValues } from './large-values.ts';
 import { RangeChecks, type RangeChecksOptions } from './range-checks.ts';
@@ -23,7 +23,7 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 
 export type ReadResponderOptions = RangeReadsOptions &
   RangeChecksOptions &
-  CollectionsOptions & { readonly largeValues: LargeValues };
+  AtomicReadOptions & { readonly largeValues: LargeValues };
 
 const restoring: ReplicaOutcome = { type: 'restoring' };
 const notLeader: ReplicaOutcome = { type: 'not_leader' };

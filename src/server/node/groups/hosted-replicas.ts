@@ -15,7 +15,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import type { LogEnd, ReplicaOutcome, ReplicaQueues, TransferState } from '../../../cluster/replica/options.ts';
 import type { WaitingRead } from '../../../cluster/replica/pending.ts';
-import type { Observation } from '../../../cluster/replica/read/collections.ts';
+import type { Observation } from '../../../cluster/replica/read/atomic-reads.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { Subscription } from '../../../cluster/replica/subscriptions.ts';
 import type { WriteConditions } from '../../../cluster/replica/write/conditions.ts';

@@ -63,11 +63,13 @@ export const readMutants = {
   },
   'absent-unchecked': {
     description: 'A key that is absent in two collections counts as unchanged, although it existed in between.',
-    edits: [{ file: 'cluster/replica/read/collections', find: 'absent.size === 0', replace: 'true' }],
+    edits: [{ file: 'cluster/replica/read/atomic-reads', find: 'absent.size === 0', replace: 'true' }],
   },
   'collect-past-lock': {
     description: 'An atomic read returns the old value of a locked key, although its transaction may have committed.',
-    edits: [{ file: 'cluster/replica/read/collections', find: 'state.transactions().isLocked(key)', replace: 'false' }],
+    edits: [
+      { file: 'cluster/replica/read/atomic-reads', find: 'state.transactions().isLocked(key)', replace: 'false' },
+    ],
   },
   'checked-before-prefetch': {
     description: 'A get that waited for a prefetch is served at once, although its leader may be deposed by then.',

@@ -39,7 +39,7 @@ export interface Collected extends Observation {
   readonly isUnchanged: boolean;
 }
 
-export interface CollectionsOptions extends Pick<
+export interface AtomicReadOptions extends Pick<
   RangeReadsOptions,
   'state' | 'now' | 'term' | 'point' | 'range' | 'locks' | 'propose'
 > {
@@ -52,7 +52,7 @@ const lockWaitsMax = 2;
 const searchBytesMax = 256 * 1024;
 
 export function collect(
-  options: CollectionsOptions,
+  options: AtomicReadOptions,
   query: CollectQuery,
   read: Waiting<ReplicaOutcome>,
   lockWaits = 0,
@@ -112,7 +112,7 @@ export function evaluate(state: StateReader, { share, readBytesMax }: CollectQue
  * have been written and deleted again, which only the log shows. History that is not available counts as a change.
  */
 function hasChanged(
-  { changes }: CollectionsOptions,
+  { changes }: AtomicReadOptions,
   keys: readonly Uint8Array[],
   { previous, current }: { readonly previous: Observation; readonly current: Observation },
 ): boolean {
