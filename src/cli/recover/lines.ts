@@ -1,14 +1,14 @@
 /** Formats the plan, the result and the data loss of a forced recovery for the terminal. */
 import type { Decision } from '../../server/recovery/decide.ts';
-import type { Survey, SurveyedReplica } from '../../server/recovery/survey.ts';
-import { votersOf, type SurvivingReplica, type Verdict } from '../../server/recovery/verdicts.ts';
+import type { SurvivorInventory, SurveyedReplica } from '../../server/recovery/survey.ts';
+import { votersOf, type SurvivingReplica, type RecoveryDecision } from '../../server/recovery/verdicts.ts';
 import { byteCells, groupCell } from '../cluster/lines.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
 
 const headings = ['partition', 'voters', 'left', 'last-index', 'last-term', 'committed', 'keys', 'bytes', 'unit'];
 
-export function surveyLines({ replicas }: Survey): string[] {
+export function surveyLines({ replicas }: SurvivorInventory): string[] {
   const rows = replicas.map((replica) => [
     groupCell(replica.partition),
     votersOf(replica).join(','),
@@ -38,7 +38,7 @@ export function decisionLines({ verdicts, lost, emptied }: Decision): string[] {
   ];
 }
 
-function bestOf(verdict: Verdict): SurvivingReplica | undefined {
+function bestOf(verdict: RecoveryDecision): SurvivingReplica | undefined {
   return verdict.type === 'recover' ? verdict.from : verdict.held[0];
 }
 
@@ -46,7 +46,7 @@ function replicaCells({ lastIndex, lastTerm, appliedIndex, keys, bytes }: Survey
   return [...[lastIndex, lastTerm, appliedIndex, keys].map(String), ...byteCells(bytes)];
 }
 
-function outcome(verdict: Verdict, isEmptied: boolean): string {
+function outcome(verdict: RecoveryDecision, isEmptied: boolean): string {
   switch (verdict.type) {
     case 'alive':
       return 'none: the survivors have a majority';
@@ -63,7 +63,7 @@ function outcome(verdict: Verdict, isEmptied: boolean): string {
   }
 }
 
-function summaryLines(verdicts: readonly Verdict[], lost: readonly string[], empty: number): string[] {
+function summaryLines(verdicts: readonly RecoveryDecision[], lost: readonly string[], empty: number): string[] {
   const recovered = verdicts.filter((verdict) => 'beginning' in verdict).length;
   if (recovered === 0) return ['No partition has lost its majority to these nodes: there is nothing to do.'];
   const uncertain = verdicts.flatMap((verdict) =>

@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline/promises';
 import { errorMessage } from '../../base/errors.ts';
 import { decide, type Decision } from '../../server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../server/recovery/survey-file.ts';
-import type { Survey } from '../../server/recovery/survey.ts';
+import type { SurvivorInventory } from '../../server/recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
 import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './lines.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
@@ -36,13 +36,13 @@ export async function runRecover(flags: RecoverFlags): Promise<void> {
   if (opened.type === 'refused') return refuse([opened.problem]);
   const { survivor } = opened;
   try {
-    await recover(survivor, flags, plans as readonly Survey[]);
+    await recover(survivor, flags, plans as readonly SurvivorInventory[]);
   } finally {
     await survivor.close();
   }
 }
 
-async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly Survey[]): Promise<void> {
+async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly SurvivorInventory[]): Promise<void> {
   const { survey, unfinished } = survivor;
   const { nodeId, clusterName } = survey;
   say([
@@ -118,7 +118,7 @@ async function ask({ input, output }: Terminal): Promise<string> {
 }
 
 /** Returns the survey, or a description of the problem with the file. */
-function readPlan(file: string): Survey | string {
+function readPlan(file: string): SurvivorInventory | string {
   try {
     return (
       decodeSurvey(readFileSync(file, 'utf8')) ?? `${file} is not a plan file; create one with flotilla recover --plan`

@@ -18,7 +18,7 @@ import {
   refusedWith,
   tlsRefusal,
   type Refusal,
-  type Verdict,
+  type ResponseKind,
 } from './responses.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import {
@@ -174,7 +174,7 @@ export class Caller {
       const next =
         response.type === 'failure'
           ? this.#failed(state, response, leftMs)
-          : this.#responded(state, response, verdict as Verdict);
+          : this.#responded(state, response, verdict as ResponseKind);
       if (next === 'result') {
         const result = response as NodeResponse;
         return state.mayApply ? { ...result, resent: true } : result;
@@ -410,7 +410,7 @@ export class Caller {
     return { type: 'reroute', waitMs: 0 };
   }
 
-  #responded(state: CallState, response: NodeResponse, verdict: Verdict): Next | 'result' {
+  #responded(state: CallState, response: NodeResponse, verdict: ResponseKind): Next | 'result' {
     const { node } = state.target;
     const { key } = state.call;
     const { headers } = response;
@@ -501,18 +501,18 @@ export class Caller {
   }
 }
 
-function verdictOf({ call, target }: CallState, response: NodeResponse): Verdict {
+function verdictOf({ call, target }: CallState, response: NodeResponse): ResponseKind {
   const problem = response.status === 200 ? call.problemIn?.(response, target.node) : undefined;
   return problem === undefined ? classifyResponse(response, target.node) : refusedWith(problem);
 }
 
 /** Whether the request was refused for its token and can be resent with a new one. An upload cannot be resent. */
-function needsOtherToken({ upload }: Call, verdict: Verdict | undefined): boolean {
+function needsOtherToken({ upload }: Call, verdict: ResponseKind | undefined): boolean {
   if (upload !== undefined || verdict?.type !== 'refused') return false;
   return verdict.refusal.code === 'unauthenticated' && verdict.refusal.outcome === 'not_applied';
 }
 
-function isFinal(verdict: Verdict): boolean {
+function isFinal(verdict: ResponseKind): boolean {
   return verdict.type === 'result' || (verdict.type === 'refused' && !verdict.again);
 }
 

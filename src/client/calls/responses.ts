@@ -12,7 +12,7 @@ export interface Refusal extends FlotillaErrorDetails {
   readonly stalled?: true | undefined;
 }
 
-export type Verdict =
+export type ResponseKind =
   | { readonly type: 'result' }
   /** `node` is a URL without a trailing slash. */
   | { readonly type: 'redirect'; readonly node: string; readonly refusal: Refusal }
@@ -20,7 +20,7 @@ export type Verdict =
   | { readonly type: 'refused'; readonly again: boolean; readonly refusal: Refusal };
 
 /** Every response of a node has the `Flotilla-Node` header. One without it comes from a proxy or another server. */
-export function classifyResponse(response: NodeResponse, node: string): Verdict {
+export function classifyResponse(response: NodeResponse, node: string): ResponseKind {
   const { status, headers } = response;
   if (headers['flotilla-node'] === undefined) return classifyForeign(response, node);
   if ((status >= 200 && status < 300) || status === 304) return { type: 'result' };
@@ -32,7 +32,7 @@ export function classifyResponse(response: NodeResponse, node: string): Verdict 
   return refusedWith(problem, refusal);
 }
 
-export function refusedWith(problem: Problem, refusal = refusalOf(problem)): Verdict {
+export function refusedWith(problem: Problem, refusal = refusalOf(problem)): ResponseKind {
   // A retry with the same idempotency key resolves an unknown outcome.
   return { type: 'refused', again: problem.retryable || problem.code === 'outcome_unknown', refusal };
 }
@@ -135,14 +135,14 @@ function problemOf({ headers, body }: NodeResponse): Problem | undefined {
 }
 
 /** Gateway errors are retried. Unless the proxy refused the request's size, a node may have applied it. */
-function classifyForeign({ status }: NodeResponse, node: string): Verdict {
+function classifyForeign({ status }: NodeResponse, node: string): ResponseKind {
   const detail = `${node} ${foreignReason(status)}.${isProxyStatus(status) ? '' : ' Check the address.'}`;
   const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome, retryable: false, status };
   return { type: 'refused', again: status === 502 || status === 503 || status === 504, refusal };
 }
 
-function unrecognizedError(node: string, status: number): Verdict {
+function unrecognizedError(node: string, status: number): ResponseKind {
   const detail = `${node} responded ${status} with an unrecognized error. Check the client and server versions.`;
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
   return { type: 'refused', again: false, refusal };

@@ -66,7 +66,7 @@ async function attemptUntilDone<Result>(
     const writes = ran.status === 'fulfilled' ? ended.writes : [];
     const compare = [...versions].map(([name, etag]) => ({ key: bytesNamed(name), etag }));
     const ranges = scans.flatMap(({ marks }) => marks);
-    let verdict: Verdict = { isValid: true };
+    let verdict: ReadValidation = { isValid: true };
     // A single get is a snapshot by itself. A page is not, because it reads each partition at another moment.
     if (writes.length > 0 || compare.length > 1 || ranges.length > 0) {
       // A commit may queue behind others, and giving up on it would leave its outcome unknown.
@@ -117,7 +117,7 @@ async function tryCommit(
   transaction: Required<Pick<Transaction, 'compare' | 'ranges' | 'then'>>,
   { timeoutMs, signal }: CallLimits,
   retries: ConflictRetries,
-): Promise<Verdict> {
+): Promise<ReadValidation> {
   try {
     const result = await commit(transaction, signal === undefined ? { timeoutMs } : { timeoutMs, signal });
     return { isValid: result.succeeded, markExpired: result.markExpired };
@@ -129,7 +129,7 @@ async function tryCommit(
   }
 }
 
-interface Verdict {
+interface ReadValidation {
   readonly isValid: boolean;
   readonly markExpired?: true | undefined;
   readonly cause?: FlotillaError;

@@ -3,7 +3,7 @@ import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { Quotas } from '../../base/quotas.ts';
 import type { TransactionRecord } from '../../core/kv/intents.ts';
 import type { LeaseRecord } from '../../core/kv/leases.ts';
-import type { RangeRefusal, Verdict } from '../../core/kv/range-comparisons.ts';
+import type { RangeRefusal, RangeStatus } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, RangePage, StateWrite, ValueRecord } from '../../core/kv/types.ts';
 import type { LogIndex, Message, RaftLimits, ReplicaId, RoleName, Term } from '../../core/raft/types.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
@@ -153,7 +153,7 @@ export type ReplicaOutcome =
       readonly type: 'point';
       readonly term: number;
       readonly locked?: readonly KeyBounds[];
-      readonly verdict?: Verdict;
+      readonly verdict?: RangeStatus;
       readonly lineage?: Lineage;
     } & ChangePoint)
   | {

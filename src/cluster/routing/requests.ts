@@ -1,7 +1,7 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
-import type { RangeRefusal, UnchangedQuery, Verdict } from '../../core/kv/range-comparisons.ts';
+import type { RangeRefusal, UnchangedQuery, RangeStatus } from '../../core/kv/range-comparisons.ts';
 import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
@@ -111,7 +111,7 @@ export type KvOutcome =
       /** See `PointQuery.reportsLocks`. */
       readonly locked?: readonly KeyBounds[];
       /** The result of an `unchanged` read as of `point`. */
-      readonly verdict?: Verdict;
+      readonly verdict?: RangeStatus;
       /** The partition's splits up to `point`. */
       readonly lineage?: Lineage;
     }

@@ -1,6 +1,11 @@
 /** The wire form of the `unchanged` read, which nodes below feature level 3 reject, and of a write's ranges. */
 import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { verdicts, type ComparedRange, type UnchangedQuery, type Verdict } from '../../core/kv/range-comparisons.ts';
+import {
+  verdicts,
+  type ComparedRange,
+  type UnchangedQuery,
+  type RangeStatus,
+} from '../../core/kv/range-comparisons.ts';
 import { isBytes, isPartitionId } from '../../network/rpc/shapes.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 
@@ -42,6 +47,6 @@ function decodeRange(range: unknown): ComparedRange | undefined {
   return { from, to: to ?? undefined, incarnation, index, expiresAt };
 }
 
-export function isVerdict(value: unknown): value is Verdict {
+export function isVerdict(value: unknown): value is RangeStatus {
   return verdicts.some((verdict) => verdict === value);
 }

@@ -24,7 +24,7 @@ import {
 } from './digest-messages.ts';
 import type { ScrubPosition } from './slices.ts';
 import type { DigestJobStatus, DigestTarget } from './digest-job.ts';
-import { hasMajority, isMajority, verdictOf, type ReplicaDigest, type Verdict } from './digest-verdict.ts';
+import { hasMajority, isMajority, verdictOf, type ReplicaDigest, type DigestComparison } from './digest-verdict.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { StateDigest, StateSlice } from '../../core/ports/storage.ts';
@@ -69,7 +69,7 @@ export type RoundOutcome =
   | { readonly type: 'void'; readonly reason: string }
   | {
       readonly type: 'compared';
-      readonly verdict: Verdict;
+      readonly verdict: DigestComparison;
       readonly group: LedGroup;
       /** The leader's own digest. */
       readonly digest: StateDigest;

@@ -9,7 +9,7 @@ export interface ReplicaDigest {
   readonly sum: Uint8Array;
 }
 
-export type Verdict =
+export type DigestComparison =
   /** All digests are equal. */
   | { readonly type: 'agree' }
   | {
@@ -24,7 +24,7 @@ export type Verdict =
   /** The digests differ, and none has a majority. */
   | { readonly type: 'split' };
 
-export function verdictOf(voters: readonly ReplicaId[], digests: readonly ReplicaDigest[]): Verdict {
+export function verdictOf(voters: readonly ReplicaId[], digests: readonly ReplicaDigest[]): DigestComparison {
   const bySum = new Map<string, ReplicaDigest[]>();
   for (const digest of digests) {
     const key = Buffer.from(digest.sum).toString('hex');

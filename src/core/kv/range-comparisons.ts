@@ -31,7 +31,7 @@ export interface UnchangedQuery {
  */
 export const verdicts = ['unchanged', 'changed', 'locked', 'contended', 'too_old'] as const;
 
-export type Verdict = (typeof verdicts)[number];
+export type RangeStatus = (typeof verdicts)[number];
 
 /** Why a leader did not append a write with ranges: one has changed, or only a validation under key locks can tell. */
 export type RangeRefusal = 'changed' | 'uncertain';

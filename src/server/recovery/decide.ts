@@ -12,8 +12,8 @@ import {
   withUnstartedReplicas,
   type RecoveredSplits,
 } from './recovered-splits.ts';
-import { mapOfBootstrap, type Survey } from './survey.ts';
-import { verdictOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
+import { mapOfBootstrap, type SurvivorInventory } from './survey.ts';
+import { verdictOf, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
 
 /** A node that the operator has declared lost. */
 export interface LostNode {
@@ -27,7 +27,7 @@ export interface Decision extends RecoveredSplits {
   readonly name: string;
   readonly lost: readonly LostNode[];
   /** The metadata group first. */
-  readonly verdicts: readonly Verdict[];
+  readonly verdicts: readonly RecoveryDecision[];
   readonly beginnings: readonly RecoveredReplica[];
   /** The metadata writes, if the metadata group is recovered too. */
   readonly directory: RecoveredMetadata | undefined;
@@ -40,7 +40,7 @@ export type Decided =
   /** One line each. */
   | { readonly type: 'refused'; readonly problems: readonly string[] };
 
-export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): Decided {
+export function decide(unsorted: readonly SurvivorInventory[], names: readonly NodeId[]): Decided {
   const surveys = unsorted.toSorted((a, b) => compareText(a.nodeId, b.nodeId));
   const [first] = surveys;
   if (first === undefined) return { type: 'refused', problems: ['no plan of a surviving node was supplied'] };
@@ -74,7 +74,7 @@ export function decide(unsorted: readonly Survey[], names: readonly NodeId[]): D
   return { type: 'decided', name, lost, verdicts, beginnings, directory, map: map.changesSince(0), ...splits };
 }
 
-function newestMap(surveys: readonly Survey[]): LiveMap {
+function newestMap(surveys: readonly SurvivorInventory[]): LiveMap {
   const map = new LiveMap(mapOfBootstrap(surveys[0]?.founding ?? ''));
   for (const survey of surveys) map.merge(survey.map);
   addUnrecordedSplits(map, surveys);
@@ -85,7 +85,11 @@ function newestMap(surveys: readonly Survey[]): LiveMap {
  * Safety: every member must be either surveyed or declared lost. Otherwise a partition could still have a majority on
  * nodes that were not examined, and would run twice. A joining node is exempt because it holds no data.
  */
-function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly NodeId[]): readonly string[] {
+function nodeProblems(
+  map: LiveMap,
+  surveys: readonly SurvivorInventory[],
+  names: readonly NodeId[],
+): readonly string[] {
   const problems: string[] = [];
   const surveyed = surveys.map(({ nodeId }) => nodeId);
   const members = memberNodes(map);
@@ -109,12 +113,16 @@ function nodeProblems(map: LiveMap, surveys: readonly Survey[], names: readonly 
   return problems;
 }
 
-function lastMembership(map: LiveMap, surveys: readonly Survey[], nodeId: NodeId): number {
+function lastMembership(map: LiveMap, surveys: readonly SurvivorInventory[], nodeId: NodeId): number {
   const seen = surveys.flatMap((survey) => survey.seen.filter((one) => one.nodeId === nodeId));
   return Math.max(map.membershipOf(nodeId), ...seen.map(({ stay }) => stay));
 }
 
-function verdictsOf(map: LiveMap, surveys: readonly Survey[], lost: ReadonlySet<NodeId>): readonly Verdict[] {
+function verdictsOf(
+  map: LiveMap,
+  surveys: readonly SurvivorInventory[],
+  lost: ReadonlySet<NodeId>,
+): readonly RecoveryDecision[] {
   const recoveriesByNode = new Map<NodeId, number>();
   return allGroups(map).map((partition) => {
     const verdict = verdictOf({ surveys, lost, partition, recoveriesByNode });

@@ -23,7 +23,7 @@ import { EntryKind, type Entry, type LogIndex } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { LostNode } from './decide.ts';
 import { unrecordedRevision } from './recovered-splits.ts';
-import { compareLogs, type SurvivingReplica, type Verdict } from './verdicts.ts';
+import { compareLogs, type SurvivingReplica, type RecoveryDecision } from './verdicts.ts';
 
 export interface RecoveredMetadata {
   /** Appended after the new configuration entry. */
@@ -34,7 +34,7 @@ export interface RecoveredMetadata {
 
 export interface RecoveredMetadataInput {
   readonly map: LiveMap;
-  readonly verdicts: readonly Verdict[];
+  readonly verdicts: readonly RecoveryDecision[];
   readonly lost: readonly LostNode[];
 }
 

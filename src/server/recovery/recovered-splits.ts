@@ -12,8 +12,8 @@ import type { Abandonment } from '../../core/kv/range-record.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../core/raft/types.ts';
 import type { SurveyedChild } from './split-survey.ts';
-import type { Survey, SurveyedReplica } from './survey.ts';
-import { compareLogs, type RecoveredReplica, type Verdict } from './verdicts.ts';
+import type { SurvivorInventory, SurveyedReplica } from './survey.ts';
+import { compareLogs, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
 
 export interface RecoveredSplits {
   /** The entry that follows a recovered partition's new configuration, if it needs one. */
@@ -26,7 +26,7 @@ export interface RecoveredSplits {
 export const unrecordedRevision = 1;
 
 /** Adds the splits that a parent's log shows, and that no survivor's map has. */
-export function addUnrecordedSplits(map: LiveMap, surveys: readonly Survey[]): void {
+export function addUnrecordedSplits(map: LiveMap, surveys: readonly SurvivorInventory[]): void {
   const replicas = surveys.flatMap((survey) => survey.replicas).toSorted((a, b) => a.partition - b.partition);
   const isAbandoned = (id: PartitionId): boolean => map.abandoned.some(({ child }) => child === id);
   for (const { partition: parent, split } of replicas) {
@@ -47,7 +47,7 @@ export function addUnrecordedSplits(map: LiveMap, surveys: readonly Survey[]): v
  * Adds the initial replicas of children that the node has not heard of. Safety: it starts them once it does, and they
  * could then elect a leader beside a recovered one.
  */
-export function withUnstartedReplicas(survey: Survey, map: LiveMap): Survey {
+export function withUnstartedReplicas(survey: SurvivorInventory, map: LiveMap): SurvivorInventory {
   const known = new Set(survey.map.splits?.map(({ record }) => record.child));
   const unstarted = map.splits.flatMap((split) => (known.has(split.child) ? [] : emptyReplica(split, survey.nodeId)));
   return { ...survey, replicas: [...survey.replicas, ...unstarted] };
@@ -62,7 +62,7 @@ function emptyReplica({ child, replicas }: SplitRecord, self: NodeId): readonly 
   return [{ partition: child, replicaId, ...log, keys: 0, bytes: 0, configuration, votes: true, removed: false }];
 }
 
-export function recoveredSplitsOf(map: LiveMap, verdicts: readonly Verdict[]): RecoveredSplits {
+export function recoveredSplitsOf(map: LiveMap, verdicts: readonly RecoveryDecision[]): RecoveredSplits {
   const survivors = new SplitSurvivors(map, verdicts);
   const entries = new Map<PartitionId, Entry>();
   const emptied: PartitionId[] = [];
@@ -89,14 +89,14 @@ export function recoveredSplitsOf(map: LiveMap, verdicts: readonly Verdict[]): R
 
 class SplitSurvivors {
   readonly #map: LiveMap;
-  readonly #verdicts: ReadonlyMap<PartitionId, Verdict>;
+  readonly #verdicts: ReadonlyMap<PartitionId, RecoveryDecision>;
   /**
    * Safety: the map lacks the records at the end of the metadata group's log, which may be applied after the restart.
    * Committed or not, each reports what a parent has committed.
    */
   readonly #outcomes: readonly SplitRecord[];
 
-  constructor(map: LiveMap, verdicts: readonly Verdict[]) {
+  constructor(map: LiveMap, verdicts: readonly RecoveryDecision[]) {
     this.#map = map;
     this.#verdicts = new Map(verdicts.map((verdict) => [verdict.partition, verdict]));
     const unapplied = this.#held(metadataPartition).flatMap(({ splitOutcomes = [] }) => splitOutcomes);

@@ -8,11 +8,11 @@ import { decodeConfiguration, encodeConfiguration } from '../../core/raft/config
 import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { decodeSurveyedSplit } from './split-survey.ts';
-import type { Survey, SurveyedTombstone, SurveyedReplica, SurveyedTransaction } from './survey.ts';
+import type { SurvivorInventory, SurveyedTombstone, SurveyedReplica, SurveyedTransaction } from './survey.ts';
 
 const surveyVersion = 1;
 
-export function encodeSurvey(survey: Survey): string {
+export function encodeSurvey(survey: SurvivorInventory): string {
   const replicas = survey.replicas.map(({ configuration, ...rest }) => {
     return { ...rest, configuration: Buffer.from(encodeConfiguration(configuration)).toString('base64') };
   });
@@ -21,7 +21,7 @@ export function encodeSurvey(survey: Survey): string {
 }
 
 /** Undefined if the text is not a valid survey. */
-export function decodeSurvey(text: string): Survey | undefined {
+export function decodeSurvey(text: string): SurvivorInventory | undefined {
   const fields = parse(text);
   if (fields['surveyVersion'] !== surveyVersion) return undefined;
   const { nodeId, clusterName, clusterId, founding } = fields;

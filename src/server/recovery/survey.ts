@@ -65,7 +65,7 @@ export interface SurveyedTombstone {
   readonly replicaIdMax: ReplicaId;
 }
 
-export interface Survey {
+export interface SurvivorInventory {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   readonly clusterId: string;
@@ -86,7 +86,7 @@ export interface SurveyParts {
 }
 
 /** Includes initial replicas that have never been written to. Refuses a node that is not a cluster member. */
-export async function surveyOf(parts: SurveyParts): Promise<Survey | { readonly refused: string }> {
+export async function surveyOf(parts: SurveyParts): Promise<SurvivorInventory | { readonly refused: string }> {
   const { identity, storage, quarantine } = parts;
   const { nodeId, clusterName, formation } = identity.identity();
   if (formation.phase !== 'formed')

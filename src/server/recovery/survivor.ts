@@ -21,11 +21,11 @@ import type { OfflineStorage, GroupRecovery } from '../../storage/forced-recover
 import { openQuarantineStore } from '../../storage/directory/quarantine-store.ts';
 import { readQuarantineMarker } from '../../storage/directory/quarantine-directory.ts';
 import type { Decision } from './decide.ts';
-import { surveyOf, type Survey, type SurveyedReplica } from './survey.ts';
-import { votersOf, type RecoveredReplica, type Verdict } from './verdicts.ts';
+import { surveyOf, type SurvivorInventory, type SurveyedReplica } from './survey.ts';
+import { votersOf, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
 
 export interface Survivor {
-  readonly survey: Survey;
+  readonly survey: SurvivorInventory;
   /** The node has promised to require tokens. Recovery leaves that as it is. */
   readonly requiresTokens: boolean;
   /** A recovery that was interrupted after its log batch. One that was interrupted earlier has changed nothing. */
@@ -92,7 +92,7 @@ async function openDisk(directory: string, identity: OpenIdentity): Promise<Disk
 }
 
 class StoppedNode implements Survivor {
-  readonly survey: Survey;
+  readonly survey: SurvivorInventory;
   readonly requiresTokens: boolean;
   readonly unfinished: Survivor['unfinished'];
   readonly #directory: string;
@@ -103,7 +103,7 @@ class StoppedNode implements Survivor {
     readonly directory: string;
     readonly identity: OpenIdentity;
     readonly disk: Disk;
-    readonly survey: Survey;
+    readonly survey: SurvivorInventory;
   }) {
     this.survey = parts.survey;
     this.requiresTokens = parts.identity.authPromised();
@@ -208,7 +208,7 @@ export function isStored({ partitions }: RecoveryBegun, replicas: readonly Surve
   );
 }
 
-function auditOf(verdict: Verdict, self: NodeId): readonly AuditedPartition[] {
+function auditOf(verdict: RecoveryDecision, self: NodeId): readonly AuditedPartition[] {
   if (!('beginning' in verdict) || verdict.beginning.nodeId !== self) return [];
   const { partition, beginning, held } = verdict;
   const { replicaId, incarnation, term, index } = beginning;

@@ -4,7 +4,7 @@ import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { isQuorum } from '../../core/raft/quorum.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Survey, SurveyedReplica } from './survey.ts';
+import type { SurvivorInventory, SurveyedReplica } from './survey.ts';
 
 export interface SurvivingReplica {
   readonly nodeId: NodeId;
@@ -24,7 +24,7 @@ export interface RecoveredReplica {
   readonly configuration: Configuration;
 }
 
-export type Verdict =
+export type RecoveryDecision =
   /** The survivors can elect a leader, so the partition is left alone. */
   | { readonly type: 'alive'; readonly partition: PartitionId; readonly held: readonly SurvivingReplica[] }
   /** The survivors cannot elect a leader, but no voter was declared lost. The partition is left alone. */
@@ -45,7 +45,7 @@ export type Verdict =
     };
 
 export interface VerdictInput {
-  readonly surveys: readonly Survey[];
+  readonly surveys: readonly SurvivorInventory[];
   readonly lost: ReadonlySet<NodeId>;
   /** From the newest of the survivors' maps. */
   readonly partition: PartitionDescriptor;
@@ -58,7 +58,7 @@ const replicaIdGap = 2 ** 16;
 /** Likewise for terms, so that an index and a term still identify one entry, and old leader hints are superseded. */
 const termGap = 2 ** 20;
 
-export function verdictOf(input: VerdictInput): Verdict {
+export function verdictOf(input: VerdictInput): RecoveryDecision {
   const { surveys, lost, partition } = input;
   const { id } = partition;
   const held = surveys.flatMap(({ nodeId, replicas }) =>
@@ -149,7 +149,7 @@ function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefi
 
 /** A partition without survivors restarts on the node with the fewest recovered partitions. */
 function leastLoadedNode({ surveys, recoveriesByNode }: VerdictInput): NodeId {
-  const load = ({ nodeId }: Survey): number => recoveriesByNode.get(nodeId) ?? 0;
+  const load = ({ nodeId }: SurvivorInventory): number => recoveriesByNode.get(nodeId) ?? 0;
   const [place] = surveys.toSorted((a, b) => load(a) - load(b) || compareText(a.nodeId, b.nodeId));
   return place?.nodeId as NodeId;
 }

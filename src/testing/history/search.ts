@@ -35,7 +35,7 @@ import { Before, Kind, type Completed } from './completed.ts';
 import { deletesPool, none, unreadPutsPool, type Pool, type Register } from './register.ts';
 import type { Operation } from './types.ts';
 
-export type Verdict = 'linearizable' | 'impossible' | 'undecided';
+export type SearchOutcome = 'linearizable' | 'impossible' | 'undecided';
 
 /** A move is a completed operation and the pool whose next write precedes it. This stands for no pool. */
 const directly = -1;
@@ -128,7 +128,7 @@ export class Search {
   }
 
   /** `maySpend` is called before each move. If it returns false, the search ends undecided. */
-  run(maySpend: () => boolean): Verdict {
+  run(maySpend: () => boolean): SearchOutcome {
     const choices: Choice[] = [];
     this.#placeReads();
     if (this.#isComplete()) return 'linearizable';

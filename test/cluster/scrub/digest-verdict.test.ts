@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import fc from 'fast-check';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
-import { verdictOf, type ReplicaDigest, type Verdict } from '../../../src/cluster/scrub/digest-verdict.ts';
+import { verdictOf, type ReplicaDigest, type DigestComparison } from '../../../src/cluster/scrub/digest-verdict.ts';
 
 const ids = (...numbers: readonly number[]): ReplicaId[] => numbers as ReplicaId[];
 
@@ -13,14 +13,14 @@ function digests(text: string): ReplicaDigest[] {
     .map((one) => ({ replicaId: Number(one.slice(0, -1)) as ReplicaId, sum: Buffer.from(one.slice(-1)) }));
 }
 
-const differ = (sum: string, holders: number[], odd: number[]): Verdict => ({
+const differ = (sum: string, holders: number[], odd: number[]): DigestComparison => ({
   type: 'differ',
   sum: Buffer.from(sum),
   holders: ids(...holders),
   odd: ids(...odd),
 });
 
-test.each<[string, number[], string, Verdict]>([
+test.each<[string, number[], string, DigestComparison]>([
   ['all hold the same', [1, 2, 3], '1a 2a 3a', { type: 'agree' }],
   ['the only one', [1], '1a', { type: 'agree' }],
   ['two of three hold the same, the third did not answer', [1, 2, 3], '1a 2a', { type: 'agree' }],

@@ -8,7 +8,7 @@ import { revisionOf } from '../../../src/core/kv/revision.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
-import type { Survey } from '../../../src/server/recovery/survey.ts';
+import type { SurvivorInventory } from '../../../src/server/recovery/survey.ts';
 import {
   asFounded,
   founded,
@@ -21,17 +21,17 @@ import {
   survey,
 } from './surveys.ts';
 
-function left(...nodeIds: readonly string[]): readonly Survey[] {
+function left(...nodeIds: readonly string[]): readonly SurvivorInventory[] {
   return nodeIds.map((nodeId) => survey(nodeId, { replicas: asFounded(nodeId) }));
 }
 
-function decided(surveys: readonly Survey[], lost: readonly string[]): Decision {
+function decided(surveys: readonly SurvivorInventory[], lost: readonly string[]): Decision {
   const found = decide(surveys, lost as NodeId[]);
   if (found.type === 'refused') throw new Error(found.problems.join('; '));
   return found;
 }
 
-function problems(surveys: readonly Survey[], lost: readonly string[]): readonly string[] {
+function problems(surveys: readonly SurvivorInventory[], lost: readonly string[]): readonly string[] {
   const found = decide(surveys, lost as NodeId[]);
   return found.type === 'refused' ? found.problems : [];
 }
@@ -69,7 +69,7 @@ describe('required surveys', () => {
       ],
       partitions: [],
     };
-    const [first, second] = left('n1', 'n2') as [Survey, Survey];
+    const [first, second] = left('n1', 'n2') as [SurvivorInventory, SurvivorInventory];
     expect(problems([first, { ...second, map }], ['n3', 'n4'])).toEqual([expect.stringContaining('n6 is a member')]);
     expect(problems([first, { ...second, map }], ['n3', 'n4', 'n6'])).toEqual([]);
     expect(problems([first, { ...second, map }, survey('n5')], ['n3', 'n4', 'n6'])).toEqual([
@@ -102,7 +102,7 @@ describe('the decision', () => {
   test('is the same on every survivor, and its id changes with its content', () => {
     const surveys = left(...others);
     const one = decided(surveys, twoOf);
-    const carried = surveys.map((each) => decodeSurvey(encodeSurvey(each)) as Survey);
+    const carried = surveys.map((each) => decodeSurvey(encodeSurvey(each)) as SurvivorInventory);
     expect(decided(carried.toReversed(), twoOf.toReversed())).toEqual(one);
     const longer = surveys.map((each) =>
       each.nodeId === third ? survey(third, { replicas: asFounded(third, [11, 2]) }) : each,

@@ -9,7 +9,7 @@ import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { EntryKind, type Entry } from '../../../src/core/raft/types.ts';
 import { splitOutcomesIn } from '../../../src/server/recovery/split-survey.ts';
 import { decodeSurvey, encodeSurvey } from '../../../src/server/recovery/survey-file.ts';
-import type { Survey } from '../../../src/server/recovery/survey.ts';
+import type { SurvivorInventory } from '../../../src/server/recovery/survey.ts';
 import { batch, put, transaction } from '../../core/kv/partition.ts';
 import { actionsFor, decided, splitSurvey, type SplitState } from './split-surveys.ts';
 import { members } from './surveys.ts';
@@ -76,8 +76,8 @@ test('a child is left alone if a survivor that has not heard of it completes its
 
 test('so is the child of a second split, if that survivor has heard only of the first', () => {
   const [n1, n2] = ['n1', 'n2'].map((nodeId) => splitSurvey(nodeId, { phase: 'done', child: 'open' })) as [
-    Survey,
-    Survey,
+    SurvivorInventory,
+    SurvivorInventory,
   ];
   const first = n1.map.splits![0]!;
   const record = { ...first.record, child: 3, from: 0x4000_0000, to: 0x7fff_ffff, phase: 'copy' } as SplitRecord;

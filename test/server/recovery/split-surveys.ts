@@ -5,7 +5,7 @@ import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { decide, type Decision } from '../../../src/server/recovery/decide.ts';
 import type { SurveyedChild } from '../../../src/server/recovery/split-survey.ts';
-import { mapOfBootstrap, type Survey } from '../../../src/server/recovery/survey.ts';
+import { mapOfBootstrap, type SurvivorInventory } from '../../../src/server/recovery/survey.ts';
 import { upper } from '../../core/kv/split-partition.ts';
 import { members, noRecords, replica, survey } from './surveys.ts';
 
@@ -29,7 +29,7 @@ export interface SplitState {
   readonly child?: 'open' | 'filling';
 }
 
-export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: SplitState): Survey {
+export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: SplitState): SurvivorInventory {
   const held = (id: number, hosts: typeof replicas, more = {}) => {
     const configuration = members({ voters: Object.fromEntries(hosts.map((one) => [one.replicaId, one.nodeId])) });
     return replica(id, hosts.find((one) => one.nodeId === nodeId)!.replicaId, { configuration, ...more });
@@ -40,7 +40,7 @@ export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: S
     map:
       phase === undefined
         ? noRecords
-        : ({ ...noRecords, splits: [{ record: { ...created, phase }, revision: 5 }] } as Survey['map']),
+        : ({ ...noRecords, splits: [{ record: { ...created, phase }, revision: 5 }] } as SurvivorInventory['map']),
     replicas: [
       held(0, metadata.replicas, unapplied && { splitOutcomes: [{ ...created, phase: unapplied }] }),
       held(1, replicas, rows && { split: { isOpen: true, children: [{ partition: 2, ...upper, rows }] } }),
@@ -51,7 +51,7 @@ export function splitSurvey(nodeId: string, { phase, unapplied, rows, child }: S
   });
 }
 
-export function decided(surveys: readonly Survey[]): Decision {
+export function decided(surveys: readonly SurvivorInventory[]): Decision {
   const lost = nodes.map(({ nodeId }) => nodeId).filter((nodeId) => !surveys.some((one) => one.nodeId === nodeId));
   const decision = decide(surveys, lost);
   if (decision.type === 'refused') throw new Error(decision.problems.join());

@@ -3,7 +3,7 @@ import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts'
 import type { MapChange, NodeRecord, PartitionRecord } from '../../../src/cluster/map/records.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import { mapOfBootstrap, type Survey, type SurveyedReplica } from '../../../src/server/recovery/survey.ts';
+import { mapOfBootstrap, type SurvivorInventory, type SurveyedReplica } from '../../../src/server/recovery/survey.ts';
 
 export const names = ['n1', 'n2', 'n3', 'n4', 'n5'] as NodeId[];
 export const founding = encodeBootstrapList({
@@ -65,7 +65,7 @@ export function replica(
   };
 }
 
-export function survey(nodeId: string, parts: Partial<Survey> = {}): Survey {
+export function survey(nodeId: string, parts: Partial<SurvivorInventory> = {}): SurvivorInventory {
   return {
     nodeId: nodeId as NodeId,
     clusterName: 'dev',

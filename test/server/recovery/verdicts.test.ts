@@ -1,8 +1,8 @@
 /** The verdict for one partition after nodes are permanently lost. */
 import { describe, expect, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { Survey, SurveyedTombstone } from '../../../src/server/recovery/survey.ts';
-import { verdictOf, type RecoveredReplica, type Verdict } from '../../../src/server/recovery/verdicts.ts';
+import type { SurvivorInventory, SurveyedTombstone } from '../../../src/server/recovery/survey.ts';
+import { verdictOf, type RecoveredReplica, type RecoveryDecision } from '../../../src/server/recovery/verdicts.ts';
 import { founded, members, replica, survey } from './surveys.ts';
 
 const partition = founded.partition(1 as never)!;
@@ -14,7 +14,7 @@ interface Told {
   readonly beginnings?: readonly (readonly [string, number])[];
 }
 
-function verdict(surveys: readonly Survey[], { lost, beginnings = [] }: Told): Verdict {
+function verdict(surveys: readonly SurvivorInventory[], { lost, beginnings = [] }: Told): RecoveryDecision {
   return verdictOf({
     surveys,
     lost: new Set(lost as NodeId[]),
@@ -23,13 +23,13 @@ function verdict(surveys: readonly Survey[], { lost, beginnings = [] }: Told): V
   });
 }
 
-function beginning(found: Verdict): RecoveredReplica {
+function beginning(found: RecoveryDecision): RecoveredReplica {
   if (!('beginning' in found)) throw new Error(`nothing begins: ${found.type}`);
   return found.beginning;
 }
 
 /** The verdict's type, and the node on which the partition is recovered, if any. */
-function outcome(found: Verdict): string {
+function outcome(found: RecoveryDecision): string {
   return 'beginning' in found ? `${found.type} on ${found.beginning.nodeId}` : found.type;
 }
 
@@ -90,7 +90,7 @@ describe('the chosen replica', () => {
   const left = (
     one: Parameters<typeof replica>[2]['end'],
     other: Parameters<typeof replica>[2]['end'],
-  ): readonly Survey[] => [
+  ): readonly SurvivorInventory[] => [
     survey('n1', { replicas: [replica(1, 1, { configuration: five, ...(one && { end: one }) })] }),
     survey('n2', { replicas: [replica(1, 2, { configuration: five, ...(other && { end: other }) })] }),
   ];

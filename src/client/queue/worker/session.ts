@@ -4,7 +4,7 @@ import { clearInterval, setImmediate, setInterval } from '../../../base/real-tim
 import type { Lease } from '../../connect.ts';
 import { shardOfKey } from '../jobs/layout.ts';
 import { workerLimits } from './limits.ts';
-import { Shard, type ShardOwner, type Survey } from './shard.ts';
+import { Shard, type ShardOwner, type QueueListing } from './shard.ts';
 
 export class Session {
   readonly lease: Lease;
@@ -86,7 +86,7 @@ export class Session {
   }
 
   /** Reads a short queue with two requests instead of two for each shard. It needs all partitions, as a watch does. */
-  async #survey(): Survey {
+  async #survey(): QueueListing {
     const { store, keys } = this.#owner.work;
     const timeoutMs = workerLimits.surveyMsMax;
     try {

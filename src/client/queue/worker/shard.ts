@@ -39,7 +39,7 @@ export interface ClaimHolder {
 }
 
 /** All waiting, active and pause keys of the queue, or undefined if each shard must read its own. */
-export type Survey = Promise<readonly ScanEntry[] | undefined>;
+export type QueueListing = Promise<readonly ScanEntry[] | undefined>;
 
 export class Shard {
   readonly keys: ShardKeys;
@@ -64,7 +64,7 @@ export class Shard {
   }
 
   /** Reads the shard again, because events may have been missed. A `survey` must have started in this same turn. */
-  refresh(survey?: Survey): void {
+  refresh(survey?: QueueListing): void {
     this.#needsRestart = true;
     this.#needsRecovery = true;
     void this.sync(survey);
@@ -87,7 +87,7 @@ export class Shard {
   }
 
   /** Does what is outstanding. A step that fails is repeated. */
-  async sync(survey?: Survey): Promise<void> {
+  async sync(survey?: QueueListing): Promise<void> {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
     const { signal } = this.#lease;
@@ -156,7 +156,10 @@ export class Shard {
     }
   }
 
-  async #step({ restart, recover }: { restart: boolean; recover: boolean }, survey: Survey | undefined): Promise<void> {
+  async #step(
+    { restart, recover }: { restart: boolean; recover: boolean },
+    survey: QueueListing | undefined,
+  ): Promise<void> {
     // Only a claim that has succeeded before the read is certain to be in it.
     const holders = recover ? [...this.#owner.tasks].filter(([, task]) => task.claim?.shard === this.keys) : [];
     if (restart || this.backlog.isShort) await this.backlog.load(restart, (after) => this.#readWaiting(after, survey));
@@ -171,18 +174,18 @@ export class Shard {
     await this.#recover(claims);
   }
 
-  async #readPause(survey: Survey | undefined): Promise<boolean> {
+  async #readPause(survey: QueueListing | undefined): Promise<boolean> {
     const { paused } = this.keys;
     return (await survey)?.some(({ keyText }) => keyText === paused) ?? this.#owner.work.store.has(paused);
   }
 
-  async #readWaiting(after: string, survey: Survey | undefined): Promise<Page> {
+  async #readWaiting(after: string, survey: QueueListing | undefined): Promise<Page> {
     const prefix = this.keys.prefix('waiting');
     const entries = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
     return entries === undefined ? this.#owner.work.store.page({ prefix, after }) : { entries, cursor: undefined };
   }
 
-  async #readClaims(survey: Survey | undefined): Promise<Claim[]> {
+  async #readClaims(survey: QueueListing | undefined): Promise<Claim[]> {
     const prefix = this.keys.prefix('active');
     const surveyed = (await survey)?.filter(({ keyText }) => keyText.startsWith(prefix));
     const claims: Claim[] = [];

@@ -11,7 +11,7 @@ import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { formatTransactionId, type Intent, type TransactionId } from '../../../core/kv/intents.ts';
-import type { ComparedRange, UnchangedQuery, Verdict } from '../../../core/kv/range-comparisons.ts';
+import type { ComparedRange, UnchangedQuery, RangeStatus } from '../../../core/kv/range-comparisons.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
@@ -78,7 +78,7 @@ export class RangeChecks {
     if (!coversRange(this.#options.range(), query)) return { type: 'moved' };
     if (isRestoring(state.restoreRecord())) return { type: 'restoring' };
     const applied = point();
-    const respond = (verdict: Verdict): ReplicaOutcome => ({ type: 'point', term: term(), ...applied, verdict });
+    const respond = (verdict: RangeStatus): ReplicaOutcome => ({ type: 'point', term: term(), ...applied, verdict });
     if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
       return respond('too_old');
     }
@@ -97,12 +97,12 @@ export class RangeChecks {
    * Never waits: checks are outside the order in which transactions take locks, so waiting could deadlock. A
    * transaction that only reads a key of the ranges does not change them, and is ignored.
    */
-  #checkLocks(ranges: readonly NameRange[], own: TransactionId | undefined): Verdict {
+  #checkLocks(ranges: readonly NameRange[], own: TransactionId | undefined): RangeStatus {
     const isCompared = (name: string): boolean => ranges.some((range) => contains(range, name));
     const holders = new Set<Intent>();
     for (const [name, holder] of this.#options.state.transactions().locks()) if (isCompared(name)) holders.add(holder);
     const ownName = own && formatTransactionId(own);
-    let verdict: Verdict = 'unchanged';
+    let verdict: RangeStatus = 'unchanged';
     for (const holder of holders) {
       const name = formatTransactionId(holder.id);
       if (name === ownName || !writtenNames(holder).some(isCompared)) continue;
@@ -118,7 +118,7 @@ export class RangeChecks {
     ranges: readonly NameRange[],
     applied: ChangePoint,
     deadlineAt: number,
-  ): Promise<Verdict | undefined> {
+  ): Promise<RangeStatus | undefined> {
     const { clock, leads, limits } = this.#options;
     let [bytes, yieldedAtBytes] = [0, 0];
     for (let index = Math.min(...ranges.map((range) => range.index)) + 1; index <= applied.index; index += 1) {

@@ -29,9 +29,9 @@ export interface PartitionState extends RestoreResult {
 }
 
 /** The states of all data partitions, the coordinator first. */
-export type Survey = readonly [PartitionState, ...PartitionState[]];
+export type PartitionStates = readonly [PartitionState, ...PartitionState[]];
 
-export async function survey(steps: RestoreSteps, partitions: readonly PartitionId[]): Promise<Survey> {
+export async function survey(steps: RestoreSteps, partitions: readonly PartitionId[]): Promise<PartitionStates> {
   const [coordinator, ...others] = await inEach(partitions, async (partition) => ({
     partition,
     ...(await steps.send(partition, 0, { step: 'inspect' })),
@@ -55,7 +55,7 @@ export function nextGeneration({ record, incarnation }: PartitionState): number 
  */
 export async function openCommitted(
   steps: RestoreSteps,
-  [coordinator, ...others]: Survey,
+  [coordinator, ...others]: PartitionStates,
   attempt: number,
 ): Promise<void> {
   await inEach(others, ({ partition }) => steps.send(partition, attempt, { step: 'open' }));
@@ -66,10 +66,14 @@ export class RestoreAttempt {
   readonly #steps: RestoreSteps;
   readonly #number: number;
   /** The state of each partition after its `close` step. */
-  readonly states: Survey;
+  readonly states: PartitionStates;
 
   /** Closes every partition that holds no client's data, taking over from any earlier attempt. */
-  static async begin(steps: RestoreSteps, [coordinator, ...others]: Survey, number: number): Promise<RestoreAttempt> {
+  static async begin(
+    steps: RestoreSteps,
+    [coordinator, ...others]: PartitionStates,
+    number: number,
+  ): Promise<RestoreAttempt> {
     const close = async ({ partition }: PartitionState): Promise<PartitionState> => {
       const state = { partition, ...(await steps.send(partition, number, { step: 'close' })) };
       if (state.record.attempt !== number) throw superseded();
@@ -79,7 +83,7 @@ export class RestoreAttempt {
     return new RestoreAttempt(steps, number, [first, ...(await inEach(others, close))]);
   }
 
-  private constructor(steps: RestoreSteps, number: number, states: Survey) {
+  private constructor(steps: RestoreSteps, number: number, states: PartitionStates) {
     this.#steps = steps;
     this.#number = number;
     this.states = states;

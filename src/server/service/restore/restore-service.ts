@@ -13,7 +13,7 @@ import type { AuditLog } from '../auth/audit-log.ts';
 import type { KvBackend, ServicePorts } from '../backend.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { Arrivals, type Arrival } from './arrivals.ts';
-import { RestoreAttempt, holdsData, nextGeneration, openCommitted, survey, type Survey } from './attempt.ts';
+import { RestoreAttempt, holdsData, nextGeneration, openCommitted, survey, type PartitionStates } from './attempt.ts';
 import type { RestoreBackend } from './backend.ts';
 import { CredentialRestore, type CredentialPorts } from './credentials.ts';
 import { Importer } from './importer.ts';
@@ -263,20 +263,20 @@ async function refusalOr<Result>(work: () => Promise<Result>): Promise<Result | 
 }
 
 /** A partition's response can name a child that this node did not know. */
-async function surveyAll(steps: RestoreSteps, backend: KvBackend): Promise<Survey> {
+async function surveyAll(steps: RestoreSteps, backend: KvBackend): Promise<PartitionStates> {
   const states = await survey(steps, backend.partitions());
   return backend.partitions().length > states.length ? surveyAll(steps, backend) : states;
 }
 
 /** Finishes a restore that was interrupted after its commit. */
-async function maybeOpenCommitted(steps: RestoreSteps, states: Survey): Promise<boolean> {
+async function maybeOpenCommitted(steps: RestoreSteps, states: PartitionStates): Promise<boolean> {
   const { phase, attempt } = states[0].record;
   if (phase === 'committed') await openCommitted(steps, states, attempt);
   return phase === 'committed';
 }
 
 function isRestoredSinceArrival(
-  [{ record, incarnation }]: Survey,
+  [{ record, incarnation }]: PartitionStates,
   { request, arrival, header }: RestoreStart,
 ): boolean {
   const hadFinished = arrival.record.phase === 'open' && arrival.record.backupId === header.id;
@@ -288,7 +288,7 @@ function isRestoredSinceArrival(
  * Returns whether a restore was unfinished. An empty cluster is closed and opened even if none was, which stops an
  * earlier restore that has yet to begin.
  */
-async function maybeAbort(steps: RestoreSteps, states: Survey, number: number): Promise<boolean> {
+async function maybeAbort(steps: RestoreSteps, states: PartitionStates, number: number): Promise<boolean> {
   const isUnfinished = states.some(({ record }) => isRestoring(record));
   if (isUnfinished || !states.some(holdsData)) await (await RestoreAttempt.begin(steps, states, number)).abort();
   return isUnfinished;
@@ -302,14 +302,14 @@ function checkRequest(header: BackupHeader, { generation }: RestoreRequest): voi
 }
 
 /** Safety: all revisions of a generation are above those of earlier ones, also those issued after the backup. */
-function generationFor(wanted: number, states: Survey): number {
+function generationFor(wanted: number, states: PartitionStates): number {
   const generation = states.reduce((highest, state) => Math.max(highest, nextGeneration(state)), wanted);
   if (generation <= generationMax) return generation;
   const detail = `The restore would need generation ${generation}, but ${generationMax} is the last.`;
   throw stopped('change_refused', `${detail} Use "flotilla export" and "flotilla import", which restart revisions.`);
 }
 
-function notEmpty(states: Survey, header: BackupHeader): RestoreStopped {
+function notEmpty(states: PartitionStates, header: BackupHeader): RestoreStopped {
   const keys = states.filter(holdsData).reduce((sum, state) => sum + state.keys, 0);
   if (keys === 0)
     return stopped('change_refused', 'A client is running a transaction. Stop the clients, and try again.');

@@ -15,7 +15,7 @@ import type { RangeCondition } from '../../../cluster/replica/write/range-guards
 import { isMoved, type KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
-import type { ComparedRange, ScanPosition, Verdict } from '../../../core/kv/range-comparisons.ts';
+import type { ComparedRange, ScanPosition, RangeStatus } from '../../../core/kv/range-comparisons.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { readAll, type ServicePorts } from '../backend.ts';
 import { wholeRangeOf, type Layout } from '../layout.ts';
@@ -137,7 +137,7 @@ export class RangeValidator {
   }
 
   /** Removes the partitions that pass from `queries`. */
-  async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Check): Promise<Verdict | KvOutcome> {
+  async #checkAll(queries: Map<PartitionId, ComparedRange[]>, validation: Check): Promise<RangeStatus | KvOutcome> {
     const { clock, farthestMs } = this.#ports;
     const contendedMs = contendedMsMax + contendedRoundTrips * (farthestMs?.() ?? 0);
     const startedAt = clock.monotonicMs();
@@ -152,7 +152,7 @@ export class RangeValidator {
   async #checkOnce(
     queries: Map<PartitionId, ComparedRange[]>,
     { deadlineAt, own, layout }: Check,
-  ): Promise<Verdict | KvOutcome> {
+  ): Promise<RangeStatus | KvOutcome> {
     const { backend, frameBytesMax } = this.#ports;
     const reads = Array.from(
       queries,
