@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeAbandoned } from '../../base/abandoned-splits.ts';
 import type { AbandonedSplit, Partitioning, Store } from '../../client/connect.ts';
-import { waitsForApplication } from '../../base/split-holdups.ts';
+import { waitsForApplication } from '../../base/split-delays.ts';
 import { printNotice } from '../session/session.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { Poller, pollMs } from './poller.ts';

@@ -181,8 +181,8 @@ export class Controller {
       space: this.#space,
       splits: this.#splits,
       partitioning: this.#partitioning.status(cluster),
-      joins: this.#admission.holdups.lasting(),
-      removals: this.#removals.holdups.lasting(),
+      joins: this.#admission.blockedNodes.lasting(),
+      removals: this.#removals.blockedNodes.lasting(),
     });
   }
 

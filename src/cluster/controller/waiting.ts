@@ -114,7 +114,7 @@ function waitingSplits({ cluster, splits, moves, partitioning }: WaitingSources)
   return [...stalled, changeOf({ type: 'split', subject: 'the next split' }, obstacle, [])];
 }
 
-interface SplitHoldup {
+interface BlockedSplit {
   readonly detail: string;
   /** The nodes that the split needs. */
   readonly nodes: readonly NodeId[];
@@ -123,7 +123,7 @@ interface SplitHoldup {
 }
 
 /** Splits report their obstacles only as text, also those that a leader of an earlier release runs. */
-function splitObstacle({ isUp }: Cluster, { detail, nodes, cancel }: SplitHoldup): Obstacle {
+function splitObstacle({ isUp }: Cluster, { detail, nodes, cancel }: BlockedSplit): Obstacle {
   const choice = cancel === undefined ? '' : ` To give it up, run "${cancel}".`;
   const down = nodes.filter((nodeId) => !isUp(nodeId));
   if (detail.includes('disk space')) return { cause: 'disk_space', detail, remedy: `Free disk space.${choice}` };

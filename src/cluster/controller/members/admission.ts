@@ -22,7 +22,7 @@ import { isUnanswered } from '../../routing/leader-calls.ts';
 import type { LiveMap } from '../../map/live-map.ts';
 import type { NodeAddition, Obstacle } from '../../admin/change-types.ts';
 import { BackgroundSteps } from '../background-steps.ts';
-import { Holdups } from './holdups.ts';
+import { BlockedNodes } from './blocked-nodes.ts';
 import { joinAdmitRpc, type Tombstone } from './join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../features/join-state.ts';
 import { nodeDown, noLeader, unexplained } from '../obstacles.ts';
@@ -80,13 +80,13 @@ function taken(nodeId: NodeId): string {
 const concurrentViewsMax = 16;
 
 export class Admission {
-  readonly holdups: Holdups;
+  readonly blockedNodes: BlockedNodes;
   readonly #ports: AdmissionPorts;
   readonly #steps = new BackgroundSteps<NodeId>();
 
   constructor(ports: AdmissionPorts) {
     this.#ports = ports;
-    this.holdups = new Holdups(ports.clock);
+    this.blockedNodes = new BlockedNodes(ports.clock);
   }
 
   /** Contacts the node and checks whether it may join. Changes nothing. */
@@ -206,10 +206,10 @@ export class Admission {
   /** Starts a step for each joining node whose last one has ended, and resolves when those have. */
   async step(): Promise<void> {
     const joining = this.#joining();
-    this.holdups.retain(joining.map(({ record }) => record.nodeId));
+    this.blockedNodes.retain(joining.map(({ record }) => record.nodeId));
     const steps = joining.map((node) => {
       const { nodeId } = node.record;
-      return this.#steps.run(nodeId, async () => this.holdups.set(nodeId, await this.#stepOf(node)));
+      return this.#steps.run(nodeId, async () => this.blockedNodes.set(nodeId, await this.#stepOf(node)));
     });
     await Promise.all(steps);
   }

@@ -8,7 +8,7 @@ import type { StatusReports } from '../../admin/status.ts';
 import type { LiveMap } from '../../map/live-map.ts';
 import { anyStart, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../../map/records.ts';
 import type { Admission } from './admission.ts';
-import { Holdups } from './holdups.ts';
+import { BlockedNodes } from './blocked-nodes.ts';
 import type { MoveTracker } from '../moves/move-tracker.ts';
 import type { MovesPorts } from '../moves/moves.ts';
 import { notWritten, withoutMoves } from '../outcomes.ts';
@@ -37,7 +37,7 @@ export interface RemovalsPorts extends Pick<MovesPorts, 'members' | 'state' | 'w
 const drainedDownMsMax = 30_000;
 
 export class Removals {
-  readonly holdups: Holdups;
+  readonly blockedNodes: BlockedNodes;
   readonly #ports: RemovalsPorts;
   /** The nodes whose drain was proposed with an unknown outcome, so that it may still be committed. */
   readonly #unconfirmed = new Set<NodeId>();
@@ -46,7 +46,7 @@ export class Removals {
 
   constructor(ports: RemovalsPorts) {
     this.#ports = ports;
-    this.holdups = new Holdups(ports.clock);
+    this.blockedNodes = new BlockedNodes(ports.clock);
   }
 
   async remove(nodeId: NodeId, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
@@ -152,12 +152,12 @@ export class Removals {
         moves.isStalled(id) && !placementOf({ map, moves: state.moves }, id).includes(nodeId);
       return groupsOn({ map }, nodeId).length === 0 && moves.involving(nodeId).every(mayIgnore);
     });
-    this.holdups.retain(empty.map(({ record }) => record.nodeId));
+    this.blockedNodes.retain(empty.map(({ record }) => record.nodeId));
     const removable = this.#pastDelay(empty);
     if (removable.length === 0) return;
     const reports = await this.#ports.reports();
     await Promise.all(
-      removable.map(async (node) => this.holdups.set(node.record.nodeId, await this.#removeIfDone(node, reports))),
+      removable.map(async (node) => this.blockedNodes.set(node.record.nodeId, await this.#removeIfDone(node, reports))),
     );
   }
 

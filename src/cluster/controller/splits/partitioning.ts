@@ -58,7 +58,7 @@ export interface GrowOptions {
 }
 
 /** Why a split that is due has not begun. */
-type Holdup = Partial<Pick<PartitioningStatus, 'blockedBy' | 'notice'>>;
+type WaitStatus = Partial<Pick<PartitioningStatus, 'blockedBy' | 'notice'>>;
 
 /** A check costs two requests per node, and wakes no partition. */
 const sizeCheckMs = 10_000;
@@ -70,7 +70,7 @@ export class Partitioning {
   /** The monotonic times before which no survey is taken for the count, and for the sizes. */
   #countCheckAt = 0;
   #sizeCheckAt = 0;
-  #holdup: Holdup = {};
+  #waitStatus: WaitStatus = {};
   #wasAskedToSplit = false;
 
   constructor(ports: PartitioningPorts) {
@@ -82,7 +82,7 @@ export class Partitioning {
   /** Call it in each new term. */
   reset(): void {
     this.#autoCount.reset();
-    this.#holdup = {};
+    this.#waitStatus = {};
   }
 
   /** The `splitDelay`, which ends once this node has accepted a request to split. */
@@ -135,7 +135,7 @@ export class Partitioning {
       : await splits.begin(id, cluster, survey, options);
     if (outcome.type === 'accepted' && !options.dryRun) {
       this.#wasAskedToSplit = true;
-      this.#holdup = {};
+      this.#waitStatus = {};
     }
     return outcome;
   }
@@ -164,7 +164,7 @@ export class Partitioning {
     const fields = { count, auto, pause, ...(change.auto === true && { autoCount }) };
     if (!(await goal.write(fields, options.deadlineAt))) return notWritten;
     this.#wasAskedToSplit ||= asksToSplit;
-    this.#holdup = {};
+    this.#waitStatus = {};
     this.#countCheckAt = 0;
     this.#sizeCheckAt = 0;
     logger.info({ count, auto }, 'partition count set');
@@ -181,14 +181,14 @@ export class Partitioning {
         logger.info({ autoCount }, 'automatic count changed');
     }
     const due = this.#due(cluster);
-    if (due === undefined) this.#holdup = {};
+    if (due === undefined) this.#waitStatus = {};
     if (due === 'count' && clock.monotonicMs() >= this.#countCheckAt) {
-      this.#holdup = await this.#growToCount(cluster, options);
+      this.#waitStatus = await this.#growToCount(cluster, options);
       this.#sizeCheckAt = 0;
     }
     if (due === 'size' && clock.monotonicMs() >= this.#sizeCheckAt) {
       this.#sizeCheckAt = clock.monotonicMs() + sizeCheckMs;
-      this.#holdup = await this.#growBySize(cluster, options);
+      this.#waitStatus = await this.#growBySize(cluster, options);
     }
   }
 
@@ -210,10 +210,10 @@ export class Partitioning {
     return expectedNodes(cluster).find((nodeId) => !serving.includes(nodeId));
   }
 
-  async #growToCount(cluster: Cluster, options: GrowOptions): Promise<Holdup> {
+  async #growToCount(cluster: Cluster, options: GrowOptions): Promise<WaitStatus> {
     const { splits, clock, config } = this.#ports;
     // The widest partitions may only be waiting for their own splits, or for the space that those will return.
-    const unlessSplitting = (holdup: Holdup): Holdup => (splits.areInFlight ? {} : holdup);
+    const unlessSplitting = (waitStatus: WaitStatus): WaitStatus => (splits.areInFlight ? {} : waitStatus);
     const obstacles = this.#nextToSplit(cluster, options).map((next) => this.#obstacle(next, cluster, options));
     if (!obstacles.includes(undefined)) return unlessSplitting({ blockedBy: obstacles[0] });
     const survey = await SplitSurvey.take(this.#ports);
@@ -237,7 +237,7 @@ export class Partitioning {
     return [...widest, ...map.partitions.filter(({ id }) => planned.has(id) && !isHeldUp(id))];
   }
 
-  async #growBySize(cluster: Cluster, options: GrowOptions): Promise<Holdup> {
+  async #growBySize(cluster: Cluster, options: GrowOptions): Promise<WaitStatus> {
     const { goal, splitDelay, largeTags } = this.#ports;
     const survey = await SplitSurvey.take(this.#ports);
     const autoBytes = this.#autoSize.review(survey);
@@ -293,14 +293,14 @@ export class Partitioning {
     return this.#ports.levelRaiser.begin(featureLevels.splits, deadlineAt);
   }
 
-  #explain(cluster: Cluster): Holdup {
+  #explain(cluster: Cluster): WaitStatus {
     const { goal } = this.#ports;
     const { pause, record } = goal;
     if (pause?.cause === 'disk') return { blockedBy: goal.describe(pause) };
     if (pause !== undefined) return record.auto ? { notice: goal.describe(pause) } : {};
     const awaited = this.#awaitedNode(cluster);
     if (awaited !== undefined) return { blockedBy: `${awaited} is not up` };
-    return { ...this.#holdup, notice: this.#holdup.notice ?? this.risksOf(cluster)[0] };
+    return { ...this.#waitStatus, notice: this.#waitStatus.notice ?? this.risksOf(cluster)[0] };
   }
 
   /** It leaves out the splits that are postponed on purpose. */

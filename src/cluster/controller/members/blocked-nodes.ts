@@ -4,7 +4,7 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Obstacle } from '../../admin/change-types.ts';
 import { StallDetector } from '../../admin/stall-detector.ts';
 
-export class Holdups {
+export class BlockedNodes {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #byNode = new Map<NodeId, { readonly obstacle: Obstacle; readonly stallDetector: StallDetector }>();
 
