@@ -38,7 +38,7 @@ export class EmbeddedLink {
   /** Set once a store that may use other hosts is open. */
   #pinned: PinnedStore | undefined;
   #offer: { readonly hostSocket: string; readonly socket: Socket } | undefined;
-  #obstacle: Failure | undefined;
+  #takeoverFailure: Failure | undefined;
   #isStandIn = false;
   #isTakingOver = false;
   #failedTakeovers = 0;
@@ -51,8 +51,8 @@ export class EmbeddedLink {
   }
 
   /** Why the last takeover failed, if no host has been reached since. */
-  get obstacle(): Failure | undefined {
-    return this.#obstacle;
+  get takeoverFailure(): Failure | undefined {
+    return this.#takeoverFailure;
   }
 
   get isClosed(): boolean {
@@ -123,7 +123,7 @@ export class EmbeddedLink {
   }
 
   #reached(host: Host | undefined): void {
-    this.#obstacle = undefined;
+    this.#takeoverFailure = undefined;
     this.#failedTakeovers = 0;
     if (host === undefined || this.opening.role !== 'shared' || this.#isClosed) return;
     if (host.exclusiveTo !== undefined && host.exclusiveTo !== processIdentity) this.#isStandIn = true;
@@ -141,7 +141,7 @@ export class EmbeddedLink {
     const failure = await attempt().catch(failureOf);
     this.#isTakingOver = false;
     if (failure?.isFinal === true) return this.#stop(failure);
-    this.#obstacle = failure;
+    this.#takeoverFailure = failure;
     if (failure === undefined) return this.onHost?.();
     this.#restsUntilMs = performance.now() + Math.min(restMs.max, restMs.min * 2 ** this.#failedTakeovers);
     this.#failedTakeovers += 1;

@@ -58,12 +58,12 @@ class LinkConnection extends Connection {
 
 /** Names the host instead of an address at which nothing listens, and says why a takeover has failed. */
 function explained(refusal: Refusal, link: EmbeddedLink): Refusal {
-  const { obstacle } = link;
+  const { takeoverFailure } = link;
   const isWithoutHost = refusal.code === 'unreachable' || refusal.code === 'deadline_exceeded';
-  if (isWithoutHost && obstacle !== undefined) {
-    const detail = `The store has no host, and cannot take over: ${obstacle.reason}. The next call tries again.`;
-    const code = obstacle.code === 'storage_failed' ? obstacle.code : refusal.code;
-    return { ...refusal, code, detail, cause: obstacle.cause };
+  if (isWithoutHost && takeoverFailure !== undefined) {
+    const detail = `The store has no host, and cannot take over: ${takeoverFailure.reason}. The next call tries again.`;
+    const code = takeoverFailure.code === 'storage_failed' ? takeoverFailure.code : refusal.code;
+    return { ...refusal, code, detail, cause: takeoverFailure.cause };
   }
   const detail = refusal.detail.replace(' Check the addresses and that the nodes are running.', '');
   return { ...refusal, detail: detail.replaceAll(nodeUrl, () => link.describe()) };

@@ -67,7 +67,7 @@ describe('--wait', () => {
     });
   });
 
-  it('ignores a split that was abandoned earlier, and reports an obstacle once', async () => {
+  it('ignores a split that was abandoned earlier, and reports a reason for waiting once', async () => {
     const blocked = (free: number) => ({ target: 2, splits: [{ ...running, blockedBy: `n1 has ${free} MiB` }] });
     const states = [blocked(9), blocked(8), { count: 2, target: 2 }].map((one) => ({ ...one, ...ended(2, 'disk') }));
     const ran = await flotilla('partition count 2 --wait', reporting(...states));

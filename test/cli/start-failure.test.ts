@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { findObstacle } from '../../src/cli/child/start-failure.ts';
+import { findStartProblem } from '../../src/cli/child/start-failure.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'flotilla-search-'));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -24,14 +24,14 @@ describe.skipIf(process.platform === 'win32')('with file modes, which Windows la
     ['text', 'not_executable'],
     ['missing', 'not_found'],
     ['./tool', 'not_found'],
-  ])('%s in PATH gives %s', (file, obstacle) => {
-    expect(findObstacle(file, { isWindows: false, path: first + delimiter + second })).toBe(obstacle);
+  ])('%s in PATH gives %s', (file, problem) => {
+    expect(findStartProblem(file, { isWindows: false, path: first + delimiter + second })).toBe(problem);
   });
 
   it('needs PATH only for a bare name', () => {
     const files = ['missing', join(second, 'tool'), join(first, 'tool'), second];
-    const obstacles = files.map((file) => findObstacle(file, { isWindows: false, path: undefined }));
-    expect(obstacles).toEqual([undefined, undefined, 'not_executable', 'not_executable']);
+    const problems = files.map((file) => findStartProblem(file, { isWindows: false, path: undefined }));
+    expect(problems).toEqual([undefined, undefined, 'not_executable', 'not_executable']);
   });
 });
 
@@ -44,6 +44,6 @@ it.each([
   ['old', 'batch_file'],
   ['tool', 'not_found'],
   ['missing.cmd', 'not_found'],
-])('on Windows, %s gives %s', (file, obstacle) => {
-  expect(findObstacle(file, { isWindows: true, path: `${first}${delimiter}"${second}"` })).toBe(obstacle);
+])('on Windows, %s gives %s', (file, problem) => {
+  expect(findStartProblem(file, { isWindows: true, path: `${first}${delimiter}"${second}"` })).toBe(problem);
 });

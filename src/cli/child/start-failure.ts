@@ -4,7 +4,7 @@ import { delimiter, resolve } from 'node:path';
 import { isWindows } from '../../base/platform.ts';
 import { printNotice } from '../session/session.ts';
 
-export type Obstacle = 'not_found' | 'not_executable' | 'batch_file';
+export type StartProblem = 'not_found' | 'not_executable' | 'batch_file';
 
 export interface ProgramSearch {
   readonly isWindows: boolean;
@@ -12,7 +12,7 @@ export interface ProgramSearch {
   readonly path: string | undefined;
 }
 
-const reasons: Readonly<Record<Obstacle, string>> = {
+const reasons: Readonly<Record<StartProblem, string>> = {
   not_found: 'command not found',
   not_executable: 'permission denied',
   batch_file:
@@ -23,30 +23,30 @@ const reasons: Readonly<Record<Obstacle, string>> = {
 /** Looks for `file` without running it. If it is certain not to start, says why and returns the exit code. */
 export function maybeReportUnstartable(file: string): number | undefined {
   if (file === '') return report(file, 'the command is empty', 126);
-  const obstacle = findObstacle(file, ownSearch());
-  return obstacle === undefined ? undefined : reportObstacle(file, obstacle);
+  const problem = findStartProblem(file, ownSearch());
+  return problem === undefined ? undefined : reportProblem(file, problem);
 }
 
 /** Says why `spawn` failed, and returns the exit code. */
 export function reportSpawnError(file: string, { code, message }: NodeJS.ErrnoException): number {
   if (file === '') return report(file, 'the command is empty', 126);
   // On Windows, Node.js does not find "npm", and calls "npm.cmd" an invalid argument.
-  const obstacle = findObstacle(file, ownSearch());
-  if (obstacle === 'batch_file') return reportObstacle(file, obstacle);
+  const problem = findStartProblem(file, ownSearch());
+  if (problem === 'batch_file') return reportProblem(file, problem);
   if (code === 'EFTYPE') return report(file, 'it is not a program. Name its interpreter, as in "node script.js"', 126);
-  if (code === 'ENOENT' && obstacle === undefined && existsSync(file)) {
+  if (code === 'ENOENT' && problem === undefined && existsSync(file)) {
     return report(
       file,
       'the interpreter in its first line was not found. Check that line, and that it ends with LF',
       127,
     );
   }
-  if (code === 'ENOENT') return reportObstacle(file, 'not_found');
-  return code === 'EACCES' ? reportObstacle(file, 'not_executable') : report(file, message, 126);
+  if (code === 'ENOENT') return reportProblem(file, 'not_found');
+  return code === 'EACCES' ? reportProblem(file, 'not_executable') : report(file, message, 126);
 }
 
 /** Follows the search of `spawn`. Returns undefined if the program may start. */
-export function findObstacle(file: string, search: ProgramSearch): Obstacle | undefined {
+export function findStartProblem(file: string, search: ProgramSearch): StartProblem | undefined {
   const { path } = search;
   const hasDirectory = (search.isWindows ? /[/\\:]/ : /\//).test(file);
   // Without PATH, the directories depend on the system.
@@ -55,7 +55,7 @@ export function findObstacle(file: string, search: ProgramSearch): Obstacle | un
   return search.isWindows ? findOnWindows(file, directories) : findOnPosix(file, directories);
 }
 
-function findOnPosix(file: string, directories: readonly string[]): Obstacle | undefined {
+function findOnPosix(file: string, directories: readonly string[]): StartProblem | undefined {
   // Not normalized, because ".." after a symbolic link leads to the parent of its target.
   const candidates = file.startsWith('/') ? [file] : directories.map((directory) => `${directory || '.'}/${file}`);
   if (candidates.some(isExecutable)) return undefined;
@@ -63,7 +63,7 @@ function findOnPosix(file: string, directories: readonly string[]): Obstacle | u
 }
 
 /** Windows also searches the current directory. A name without an extension, like the script "npm", never matches. */
-function findOnWindows(file: string, directories: readonly string[]): Obstacle | undefined {
+function findOnWindows(file: string, directories: readonly string[]): StartProblem | undefined {
   const unquoted = ['.', ...directories].map((directory) => directory.replaceAll(/^["']|["']$/g, ''));
   const exists = (name: string): boolean => unquoted.some((directory) => existsSync(resolve(directory, name)));
   if (/\.(bat|cmd)$/i.test(file)) return exists(file) ? 'batch_file' : 'not_found';
@@ -85,8 +85,8 @@ function ownSearch(): ProgramSearch {
   return { isWindows, path: process.env['PATH'] };
 }
 
-function reportObstacle(file: string, obstacle: Obstacle): number {
-  return report(file, reasons[obstacle], obstacle === 'not_found' ? 127 : 126);
+function reportProblem(file: string, problem: StartProblem): number {
+  return report(file, reasons[problem], problem === 'not_found' ? 127 : 126);
 }
 
 function report(file: string, reason: string, exitCode: number): number {

@@ -63,8 +63,8 @@ function isIdle({ count, target, splits, blockedBy, notice }: Partitioning): boo
 
 function summaryLines({ count, target, auto, blockedBy, notice }: Partitioning): string[] {
   const goal = target > count ? `, target ${target}` : '';
-  const obstacle = blockedBy === undefined ? '' : `, blocked: ${escapeField(blockedBy)}`;
-  const summary = `partitions: ${count}${goal}, auto ${auto ? 'on' : 'off'}${obstacle}`;
+  const blockReason = blockedBy === undefined ? '' : `, blocked: ${escapeField(blockedBy)}`;
+  const summary = `partitions: ${count}${goal}, auto ${auto ? 'on' : 'off'}${blockReason}`;
   return notice === undefined ? [summary] : [summary, noteLine(notice)];
 }
 

@@ -75,7 +75,7 @@ function endlessDelay({ directory }: AwaitedSplits, now: Partitioning): SplitsEn
   return { type: 'failed', reason: `${now.notice}. To finish it now, run: ${finishCommand(now, directory)}` };
 }
 
-/** Shows the progress, and reports each new obstacle or notice once. */
+/** Shows the progress, and reports each new reason for waiting, and each notice, once. */
 class SplitDisplay {
   readonly #progress = new ProgressBar({ label: 'Splitting', unit: 'partitions' });
   readonly #reported = new Set<string>();
@@ -84,8 +84,8 @@ class SplitDisplay {
   update({ count, target, splits, blockedBy, notice }: Partitioning): void {
     if (notice !== undefined) this.#report(`note: ${notice}`);
     const lasting = splits.filter(({ since }) => Date.now() - since.getTime() > quietMs);
-    for (const obstacle of [blockedBy, ...lasting.map((split) => split.blockedBy)]) {
-      if (obstacle !== undefined) this.#report(`waiting: ${obstacle}`);
+    for (const blockReason of [blockedBy, ...lasting.map((split) => split.blockedBy)]) {
+      if (blockReason !== undefined) this.#report(`waiting: ${blockReason}`);
     }
     // A child counts once it serves, and pruning is the second half of its split.
     const done = splits.reduce((sum, { step, progress }) => sum + (progress - (step === 'copy' ? 0 : 1)) / 2, count);

@@ -1,7 +1,7 @@
 /** Runs `flotilla node prepare-stop`. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { layoutOf } from '../../base/status-layout.ts';
-import { obstacleToStop, refusalToStop } from '../../base/stop-check.ts';
+import { reasonNotToStop, refusalToStop } from '../../base/stop-check.ts';
 import { FlotillaError, type StopDecision, type Store } from '../../client/connect.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
@@ -65,6 +65,6 @@ async function decideByStatus(store: Store, nodeId: string): Promise<StopDecisio
   }
   const detail = refusalToStop(status.replication?.target);
   if (detail !== undefined) throw new FlotillaError({ code: 'change_refused', detail, ...final });
-  const reason = obstacleToStop(layoutOf(status), nodeId);
+  const reason = reasonNotToStop(layoutOf(status), nodeId);
   return { mayStop: reason === undefined, allStopping: false, ...(reason !== undefined && { reason }) };
 }

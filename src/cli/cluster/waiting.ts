@@ -12,7 +12,7 @@ export function waitingLines(waiting: readonly WaitingChange[]): string[] {
   return waiting.flatMap((change) => [escapeField(describeWaiting(change)), `  ${escapeField(change.remedy)}`]);
 }
 
-/** Prints each new obstacle of the required moves once. Splits and balancing hold up no drain or repair. */
+/** Prints once each reason for which a required move waits. Splits and balancing hold up no drain or repair. */
 export class WaitingReporter {
   readonly #store: Store;
   readonly #reported = new Set<string>();

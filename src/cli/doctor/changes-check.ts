@@ -13,7 +13,7 @@ export const changes: Check = ({ progress }) => {
   if (progress?.waiting === undefined) return [ok('this release does not report what waits')];
   const { operations, partitioning, waiting } = progress;
   const blocked = [partitioning, ...(partitioning?.splits ?? [])].map((one) => one?.blockedBy);
-  // The check of the partitions reports the splits that name an obstacle.
+  // The check of the partitions reports the splits that are blocked.
   const unreported = waiting.filter(({ type, detail }) => type !== 'split' || !blocked.includes(detail));
   return orOk(
     unreported.map((change) => warn(describeWaiting(change), change.remedy)),

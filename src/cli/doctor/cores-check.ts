@@ -31,8 +31,8 @@ export const cores: Check = (observed) => {
   const besideIdleCores = full.filter(({ nodesToAdd }) => nodesToAdd > 0);
   const [busiest] = besideIdleCores;
   if (busiest === undefined) return [ok(full[0].summary)];
-  const obstacle = obstacleFor(observed, busiest.nodeId);
-  if (obstacle !== undefined) return [note(busiest.summary, obstacle)];
+  const reason = reasonNotToAddNodes(observed, busiest.nodeId);
+  if (reason !== undefined) return [note(busiest.summary, reason)];
   const onePerHost = besideIdleCores.filter((node, at, all) => all.findIndex(({ host }) => host === node.host) === at);
   return addNodes(observed, onePerHost);
 };
@@ -67,7 +67,7 @@ function fullNodes({ status, history }: Observation): FullNode[] {
 }
 
 /** The reason why more nodes would not relieve this one, and what to do instead. */
-function obstacleFor({ status, history }: Observation, nodeId: string): string | undefined {
+function reasonNotToAddNodes({ status, history }: Observation, nodeId: string): string | undefined {
   const forOneKey = 'Nothing spreads the load of one key or {tag}: look for one with "flotilla top".';
   if (status.partitions.length === 1) {
     return `The cluster has one partition, and so one leader. Split it before you add nodes. ${forOneKey} ${manual}`;

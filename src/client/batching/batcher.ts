@@ -304,7 +304,7 @@ export class Batcher {
       release();
       call.limits.onStall?.();
     };
-    const onNoLeader = (refusal: Refusal): void => void (lane.obstacle = refusal);
+    const onNoLeader = (refusal: Refusal): void => void (lane.recentRefusal = refusal);
     lane.requestsInFlight += 1;
     try {
       await call.handOver((settings) => this.#single(call.operation, settings), { onStall, onNoLeader });

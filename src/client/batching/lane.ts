@@ -24,7 +24,7 @@ export class Lane implements QueueProgress {
   /** The limit of `callsInFlight`. */
   window: number = clientLimits.laneWindowMin;
   succeededAtMs = -Infinity;
-  obstacle: Refusal | undefined;
+  recentRefusal: Refusal | undefined;
   #isWatching = false;
 
   constructor(partition: number | undefined, kind: number, requestsMax: number = clientLimits.laneRequestsMax) {
@@ -41,7 +41,7 @@ export class Lane implements QueueProgress {
 
   succeeded(): void {
     this.succeededAtMs = performance.now();
-    this.obstacle = undefined;
+    this.recentRefusal = undefined;
   }
 
   /**
@@ -56,7 +56,7 @@ export class Lane implements QueueProgress {
     if (!(error instanceof FlotillaError)) return;
     if (isDecided(error.code)) return this.succeeded();
     const refusal = transientRefusalOf(error);
-    if (refusal !== undefined) this.obstacle = moreInformative(this.obstacle, refusal);
+    if (refusal !== undefined) this.recentRefusal = moreInformative(this.recentRefusal, refusal);
   }
 
   /**

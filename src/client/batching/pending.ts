@@ -23,7 +23,7 @@ export interface QueueProgress {
   /** When a call from this queue last succeeded. */
   readonly succeededAtMs: number;
   /** Why the calls ahead of this one have failed since then. */
-  readonly obstacle: Refusal | undefined;
+  readonly recentRefusal: Refusal | undefined;
   readonly latency: Latency;
 }
 
@@ -117,7 +117,7 @@ export class Pending {
     if (this.operation.op === 'get' || this.#queue === undefined) return false;
     this.#extendDeadline();
     if (this.#deadlineAtMs - nowMs > this.#queue.latency.neededMs(this.limits.timeoutMs)) return false;
-    this.#fail(this.#queue.obstacle ?? this.#timedOut());
+    this.#fail(this.#queue.recentRefusal ?? this.#timedOut());
     return true;
   }
 
@@ -132,7 +132,7 @@ export class Pending {
   checkDeadline(): number {
     this.#extendDeadline();
     const leftMs = this.#deadlineAtMs - performance.now();
-    if (leftMs <= 0) this.#fail(this.earlier ?? this.#queue?.obstacle ?? this.#timedOut());
+    if (leftMs <= 0) this.#fail(this.earlier ?? this.#queue?.recentRefusal ?? this.#timedOut());
     return leftMs;
   }
 
@@ -153,7 +153,7 @@ export class Pending {
   ): Promise<SharedResult> {
     this.#extendDeadline();
     this.#end();
-    const obstacle = this.#queue?.obstacle;
+    const recentRefusal = this.#queue?.recentRefusal;
     const { timeoutMs, defaultTimeout, signal, trace, idempotencyKey } = this.limits;
     // The fields are listed, because V8 makes a new shape for each object that extends a leading spread.
     const result = send({
@@ -166,7 +166,7 @@ export class Pending {
       deadlineAtMs: this.#deadlineAtMs,
       idempotencyKey,
       sentAs: this.sentAs,
-      earlier: this.earlier ?? (obstacle?.code === 'no_leader' ? obstacle : undefined),
+      earlier: this.earlier ?? (recentRefusal?.code === 'no_leader' ? recentRefusal : undefined),
     });
     this.#resolve(result);
     return result;

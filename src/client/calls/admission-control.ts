@@ -85,8 +85,8 @@ export class AdmissionControl {
   }
 
   /** Why a call was not sent in time. */
-  refusal({ obstacle }: Flow, { target, call: { timeoutMs } }: CallState): Refusal {
-    if (obstacle !== undefined) return obstacle;
+  refusal({ recentRefusal }: Flow, { target, call: { timeoutMs } }: CallState): Refusal {
+    if (recentRefusal !== undefined) return recentRefusal;
     return this.#connections.isAnyFree(target.node)
       ? queuedTooLong(target.node, timeoutMs)
       : noFreeConnection(target.node, { perNode: this.#connections.perNode, timeoutMs });

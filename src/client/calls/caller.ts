@@ -182,7 +182,7 @@ export class Caller {
       if (next.type === 'follow') continue;
       if (verdict?.type === 'refused' && verdict.refusal.code === 'no_leader') {
         // The calls that are queued behind this one may expire without an attempt of their own.
-        if (flow !== undefined) flow.obstacle = verdict.refusal;
+        if (flow !== undefined) flow.recentRefusal = verdict.refusal;
         state.call.onNoLeader?.(verdict.refusal);
       }
       state.refusedBy.add(node);

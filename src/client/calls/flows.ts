@@ -82,7 +82,7 @@ export class Flow {
   /** When a request last got a final response. */
   servedAtMs = -Infinity;
   /** Why requests have failed since then. */
-  obstacle: Refusal | undefined;
+  recentRefusal: Refusal | undefined;
   readonly #kind: Kind;
   readonly #requestsMax: number;
   /** New calls, and those that have already waited elsewhere. The two queues take turns. */
@@ -133,7 +133,7 @@ export class Flow {
     const average = this.#responseBytes ?? bytes;
     this.#responseBytes = average + (bytes - average) / 4;
     this.servedAtMs = performance.now();
-    this.obstacle = undefined;
+    this.recentRefusal = undefined;
     this.latency.add(tookMs);
     const cost = Math.max(requestCostMin, this.#costOf(call) + this.#responseCost());
     if (tookMs > Math.min(call.timeoutMs, timeoutMsDefault) * quickBatchShare) {

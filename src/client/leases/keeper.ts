@@ -187,7 +187,7 @@ export class LeaseKeeper {
 
   /** The lease holds until its TTL ends, whatever the error, and a later renewal may still succeed. */
   #renewalFailed(lease: LeaseState, error: FlotillaError): void {
-    lease.obstacle = error;
+    lease.renewalError = error;
     if (!lastingCodes.has(error.code) || !this.#kept.has(lease)) return;
     this.#warning.maybeEmit(`Lease ${lease.id} cannot be renewed, and will be lost when its TTL ends. ${error.detail}`);
   }

@@ -19,7 +19,7 @@ export class LeaseState {
   attemptedAtMs = -Infinity;
   attemptedOn: string | undefined;
   /** Why the last keepalive failed. */
-  obstacle: FlotillaError | undefined;
+  renewalError: FlotillaError | undefined;
   /** Called once, when the lease ends. */
   onEnd: ((reason: FlotillaError) => void) | undefined;
   /** Called after each successful renewal. */
@@ -48,8 +48,8 @@ export class LeaseState {
   /** Ends the lease if its time is up. Returns why it has ended, or undefined while it can be relied on. */
   check(nowMs = performance.now()): FlotillaError | undefined {
     if (this.#endedBy === undefined && nowMs >= this.lostAtMs) {
-      const why = this.obstacle?.detail ?? 'The cluster did not respond, or this process was paused or busy.';
-      this.lose(`was not renewed within its TTL of ${this.ttlMs} ms. ${why}`, this.obstacle);
+      const why = this.renewalError?.detail ?? 'The cluster did not respond, or this process was paused or busy.';
+      this.lose(`was not renewed within its TTL of ${this.ttlMs} ms. ${why}`, this.renewalError);
     }
     return this.#endedBy;
   }
@@ -57,7 +57,7 @@ export class LeaseState {
   renewed(sentAtMs: number): void {
     if (this.check() !== undefined) return;
     this.renewedAtMs = Math.max(this.renewedAtMs, sentAtMs);
-    this.obstacle = undefined;
+    this.renewalError = undefined;
     this.onRenewed?.();
   }
 

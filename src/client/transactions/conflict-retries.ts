@@ -53,7 +53,7 @@ export class ConflictRetries {
   #conflicts = 0;
   #turns = 0;
   /** The conflict to report at the deadline. Undefined until the call has met another writer. */
-  #obstacle: Omit<Conflict, 'read'> | undefined;
+  #lastConflict: Omit<Conflict, 'read'> | undefined;
   #shortestAttemptMs = Infinity;
 
   // The current attempt.
@@ -79,7 +79,7 @@ export class ConflictRetries {
     if (this.#ticket !== undefined) return;
     const busy = [...new Set(names)].filter((name) => this.#options.turns.isBusy(name));
     if (busy.length === 0) return;
-    this.#obstacle ??= { suspects: busy };
+    this.#lastConflict ??= { suspects: busy };
     this.#hasQueuedLate = this.#readWithoutTicket.some((name) => this.#options.turns.isBusy(name));
     this.#waiting = this.#waitForTurn(busy, false);
     // The reads report its failure, if the function gets as far as making one.
@@ -92,7 +92,7 @@ export class ConflictRetries {
     this.#reading += 1;
     try {
       if (this.#waiting !== undefined) await this.#waiting;
-      return await send(this.#limits(this.#obstacle === undefined ? 0 : requestMsMin));
+      return await send(this.#limits(this.#lastConflict === undefined ? 0 : requestMsMin));
     } finally {
       this.#reading -= 1;
     }
@@ -129,7 +129,7 @@ export class ConflictRetries {
     const { turns } = this.#options;
     const tookMs = performance.now() - this.#attemptAtMs;
     this.#conflicts += 1;
-    this.#obstacle = conflict;
+    this.#lastConflict = conflict;
     this.#shortestAttemptMs = Math.min(this.#shortestAttemptMs, tookMs);
     if (this.#writeAtMs !== undefined && !this.#hasQueuedLate) await this.#backOff(this.#writeAtMs);
 
@@ -226,8 +226,8 @@ export class ConflictRetries {
     return this.#deadlineAtMs - neededMs - performance.now();
   }
 
-  #outOfTime(cause = this.#obstacle?.cause): FlotillaError {
-    const suspects = [...new Set(this.#obstacle?.suspects)];
+  #outOfTime(cause = this.#lastConflict?.cause): FlotillaError {
+    const suspects = [...new Set(this.#lastConflict?.suspects)];
     const keys = suspects.slice(0, keysShownMax).map((name, at) => {
       const kind = isRangeName(name) ? 'the range ' : at === 0 ? 'the key ' : '';
       return kind + quoteName(name);
@@ -235,10 +235,10 @@ export class ConflictRetries {
     const more = suspects.length > keysShownMax ? ` or ${suspects.length - keysShownMax} more` : '';
     const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on ${keys.join(' or ')}${more}`;
     const conflicts =
-      this.#conflicts === 0 && this.#obstacle !== undefined
+      this.#conflicts === 0 && this.#lastConflict !== undefined
         ? `It was queued after conflicting calls of this store${place}.`
         : `Conflicts with other writers: ${this.#conflicts}${place}. ${cause?.detail ?? ''}`;
-    const reason = this.#obstacle?.markExpired === true ? expiredReason : conflicts;
+    const reason = this.#lastConflict?.markExpired === true ? expiredReason : conflicts;
     const detail = `The ${this.#options.call} could not finish within ${this.#totalMs} ms. ${reason}`.trimEnd();
     return new FlotillaError({ code: 'deadline_exceeded', detail, outcome: 'not_applied', retryable: true, cause });
   }

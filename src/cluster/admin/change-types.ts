@@ -124,7 +124,7 @@ export type WaitCause =
   | 'other';
 
 /** Why a cluster change does not advance, for the operator. */
-export interface Obstacle {
+export interface BlockReason {
   readonly cause: WaitCause;
   /** A clause, like "n4 is low on disk space". */
   readonly detail: string;
@@ -133,7 +133,7 @@ export interface Obstacle {
 }
 
 /** A cluster change that is getting nowhere. A controller of a later release may add types and causes. */
-export interface WaitingChange extends Obstacle {
+export interface WaitingChange extends BlockReason {
   readonly type: 'drain' | 'removal' | 'join' | 'repair' | 'replicas' | 'move' | 'split';
   /** Names the change, like "the drain of n2". */
   readonly subject: string;

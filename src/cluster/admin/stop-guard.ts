@@ -13,7 +13,7 @@ import type { Logger } from '../../base/logger.ts';
 import { nameGroup } from '../../base/replication.ts';
 import { fieldsOf } from '../../base/shapes.ts';
 import { layoutOf, votersOf } from '../../base/status-layout.ts';
-import { obstacleToStop, refusalToStop } from '../../base/stop-check.ts';
+import { reasonNotToStop, refusalToStop } from '../../base/stop-check.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { call, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -126,7 +126,7 @@ export class StopGuard {
     const other = members.find((id) => id !== nodeId && intents.get(id) === 'reserved');
     const reason =
       other === undefined
-        ? (obstacleToStop(layoutOf({ nodes: [], ...groups }), nodeId) ??
+        ? (reasonNotToStop(layoutOf({ nodes: [], ...groups }), nodeId) ??
           unknownVoters([...groups.partitions, groups.metadata], nodeId, reports))
         : `${other} is about to stop`;
     if (reason === undefined) return { type: 'done' };

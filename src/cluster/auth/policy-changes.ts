@@ -4,7 +4,7 @@ import { unreachable } from '../../base/assert.ts';
 import { featureLevels } from '../../base/feature-levels.ts';
 import { tokenIdOf } from '../../base/tokens.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { mergeObstacle, mergeSaved } from './policy-restore.ts';
+import { reasonNotToMerge, mergeSaved } from './policy-restore.ts';
 import {
   aliasesOf,
   allRoles,
@@ -23,7 +23,7 @@ import {
   type RoleRecord,
   type TokenRecord,
 } from '../map/policy.ts';
-import { limitObstacle, limitRoleOf, withoutUnusedLimits } from './token-limits.ts';
+import { reasonNotToLimit, limitRoleOf, withoutUnusedLimits } from './token-limits.ts';
 
 export type PolicyChange =
   /** With `exists`, it only replaces or only creates the role. */
@@ -183,8 +183,8 @@ function rotateToken(policy: Policy, { token, replaces }: PolicyChange & { type:
 function limitToken(policy: Policy, { id, rate }: PolicyChange & { type: 'limit_token' }): Changed {
   const token = findToken(policy, id);
   if (token === undefined) return noSuchToken;
-  const obstacle = limitObstacle(policy, token, rate);
-  if (obstacle !== undefined) return refused('change_refused', obstacle);
+  const reason = reasonNotToLimit(policy, token, rate);
+  if (reason !== undefined) return refused('change_refused', reason);
   const name = limitRoleOf(token);
   const others = token.roles.filter((role) => role !== name);
   const roles = rate === null ? others : [...others, name];
@@ -195,8 +195,8 @@ function limitToken(policy: Policy, { id, rate }: PolicyChange & { type: 'limit_
 
 export function restoreSaved(policy: Policy, saved: Policy, wallMs: number): Changed {
   const merged = mergeSaved(policy, saved, wallMs);
-  const obstacle = mergeObstacle(policy, saved, merged);
-  return obstacle === undefined ? changedTo(withoutUnusedLimits(merged)) : refused('change_refused', obstacle);
+  const reason = reasonNotToMerge(policy, saved, merged);
+  return reason === undefined ? changedTo(withoutUnusedLimits(merged)) : refused('change_refused', reason);
 }
 
 /** The tokens and the promise that a node's settings and identity add to the policy. */

@@ -33,7 +33,7 @@ export function mergeSaved(policy: Policy, saved: Policy, wallMs: number): Polic
 }
 
 /** Why `merged`, the result of `mergeSaved`, must not be stored. */
-export function mergeObstacle(policy: Policy, saved: Policy, merged: Policy): string | undefined {
+export function reasonNotToMerge(policy: Policy, saved: Policy, merged: Policy): string | undefined {
   const taken = saved.roles.find(({ name }) => !canDefineRole(policy, name))?.name;
   if (taken !== undefined) {
     return `The backup defines a role named ${taken}, but tokens here have the built-in one. Revoke them first.`;

@@ -17,7 +17,7 @@ export function rateOf({ roles }: Policy, token: TokenRecord): number | undefine
 }
 
 /** Why setting the limit, or lifting it with null, would change more than the rate of this token. */
-export function limitObstacle(policy: Policy, token: TokenRecord, rate: number | null): string | undefined {
+export function reasonNotToLimit(policy: Policy, token: TokenRecord, rate: number | null): string | undefined {
   const name = limitRoleOf(token);
   if (policy.roles.some((role) => role.name === name && hasGrants(role))) {
     return `The limit of this token is kept in the role ${name}, but that role has grants. Change or delete the role.`;

@@ -3,11 +3,11 @@
  * move can be planned. The list is computed on request, and only for display.
  */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Obstacle, PartitioningStatus, WaitingChange } from '../admin/change-types.ts';
+import type { BlockReason, PartitioningStatus, WaitingChange } from '../admin/change-types.ts';
 import { memberNodes } from '../map/partition-map.ts';
 import type { MoveStarter } from './moves/move-starter.ts';
 import type { MoveTracker } from './moves/move-tracker.ts';
-import { nameNodes, nodesAre } from './obstacles.ts';
+import { nameNodes, nodesAre } from './block-reasons.ts';
 import { allPartitions, isLeaving, isRequired, placementOf, type Cluster, type Target } from './moves/placements.ts';
 import type { Plans } from './moves/plans.ts';
 import type { MoveSpace } from './space/move-space.ts';
@@ -23,16 +23,18 @@ export interface WaitingSources {
   readonly space: Pick<MoveSpace, 'explained'>;
   readonly splits: Pick<Splits, 'advancing'>;
   readonly partitioning: PartitioningStatus;
-  /** The lasting obstacles of joining nodes, and of drained ones. */
-  readonly joins: ReadonlyMap<NodeId, Obstacle>;
-  readonly removals: ReadonlyMap<NodeId, Obstacle>;
+  /** The lasting reasons that block joining nodes, and drained ones. */
+  readonly joins: ReadonlyMap<NodeId, BlockReason>;
+  readonly removals: ReadonlyMap<NodeId, BlockReason>;
 }
 
 type Subject = Pick<WaitingChange, 'type' | 'subject' | 'node'>;
 
 export function waitingChanges(sources: WaitingSources): readonly WaitingChange[] {
-  const ofNodes = (type: 'join' | 'removal', obstacles: ReadonlyMap<NodeId, Obstacle>): WaitingChange[] =>
-    [...obstacles].map(([node, obstacle]) => changeOf({ type, subject: `the ${type} of ${node}`, node }, obstacle, []));
+  const ofNodes = (type: 'join' | 'removal', blockReasons: ReadonlyMap<NodeId, BlockReason>): WaitingChange[] =>
+    [...blockReasons].map(([node, blockReason]) =>
+      changeOf({ type, subject: `the ${type} of ${node}`, node }, blockReason, []),
+    );
   return merged([
     ...waitingMoves(sources),
     ...ofNodes('join', sources.joins),
@@ -47,11 +49,11 @@ function waitingMoves(sources: WaitingSources): readonly WaitingChange[] {
   const planned = new Map(plans.targets(cluster).map((target) => [target.partition, target]));
   return allPartitions(cluster).flatMap((id) => {
     const move = stalled.get(id);
-    if (move !== undefined) return changeOf(subjectOf(sources, id, move.record), move.obstacle, [id]);
+    if (move !== undefined) return changeOf(subjectOf(sources, id, move.record), move.blockReason, [id]);
     if (cluster.moves.has(id)) return [];
     const target = planned.get(id);
-    const obstacle = target === undefined ? unplannable(cluster, id) : moveStarter.postponement(cluster, target);
-    return obstacle === undefined ? [] : changeOf(subjectOf(sources, id, target), obstacle, [id]);
+    const blockReason = target === undefined ? unplannable(cluster, id) : moveStarter.postponement(cluster, target);
+    return blockReason === undefined ? [] : changeOf(subjectOf(sources, id, target), blockReason, [id]);
   });
 }
 
@@ -74,7 +76,7 @@ function subjectOf({ cluster, state }: WaitingSources, id: PartitionId, move: Ta
 }
 
 /** Why a partition for which no move is planned does not get the replicas that it needs. Undefined if it has them. */
-function unplannable(cluster: Cluster, id: PartitionId): Obstacle | undefined {
+function unplannable(cluster: Cluster, id: PartitionId): BlockReason | undefined {
   const { map, replicationFactor, isUp, isLost } = cluster;
   const held = placementOf(cluster, id);
   if (held.length === replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId))) return undefined;
@@ -104,14 +106,18 @@ function waitingSplits({ cluster, splits, moves, partitioning }: WaitingSources)
     .filter(({ child, blockedBy }) => !advancing.includes(child) && (blockedBy ?? !partitioning.notice))
     .map(({ partition, step, blockedBy = 'it has come no further' }) => {
       const cancel = step === 'copy' ? `flotilla partition cancel ${partition}` : undefined;
-      const obstacle = splitObstacle(cluster, { detail: blockedBy, nodes: placementOf(cluster, partition), cancel });
-      return changeOf({ type: 'split', subject: 'a split' }, obstacle, [partition]);
+      const blockReason = splitBlockReason(cluster, {
+        detail: blockedBy,
+        nodes: placementOf(cluster, partition),
+        cancel,
+      });
+      return changeOf({ type: 'split', subject: 'a split' }, blockReason, [partition]);
     });
   const { blockedBy: detail } = partitioning;
   if (detail === undefined || advancing.length + moves.advancing().length > 0) return stalled;
   const nodes = memberNodes(cluster.map).map(({ nodeId }) => nodeId);
-  const obstacle = splitObstacle(cluster, { detail, nodes, cancel: 'flotilla partition cancel' });
-  return [...stalled, changeOf({ type: 'split', subject: 'the next split' }, obstacle, [])];
+  const blockReason = splitBlockReason(cluster, { detail, nodes, cancel: 'flotilla partition cancel' });
+  return [...stalled, changeOf({ type: 'split', subject: 'the next split' }, blockReason, [])];
 }
 
 interface BlockedSplit {
@@ -122,8 +128,8 @@ interface BlockedSplit {
   readonly cancel: string | undefined;
 }
 
-/** Splits report their obstacles only as text, also those that a leader of an earlier release runs. */
-function splitObstacle({ isUp }: Cluster, { detail, nodes, cancel }: BlockedSplit): Obstacle {
+/** A split reports why it is blocked only as text, also if a leader of an earlier release runs it. */
+function splitBlockReason({ isUp }: Cluster, { detail, nodes, cancel }: BlockedSplit): BlockReason {
   const choice = cancel === undefined ? '' : ` To give it up, run "${cancel}".`;
   const down = nodes.filter((nodeId) => !isUp(nodeId));
   if (detail.includes('disk space')) return { cause: 'disk_space', detail, remedy: `Free disk space.${choice}` };
@@ -131,7 +137,7 @@ function splitObstacle({ isUp }: Cluster, { detail, nodes, cancel }: BlockedSpli
   return { cause: 'other', detail, remedy: `It continues by itself once that is resolved.${choice}` };
 }
 
-function changeOf(subject: Subject, { cause, detail, remedy }: Obstacle, partitions: PartitionId[]): WaitingChange {
+function changeOf(subject: Subject, { cause, detail, remedy }: BlockReason, partitions: PartitionId[]): WaitingChange {
   const choice =
     subject.type === 'drain' ? ` To keep the node, run "flotilla node drain ${subject.node} --cancel".` : '';
   return { ...subject, partitions, cause, detail, remedy: remedy + choice };

@@ -30,7 +30,7 @@ async function pause(parent: Parent, child: CopyTarget): Promise<void> {
   while (!canAbandon(parent)) {
     const nodeId = parent.shortNode(child.partition, spaceToSplit(replica.machineState(), parent.ports.config));
     if (nodeId === undefined) return;
-    parent.status.setObstacle(
+    parent.status.setBlockReason(
       'step',
       `${nodeId} lacks the disk space for the copy: free some, or run "flotilla upgrade finalize" to abandon the split`,
     );

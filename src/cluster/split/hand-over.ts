@@ -69,7 +69,7 @@ async function rest(parent: Parent, copy: Copy, pauseMs: number): Promise<void> 
     pauseMs >= longPauseMs ? `the last writes were not copied within a pause of ${Math.round(pauseMs)} ms` : undefined;
   for (;;) {
     const awaited = split.unfinished(copy.child).find((work) => stalled.has(work));
-    parent.status.setObstacle('step', awaited === undefined ? tooSlow : `waiting for ${awaited}`);
+    parent.status.setBlockReason('step', awaited === undefined ? tooSlow : `waiting for ${awaited}`);
     if (awaited === undefined && clock.monotonicMs() >= endsAt) return;
     const pollsAt = clock.monotonicMs() + stalledPollMs;
     while (clock.monotonicMs() < pollsAt) await copy.idle();

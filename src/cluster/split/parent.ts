@@ -151,7 +151,7 @@ export class Parent {
       // The later steps also wait for those before them.
       const reply = await this.#checking(at === 0 ? this.#timed(pending) : pending);
       this.check();
-      this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
+      this.status.setBlockReason('call', isBlocked(reply) ? reply.detail : undefined);
       const state = !isBlocked(reply) && reply.accepted ? reply : await this.send(child, steps[at] as ChildStep);
       if (!state.accepted || at === steps.length - 1) return state;
       // The later steps have met the same gap.
@@ -163,7 +163,7 @@ export class Parent {
     for (;;) {
       const reply = await this.#checking(call());
       this.check();
-      this.status.setObstacle('call', isBlocked(reply) ? reply.detail : undefined);
+      this.status.setBlockReason('call', isBlocked(reply) ? reply.detail : undefined);
       if (!isBlocked(reply)) return reply;
       await this.wait(retryMs);
     }

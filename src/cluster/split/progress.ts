@@ -1,8 +1,8 @@
-/** How far a split has come on its parent's leader, and what holds it up. A lasting obstacle is logged. */
+/** How far a split has come on its parent's leader, and what blocks it. A lasting reason is logged. */
 import type { Clock } from '../../base/clock.ts';
 
 /** `call`: the last call to the child or the parent failed. `step`: calls may succeed, but the step cannot end. */
-type ObstacleKind = 'call' | 'step';
+type BlockReasonKind = 'call' | 'step';
 
 const cutOffMs = 3000;
 const firstWarningMs = 10_000;
@@ -16,7 +16,7 @@ export class SplitProgress {
   delay: string | undefined;
   readonly #clock: Clock;
   readonly #warn: (blockedBy: string) => void;
-  readonly #obstacles: Record<ObstacleKind, string | undefined> = { call: undefined, step: undefined };
+  readonly #blockReasons: Record<BlockReasonKind, string | undefined> = { call: undefined, step: undefined };
   #failingSince = Infinity;
   #warnsAt: number | undefined;
 
@@ -27,7 +27,7 @@ export class SplitProgress {
 
   /** What the split is waiting for, for the operator. */
   get blockedBy(): string | undefined {
-    return this.#obstacles.call ?? this.#obstacles.step ?? this.delay;
+    return this.#blockReasons.call ?? this.#blockReasons.step ?? this.delay;
   }
 
   /** Whether calls have failed for so long that load is not the likely cause. */
@@ -35,11 +35,11 @@ export class SplitProgress {
     return this.#clock.monotonicMs() - this.#failingSince >= cutOffMs;
   }
 
-  setObstacle(kind: ObstacleKind, obstacle: string | undefined): void {
-    this.#obstacles[kind] = obstacle;
+  setBlockReason(kind: BlockReasonKind, blockReason: string | undefined): void {
+    this.#blockReasons[kind] = blockReason;
     const { blockedBy } = this;
     const now = this.#clock.monotonicMs();
-    this.#failingSince = this.#obstacles.call === undefined ? Infinity : Math.min(this.#failingSince, now);
+    this.#failingSince = this.#blockReasons.call === undefined ? Infinity : Math.min(this.#failingSince, now);
     this.#warnsAt = blockedBy === undefined ? undefined : (this.#warnsAt ?? now + firstWarningMs);
     if (blockedBy === undefined || now < (this.#warnsAt ?? now)) return;
     this.#warnsAt = now + nextWarningMs;
@@ -49,6 +49,6 @@ export class SplitProgress {
   restart(): void {
     this.progress = 0;
     this.delay = undefined;
-    this.setObstacle('step', undefined);
+    this.setBlockReason('step', undefined);
   }
 }

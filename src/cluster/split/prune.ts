@@ -35,7 +35,7 @@ export async function awaitVoters(parent: Parent, child: PartitionId, index: num
     // No voter can catch up without a leader.
     if (isUnanswered(view)) stallDetector = new StallDetector(clock);
     for (const voter of voters) stallDetector.observe(marksOf(voter));
-    parent.status.setObstacle(
+    parent.status.setBlockReason(
       'step',
       lagging && `the moved rows are kept until ${lagging} has them in partition ${child}`,
     );

@@ -69,7 +69,7 @@ async function withRetries(parent: Parent, attempt: () => Promise<void>): Promis
       if (!(error instanceof AttemptFailed)) throw error;
       const { partition } = parent.leadership;
       parent.ports.logger.warn({ partition, cause: error.message, retryMs }, 'a split has to start its step again');
-      parent.status.setObstacle('step', error.message);
+      parent.status.setBlockReason('step', error.message);
       // The attempt may have narrowed the partition after all, and the range has no owner until the child is open.
       parent.check();
       await parent.wait(retryMs);

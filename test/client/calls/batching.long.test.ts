@@ -415,9 +415,9 @@ describe("writes with the application's idempotency keys", () => {
     const full = { code: 'disk_full', detail: 'The disk is full.', outcome: 'not_applied', retryable: true } as const;
     const lane = new Lane(1, 0);
     lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, true));
-    expect(lane.obstacle).toBeUndefined();
+    expect(lane.recentRefusal).toBeUndefined();
     lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, false));
-    expect(lane.obstacle).toEqual(full);
+    expect(lane.recentRefusal).toEqual(full);
   });
 
   it('are sent alone for a while after an older node has rejected them, while other writes share', async () => {

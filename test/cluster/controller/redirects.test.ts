@@ -34,7 +34,7 @@ test('a purge whose destination has failed goes on without it, and does not keep
   const nodes = { isUp: () => true, isLost: () => false, isLow: () => false };
   const moves = new Map([[record.partition, { record }]]);
   const cluster = { map, moves, ...nodes, replicationFactor: 3, virtualNodes: 8, bytesOf: () => 0 };
-  const stalled = { record, obstacle: { destination: 'n4' }, idleMs: 60_000 } as unknown as StalledMove;
+  const stalled = { record, blockReason: { destination: 'n4' }, idleMs: 60_000 } as unknown as StalledMove;
   const detour = new Detours({ monotonicMs: () => 0 }).next(cluster, [stalled], { fits: () => true });
   expect(detour).toEqual({ partition: 1, target: ['n1', 'n2'], reason: 'purge' });
 });

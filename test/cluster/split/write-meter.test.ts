@@ -128,7 +128,7 @@ test('a write waits for half of its time, or two seconds, and proceeds once', as
 
 test('one failed load keeps writes slowed, because they may be its cause', () => {
   const { status, passed, write } = closedMeter();
-  status.setObstacle('call', 'overloaded');
+  status.setBlockReason('call', 'overloaded');
   write('moves', moving(1));
   expect(passed).toEqual([]);
 });
@@ -136,7 +136,7 @@ test('one failed load keeps writes slowed, because they may be its cause', () =>
 test('a child that takes no loads slows no write, and is logged once that lasts', async () => {
   const { clock, status, warnings, passed, write } = closedMeter();
   for (let second = 0; second < 60; second += 1) {
-    status.setObstacle('call', 'no leader');
+    status.setBlockReason('call', 'no leader');
     expect(warnings).toEqual(second < 10 ? [] : ['no leader']);
     await clock.advance(1000);
   }

@@ -20,12 +20,12 @@ import type { Transport } from '../../../core/ports/transport.ts';
 import type { GroupMembers } from '../../admin/group-members.ts';
 import { isUnanswered } from '../../routing/leader-calls.ts';
 import type { LiveMap } from '../../map/live-map.ts';
-import type { NodeAddition, Obstacle } from '../../admin/change-types.ts';
+import type { NodeAddition, BlockReason } from '../../admin/change-types.ts';
 import { BackgroundSteps } from '../background-steps.ts';
 import { BlockedNodes } from './blocked-nodes.ts';
 import { joinAdmitRpc, type Tombstone } from './join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../features/join-state.ts';
-import { nodeDown, noLeader, unexplained } from '../obstacles.ts';
+import { nodeDown, noLeader, unexplained } from '../block-reasons.ts';
 import { allPartitions, groupsOn, placementOf, placementWithout } from '../moves/placements.ts';
 import { memberNodes, onlyCopiesOn } from '../../map/partition-map.ts';
 import {
@@ -219,7 +219,7 @@ export class Admission {
   }
 
   /** Returns what keeps the node from being admitted, other than the moves that remove it from its groups. */
-  async #stepOf(node: Revised<NodeRecord>): Promise<Obstacle | undefined> {
+  async #stepOf(node: Revised<NodeRecord>): Promise<BlockReason | undefined> {
     const { clock, limits, cluster, logger, transport } = this.#ports;
     const { record } = node;
     const { nodeId, stay } = record;
@@ -287,16 +287,16 @@ export class Admission {
   }
 
   /** Reads every group's committed configuration, unless one is unavailable or still includes the node. */
-  async #tombstones(nodeId: NodeId, deadlineAt: number): Promise<readonly Tombstone[] | Obstacle> {
+  async #tombstones(nodeId: NodeId, deadlineAt: number): Promise<readonly Tombstone[] | BlockReason> {
     const { map, members, transport, nodeId: self } = this.#ports;
     const waiting = allPartitions({ map }).values();
     const found: Tombstone[] = [];
-    const work = async (): Promise<Obstacle | undefined> => {
+    const work = async (): Promise<BlockReason | undefined> => {
       for (const partition of waiting) {
         const view = await members.view(partition, deadlineAt);
         if (isUnanswered(view)) {
-          const obstacle = noLeader({ map, isUp: (peer) => peer === self || transport.connected(peer) }, partition);
-          return { ...obstacle, detail: `in ${nameGroup(partition)}, ${obstacle.detail}` };
+          const blockReason = noLeader({ map, isUp: (peer) => peer === self || transport.connected(peer) }, partition);
+          return { ...blockReason, detail: `in ${nameGroup(partition)}, ${blockReason.detail}` };
         }
         const isMember = [...view.configuration.hosts.values()].includes(nodeId);
         if (view.committed && isMember) await removeUnlistedMember(this.#ports, { partition, nodeId }, deadlineAt);
@@ -307,8 +307,8 @@ export class Admission {
       }
       return undefined;
     };
-    const obstacles = await Promise.all(Array.from({ length: concurrentViewsMax }, work));
-    return obstacles.find((obstacle) => obstacle !== undefined) ?? found;
+    const blockReasons = await Promise.all(Array.from({ length: concurrentViewsMax }, work));
+    return blockReasons.find((blockReason) => blockReason !== undefined) ?? found;
   }
 
   /** The node has restarted. That begins a new membership, because its previous start may have been admitted. */

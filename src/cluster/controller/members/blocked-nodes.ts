@@ -1,22 +1,22 @@
 /** Remembers what holds up the admission or removal of each node. Every step waits briefly, so only a lasting one counts. */
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Obstacle } from '../../admin/change-types.ts';
+import type { BlockReason } from '../../admin/change-types.ts';
 import { StallDetector } from '../../admin/stall-detector.ts';
 
 export class BlockedNodes {
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #byNode = new Map<NodeId, { readonly obstacle: Obstacle; readonly stallDetector: StallDetector }>();
+  readonly #byNode = new Map<NodeId, { readonly blockReason: BlockReason; readonly stallDetector: StallDetector }>();
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock;
   }
 
   /** Records the outcome of a step. */
-  set(nodeId: NodeId, obstacle: Obstacle | undefined): void {
-    if (obstacle === undefined) return void this.#byNode.delete(nodeId);
+  set(nodeId: NodeId, blockReason: BlockReason | undefined): void {
+    if (blockReason === undefined) return void this.#byNode.delete(nodeId);
     this.#byNode.set(nodeId, {
-      obstacle,
+      blockReason,
       stallDetector: this.#byNode.get(nodeId)?.stallDetector ?? new StallDetector(this.#clock),
     });
   }
@@ -26,8 +26,8 @@ export class BlockedNodes {
     for (const nodeId of this.#byNode.keys()) if (!nodes.includes(nodeId)) this.#byNode.delete(nodeId);
   }
 
-  lasting(): ReadonlyMap<NodeId, Obstacle> {
+  lasting(): ReadonlyMap<NodeId, BlockReason> {
     const stalled = [...this.#byNode].filter(([, { stallDetector }]) => stallDetector.isStalled);
-    return new Map(stalled.map(([nodeId, { obstacle }]) => [nodeId, obstacle]));
+    return new Map(stalled.map(([nodeId, { blockReason }]) => [nodeId, blockReason]));
   }
 }

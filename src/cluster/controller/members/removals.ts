@@ -3,7 +3,7 @@ import type { Logger } from '../../../base/logger.ts';
 import { nameGroup } from '../../../base/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { admittedRecord } from '../../addresses/record-addresses.ts';
-import type { ChangeOptions, ClusterChangeOutcome, Obstacle } from '../../admin/change-types.ts';
+import type { ChangeOptions, ClusterChangeOutcome, BlockReason } from '../../admin/change-types.ts';
 import type { StatusReports } from '../../admin/status.ts';
 import type { LiveMap } from '../../map/live-map.ts';
 import { anyStart, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../../map/records.ts';
@@ -173,7 +173,7 @@ export class Removals {
   async #removeIfDone(
     { record, revision }: Revised<NodeRecord>,
     reports: StatusReports,
-  ): Promise<Obstacle | undefined> {
+  ): Promise<BlockReason | undefined> {
     const { map, moves, admission, writer, logger, downMs, deadline } = this.#ports;
     const { nodeId } = record;
     const cluster = this.#ports.cluster();
@@ -196,7 +196,7 @@ export class Removals {
   }
 
   /** `partition` is one of which the node still reports a replica. */
-  async #awaitDeletion(nodeId: NodeId, partition: PartitionId | undefined): Promise<Obstacle> {
+  async #awaitDeletion(nodeId: NodeId, partition: PartitionId | undefined): Promise<BlockReason> {
     const remedy = `Read the log of ${nodeId}, or stop it: it is removed once it has been down for 30 s.`;
     if (partition === undefined) return { cause: 'other', detail: `${nodeId} does not report its replicas`, remedy };
     await removeUnlistedMember(this.#ports, { partition, nodeId }, this.#ports.deadline());

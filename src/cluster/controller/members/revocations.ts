@@ -98,7 +98,7 @@ export class Revocations {
     return (await writer.write([{ type: 'put', record, revision }], deadlineAt)) === 'written' ? accepted : notWritten;
   }
 
-  /** The groups whose other voters run, but are out of sync or cut off from each other. An election is no obstacle. */
+  /** The groups whose other voters run, but are out of sync or cut off from each other. An election does not count. */
   #dependingOn(holders: readonly NodeId[], reports: StatusReports): readonly PartitionId[] {
     const { map } = this.#ports;
     return [metadataStatus(map, reports), ...partitionStatuses(map, reports)].flatMap((group) => {

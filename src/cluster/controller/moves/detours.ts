@@ -7,7 +7,7 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { DiskBudget } from '../space/disk-budget.ts';
-import type { MoveObstacle } from './move-progress.ts';
+import type { MoveBlockReason } from './move-progress.ts';
 import type { StalledMove } from './move-tracker.ts';
 import { destinationsOf, isLeaving, placementOf, planFor, targetsOf, type Cluster, type Target } from './placements.ts';
 
@@ -22,7 +22,7 @@ const searchEveryMs = 10_000;
 
 interface Avoidance {
   readonly nodes: readonly NodeId[];
-  readonly obstacle: MoveObstacle;
+  readonly blockReason: MoveBlockReason;
   /** On the monotonic clock. */
   readonly until: number;
 }
@@ -45,26 +45,26 @@ export class Detours {
       .filter((one) => isDue(one) && now >= searchAt(one))
       .toSorted((one, other) => Math.sign(searchAt(one) - searchAt(other)) || 0);
     if (move === undefined) return undefined;
-    const { record, obstacle } = move;
+    const { record, blockReason } = move;
     this.#searchAt.set(record.partition, now + searchEveryMs);
-    const failed = obstacle.destination === undefined ? destinationsOf(cluster, record) : [obstacle.destination];
+    const failed = blockReason.destination === undefined ? destinationsOf(cluster, record) : [blockReason.destination];
     if (failed.length === 0) return undefined;
     // Two bad destinations must not take turns while a third would work.
     const nodes = [...new Set([...failed, ...(this.#avoidance(record.partition)?.nodes ?? [])])];
     const full = cluster.map.nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, record) ? [] : nodeId));
     const target = detourOf(cluster, record, { failed: nodes, full });
-    if (target !== undefined) this.#avoided.set(record.partition, { nodes, obstacle, until: now + avoidedMs });
+    if (target !== undefined) this.#avoided.set(record.partition, { nodes, blockReason, until: now + avoidedMs });
     return target;
   }
 
   /** Why the planned move should wait, if it leads to a destination that has just failed. */
-  obstacleTo(cluster: Cluster, { partition, target }: Target): MoveObstacle | undefined {
+  blockReasonFor(cluster: Cluster, { partition, target }: Target): MoveBlockReason | undefined {
     const avoided = this.#avoidance(partition);
     const leadsBack = (nodeId: NodeId): boolean =>
       target.includes(nodeId) && !placementOf(cluster, partition).includes(nodeId);
     if (avoided?.nodes.some(leadsBack) !== true) return undefined;
     // A detour in flight is not turned back, even if the first destination has recovered.
-    return cluster.moves.has(partition) || !hasPassed(cluster, avoided) ? avoided.obstacle : undefined;
+    return cluster.moves.has(partition) || !hasPassed(cluster, avoided) ? avoided.blockReason : undefined;
   }
 
   forget(selects: (partition: PartitionId) => boolean): void {
@@ -85,15 +85,15 @@ export class Detours {
 }
 
 /** The controller can see the end of only these causes. */
-function hasPassed({ isUp, isLow }: Cluster, { nodes, obstacle: { cause } }: Avoidance): boolean {
+function hasPassed({ isUp, isLow }: Cluster, { nodes, blockReason: { cause } }: Avoidance): boolean {
   return (cause === 'node_down' || cause === 'disk_space') && nodes.every((nodeId) => isUp(nodeId) && !isLow(nodeId));
 }
 
-function isDue({ obstacle, idleMs, mayBeCopying }: StalledMove): boolean {
+function isDue({ blockReason, idleMs, mayBeCopying }: StalledMove): boolean {
   // Other moves would meanwhile take the space on the remaining nodes.
-  if (obstacle.cause === 'disk_space') return true;
-  if (obstacle.destination !== undefined) return idleMs >= badDestinationMsMax;
-  return obstacle.cause !== 'no_leader' && !mayBeCopying && idleMs >= stalledMsMax;
+  if (blockReason.cause === 'disk_space') return true;
+  if (blockReason.destination !== undefined) return idleMs >= badDestinationMsMax;
+  return blockReason.cause !== 'no_leader' && !mayBeCopying && idleMs >= stalledMsMax;
 }
 
 /** Undefined if the move is needed and no other node can take the replica. */

@@ -1,12 +1,12 @@
 /** Reads from a leader's view of its group how far a move has come, and what stops it. Pure. */
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Obstacle } from '../../admin/change-types.ts';
+import type { BlockReason } from '../../admin/change-types.ts';
 import type { GroupView, MemberProgress } from '../../admin/group-members.ts';
 import type { Marks } from '../../admin/stall-detector.ts';
 import type { StepContext } from './move.ts';
-import { lowOnSpace, nodeDown, unexplained } from '../obstacles.ts';
+import { lowOnSpace, nodeDown, unexplained } from '../block-reasons.ts';
 
-export interface MoveObstacle extends Obstacle {
+export interface MoveBlockReason extends BlockReason {
   /** The destination that cannot take the replica. Another node may be able to. */
   readonly destination?: NodeId;
 }
@@ -39,11 +39,11 @@ export function awaitsSnapshot({ state, matchIndex, recentlyActive, snapshotFail
 }
 
 /** Why a stalled move does not advance. `blockedBy` is what its last step reported. */
-export function obstacleOf(
+export function blockReasonOf(
   view: GroupView,
   { target, blockedBy }: { readonly target: readonly NodeId[]; readonly blockedBy: string | undefined },
   { isUp, isLow, promotionLagMax }: StepContext,
-): MoveObstacle {
+): MoveBlockReason {
   const { hosts, voters } = view.configuration;
   const leader = hosts.get(view.leader) as NodeId;
   const low = target.find((nodeId) => isLow(nodeId) && !voters.some((id) => hosts.get(id) === nodeId));
@@ -61,7 +61,7 @@ export function obstacleOf(
   return down.length > 0 ? nodeDown(down) : unexplained(blockedBy ?? 'the move has come no further', leader);
 }
 
-function noLink(leader: NodeId, learner: NodeId): Obstacle {
+function noLink(leader: NodeId, learner: NodeId): BlockReason {
   return {
     cause: 'no_link',
     detail: `${learner} does not respond to ${leader}, the leader`,
@@ -69,7 +69,7 @@ function noLink(leader: NodeId, learner: NodeId): Obstacle {
   };
 }
 
-function slowLearner(leader: NodeId, { nodeId, state, matchIndex, snapshotFailure }: Learner): MoveObstacle {
+function slowLearner(leader: NodeId, { nodeId, state, matchIndex, snapshotFailure }: Learner): MoveBlockReason {
   if (matchIndex > 0) {
     const symptom = state === 'snapshot' ? 'needs one snapshot after another' : 'does not catch up';
     return {

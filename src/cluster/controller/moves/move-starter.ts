@@ -7,7 +7,7 @@ import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Obstacle } from '../../admin/change-types.ts';
+import type { BlockReason } from '../../admin/change-types.ts';
 import type { MoveRecord } from '../../map/records.ts';
 import { Detours } from './detours.ts';
 import { firstHop } from './first-hop.ts';
@@ -59,9 +59,9 @@ export class MoveStarter {
   }
 
   /** Why a planned move is put off: it does not fit on a disk, or its destination has just failed. */
-  postponement(cluster: Cluster, target: Target): Obstacle | undefined {
+  postponement(cluster: Cluster, target: Target): BlockReason | undefined {
     const { plans, space } = this.#ports;
-    return space.obstacleTo(cluster, plans.targets(cluster), target) ?? this.#failedDestination(cluster, target);
+    return space.blockReasonFor(cluster, plans.targets(cluster), target) ?? this.#failedDestination(cluster, target);
   }
 
   /** Lets moves go to the destinations that have failed, because an operator has asked for them. */
@@ -114,9 +114,9 @@ export class MoveStarter {
     }
   }
 
-  #failedDestination(cluster: Cluster, target: Target): Obstacle | undefined {
+  #failedDestination(cluster: Cluster, target: Target): BlockReason | undefined {
     const mustStart = isUrgent(cluster, target) && !this.#ports.state.moves.has(target.partition);
-    return mustStart ? undefined : this.#detours.obstacleTo(cluster, target);
+    return mustStart ? undefined : this.#detours.blockReasonFor(cluster, target);
   }
 
   async #takeDetour(cluster: Cluster, deadlineAt: number): Promise<void> {
@@ -127,7 +127,7 @@ export class MoveStarter {
     const detour = budget && this.#detours.next(cluster, stalled, budget);
     if (detour === undefined) return;
     const { partition } = detour;
-    const cause = stalled.find(({ record }) => record.partition === partition)?.obstacle.detail;
+    const cause = stalled.find(({ record }) => record.partition === partition)?.blockReason.detail;
     logger.warn({ partition, cause }, 'giving up the destination of a stalled replica move');
     const written = await this.#begin(detour, deadlineAt, state.moves.get(partition)?.revision);
     if (written === 'written') moves.reset(partition);
@@ -140,7 +140,7 @@ export class MoveStarter {
   #promisingFirst(cluster: Cluster, targets: readonly Target[]): readonly Target[] {
     if (targets.length === 0) return targets;
     const { moves, space, config } = this.#ports;
-    const suspects = moves.stalled().flatMap(({ obstacle }) => obstacle.destination ?? []);
+    const suspects = moves.stalled().flatMap(({ blockReason }) => blockReason.destination ?? []);
     const isDoubtful = (target: Target): boolean => {
       const holders = placementOf(cluster, target.partition);
       const lacksMajority = 2 * holders.filter(cluster.isUp).length <= holders.length;

@@ -4,9 +4,9 @@ import type { MoveStep, OperationStatus } from '../../admin/change-types.ts';
 import type { GroupView } from '../../admin/group-members.ts';
 import type { MoveRecord, Revised } from '../../map/records.ts';
 import { StallDetector, type Marks } from '../../admin/stall-detector.ts';
-import { awaitsSnapshot, learnersOf, marksOf, obstacleOf, type MoveObstacle } from './move-progress.ts';
+import { awaitsSnapshot, learnersOf, marksOf, blockReasonOf, type MoveBlockReason } from './move-progress.ts';
 import type { MovesPorts } from './moves.ts';
-import { noLeader } from '../obstacles.ts';
+import { noLeader } from '../block-reasons.ts';
 
 type MoveTrackerPorts = Pick<MovesPorts, 'map' | 'state' | 'clock' | 'limits' | 'isLow' | 'isUp'>;
 
@@ -34,7 +34,7 @@ export interface TrackedMove {
 
 export interface StalledMove {
   readonly record: MoveRecord;
-  readonly obstacle: MoveObstacle;
+  readonly blockReason: MoveBlockReason;
   readonly idleMs: number;
   /** A leader of an earlier release is sending a snapshot, and does not report how far it has come. */
   readonly mayBeCopying: boolean;
@@ -73,12 +73,16 @@ export class MoveTracker {
       if (stallDetector?.isStalled !== true) return [];
       const { idleMs } = stallDetector;
       if (seen === undefined || isLeaderless === true) {
-        return [{ record, idleMs, obstacle: noLeader(this.#ports, id), mayBeCopying: false }];
+        return [{ record, idleMs, blockReason: noLeader(this.#ports, id), mayBeCopying: false }];
       }
       const { view } = seen;
-      const obstacle = obstacleOf(view, { ...record, blockedBy: progress?.blockedBy }, { ...limits, isLow, isUp });
+      const blockReason = blockReasonOf(
+        view,
+        { ...record, blockedBy: progress?.blockedBy },
+        { ...limits, isLow, isUp },
+      );
       const mayBeCopying = view.reportsSnapshots !== true && learnersOf(view).some(awaitsSnapshot);
-      return [{ record, idleMs, obstacle, mayBeCopying }];
+      return [{ record, idleMs, blockReason, mayBeCopying }];
     });
   }
 

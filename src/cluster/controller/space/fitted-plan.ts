@@ -3,7 +3,7 @@ import { nameGroups } from '../../../base/waiting-text.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Plan, Planned } from '../../planner/types.ts';
 import { placementOf, planFor, targetsOf, type Cluster, type PlanOptions, type Target } from '../moves/placements.ts';
-import { lacksSpace } from '../obstacles.ts';
+import { lacksSpace } from '../block-reasons.ts';
 import { DiskBudget } from './disk-budget.ts';
 import { fitTargets } from './fitting.ts';
 

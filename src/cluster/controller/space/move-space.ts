@@ -5,10 +5,10 @@
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { Obstacle } from '../../admin/change-types.ts';
+import type { BlockReason } from '../../admin/change-types.ts';
 import type { StalledMove } from '../moves/move-tracker.ts';
 import { destinationsOf, type Cluster, type Target } from '../moves/placements.ts';
-import { lacksSpace } from '../obstacles.ts';
+import { lacksSpace } from '../block-reasons.ts';
 import { DiskBudget, receiversOf } from './disk-budget.ts';
 import { DiskSurvey, type SurveyPorts } from './disk-survey.ts';
 import { fitTargets, type Fitting } from './fitting.ts';
@@ -86,23 +86,25 @@ export class MoveSpace {
   }
 
   /** Why `fit` omits one of the planned moves. */
-  obstacleTo(cluster: Cluster, planned: readonly Target[], { partition }: Target): Obstacle | undefined {
+  blockReasonFor(cluster: Cluster, planned: readonly Target[], { partition }: Target): BlockReason | undefined {
     const fitting = this.#fittingOf(cluster, planned);
     const nodes = fitting?.targets.has(partition) === true ? undefined : fitting?.waiting.get(partition);
     return nodes && lacksSpace(new Map(nodes.map((nodeId) => [nodeId, fitting?.missingBytes.get(nodeId) ?? 0])));
   }
 
   /**
-   * Names the missing space as the obstacle of each move whose receiver cannot take the rest of its copies and keep its
+   * Gives the missing space as the reason for each move whose receiver cannot take the rest of its copies and keep its
    * reserve. The leader reports only that the transfer fails.
    */
   explained(cluster: Cluster, stalled: readonly StalledMove[]): readonly StalledMove[] {
     const budget = stalled.length > 0 ? this.budget(cluster) : undefined;
     return stalled.map((move) => {
-      const { cause, destination } = move.obstacle;
+      const { cause, destination } = move.blockReason;
       if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return move;
       const bytes = budget?.advisedBytes(destination, { bytes: 0, needsMargin: false, yieldsToSplits: false }) ?? 0;
-      return bytes > 0 ? { ...move, obstacle: { ...lacksSpace(new Map([[destination, bytes]])), destination } } : move;
+      return bytes > 0
+        ? { ...move, blockReason: { ...lacksSpace(new Map([[destination, bytes]])), destination } }
+        : move;
     });
   }
 

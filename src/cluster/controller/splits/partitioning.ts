@@ -95,7 +95,7 @@ export class Partitioning {
     const { goal, splits, splitDelay } = this.#ports;
     const { blockedBy, notice } = this.#explain(cluster);
     const running = splits.status();
-    // The parent's leader reports the delay like an obstacle, but it is no fault.
+    // The parent's leader reports the delay as if the split were blocked, but it is no fault.
     const delayed = running.filter((split) => splitDelay !== undefined && split.blockedBy === splitDelay.reason);
     const abandoned = splits.recentlyAbandoned();
     return {
@@ -214,8 +214,8 @@ export class Partitioning {
     const { splits, clock, config } = this.#ports;
     // The widest partitions may only be waiting for their own splits, or for the space that those will return.
     const unlessSplitting = (waitStatus: WaitStatus): WaitStatus => (splits.areInFlight ? {} : waitStatus);
-    const obstacles = this.#nextToSplit(cluster, options).map((next) => this.#obstacle(next, cluster, options));
-    if (!obstacles.includes(undefined)) return unlessSplitting({ blockedBy: obstacles[0] });
+    const blockReasons = this.#nextToSplit(cluster, options).map((next) => this.#blockReason(next, cluster, options));
+    if (!blockReasons.includes(undefined)) return unlessSplitting({ blockedBy: blockReasons[0] });
     const survey = await SplitSurvey.take(this.#ports);
     if (this.#due(cluster) !== 'count') return {};
     const next = this.#nextToSplit(cluster, options);
@@ -258,10 +258,10 @@ export class Partitioning {
     options: GrowOptions,
   ): Promise<string | undefined> {
     const { deadlineAt } = options;
-    const obstacleOf = (candidate: PartitionDescriptor): string | undefined =>
-      this.#obstacle(candidate, cluster, options) ?? survey.shortage(candidate, 'now');
-    const free = candidates.find((candidate) => obstacleOf(candidate) === undefined);
-    if (free === undefined) return candidates[0] && obstacleOf(candidates[0]);
+    const blockReasonOf = (candidate: PartitionDescriptor): string | undefined =>
+      this.#blockReason(candidate, cluster, options) ?? survey.shortage(candidate, 'now');
+    const free = candidates.find((candidate) => blockReasonOf(candidate) === undefined);
+    if (free === undefined) return candidates[0] && blockReasonOf(candidates[0]);
     if (!this.#hasLevel()) {
       await this.#raiseLevel(deadlineAt);
       return `feature level ${featureLevels.splits} is not active yet`;
@@ -270,8 +270,8 @@ export class Partitioning {
     return outcome.type === 'refused' ? outcome.detail : undefined;
   }
 
-  #obstacle(partition: PartitionDescriptor, cluster: Cluster, { requiredMove }: GrowOptions): string | undefined {
-    const own = this.#ports.splits.obstacle(partition, cluster);
+  #blockReason(partition: PartitionDescriptor, cluster: Cluster, { requiredMove }: GrowOptions): string | undefined {
+    const own = this.#ports.splits.blockReason(partition, cluster);
     if (own !== undefined) return own;
     if (requiredMove !== undefined)
       return `a replica of ${nameGroup(requiredMove.partition)} must be moved or rebuilt first`;

@@ -121,8 +121,8 @@ export class Splits {
       return { type: 'refused', detail: `a cluster can have at most ${partitionsMax} partitions` };
     }
     if (parent.from === parent.to) return { type: 'refused', detail: `partition ${id} has only one hash` };
-    const obstacle = this.obstacle(parent, cluster) ?? survey.shortage(parent, 'now');
-    if (obstacle !== undefined) return { type: 'refused', detail: obstacle, mayPass: true };
+    const blockReason = this.blockReason(parent, cluster) ?? survey.shortage(parent, 'now');
+    if (blockReason !== undefined) return { type: 'refused', detail: blockReason, mayPass: true };
     const record = this.#recordFor(parent, survey.leaderOf(id));
     const planned = withSplits([{ partition: id, child: record.child, bytes: Math.round(survey.bytesOf(id) / 2) }]);
     if (dryRun) return planned;
@@ -151,7 +151,7 @@ export class Splits {
   }
 
   /** Why the partition cannot be split now, as far as the directory shows. */
-  obstacle({ id, replicas }: PartitionDescriptor, { map, moves, isUp, isLow }: Cluster): string | undefined {
+  blockReason({ id, replicas }: PartitionDescriptor, { map, moves, isUp, isLow }: Cluster): string | undefined {
     if (this.of(id) !== undefined) return `partition ${id} is taking part in another split`;
     if (moves.has(id)) return `a replica of partition ${id} is being moved`;
     const isMember = (nodeId: NodeId): boolean =>

@@ -57,7 +57,7 @@ interface TimedRead extends Read {
 }
 
 /** What a range read must do before it can return a page. */
-type Obstacle =
+type BlockedRead =
   | { readonly type: 'expired' }
   | { readonly type: 'locked'; readonly range: KeyRange; readonly isStalled: boolean };
 
@@ -105,7 +105,7 @@ export class RangeReads {
    */
   async #readRange(query: PageQuery, read: TimedRead): Promise<ReplicaOutcome> {
     const beganAt = this.#options.now();
-    const attempt = (): Promise<ReplicaOutcome | Obstacle> =>
+    const attempt = (): Promise<ReplicaOutcome | BlockedRead> =>
       this.#inSlot(read, () => this.#readPage(query, beganAt, read));
     for (let found = await attempt(); ;) {
       if (found.type === 'locked') found = await this.#whenUnlocked(found, read, attempt);
@@ -122,7 +122,7 @@ export class RangeReads {
    * is locked. A page says nothing about the keys beyond its end, so their locks do not matter. The same turn
    * checks the partition's range, which a split may have narrowed while the read waited.
    */
-  async #readPage(query: PageQuery, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | Obstacle> {
+  async #readPage(query: PageQuery, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | BlockedRead> {
     const { partition, storage, clock, limits, term } = this.#options;
     const whole = query.range;
     const owned = this.#options.range();
@@ -172,7 +172,7 @@ export class RangeReads {
 
   /** Calls `attempt` in the turn in which the range is unlocked, or once a lock stalls that the page may not need. */
   #whenUnlocked<Found>(
-    { range, isStalled }: Extract<Obstacle, { type: 'locked' }>,
+    { range, isStalled }: Extract<BlockedRead, { type: 'locked' }>,
     read: Read,
     attempt: () => Promise<Found>,
   ): Promise<Found | ReplicaOutcome> {
@@ -216,7 +216,7 @@ export class RangeReads {
   }
 
   /** Starts `work` in this turn if a slot is free. Safety: a replica that stopped meanwhile may have lost its state. */
-  async #inSlot<Found extends ReplicaOutcome | Obstacle>(
+  async #inSlot<Found extends ReplicaOutcome | BlockedRead>(
     read: TimedRead,
     work: () => Promise<Found>,
   ): Promise<Found | ReplicaOutcome> {
@@ -267,7 +267,7 @@ function keysOf(read: RangeQuery): number {
 }
 
 /** A page that ends early has passed large values or expired keys, and counts as full. */
-function keysVisited(found: ReplicaOutcome | Obstacle, keysMax: number): number {
+function keysVisited(found: ReplicaOutcome | BlockedRead, keysMax: number): number {
   if (found.type !== 'values') return keysMax;
   const { values, counted = values.length, moreAfter } = found.page;
   return moreAfter === undefined ? counted : keysMax;

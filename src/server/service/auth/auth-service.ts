@@ -137,10 +137,10 @@ export class AuthService {
     const refused = this.#ports.access.verify(call.principal, 'admin', 'auth.enable');
     if (refused !== undefined) return refused;
     if (before.state === 'enabled') return before;
-    const obstacles = before.state === 'disabled' ? [...before.blockers, ...(insecure ? [] : before.warnings)] : [];
-    if (obstacles.length > 0) {
+    const reasons = before.state === 'disabled' ? [...before.blockers, ...(insecure ? [] : before.warnings)] : [];
+    if (reasons.length > 0) {
       const advice = before.blockers.length === 0 ? ' To enable it regardless, use insecure.' : '';
-      return refusal('change_refused', `Authentication cannot be enabled. ${obstacles.join('. ')}.${advice}`);
+      return refusal('change_refused', `Authentication cannot be enabled. ${reasons.join('. ')}.${advice}`);
     }
     const changed = await this.#change({ type: 'enable' }, call, { action: 'auth.enable', insecure });
     if (isRefusal(changed)) return changed;

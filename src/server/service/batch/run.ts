@@ -195,9 +195,9 @@ class Batch {
   }
 
   async #read(partition: PartitionId, get: PlannedOperation): Promise<void> {
-    const obstacle = this.#readRefusal ?? this.#leaderless.get(partition);
-    if (obstacle?.type === 'reads_too_large' && get.dedup !== undefined) return this.#omit(partition, get);
-    if (obstacle !== undefined) return this.#fail(partition, get, obstacle);
+    const earlierFailure = this.#readRefusal ?? this.#leaderless.get(partition);
+    if (earlierFailure?.type === 'reads_too_large' && get.dedup !== undefined) return this.#omit(partition, get);
+    if (earlierFailure !== undefined) return this.#fail(partition, get, earlierFailure);
     const outcome = await (get.dedup === undefined ? this.#readKey(partition, get) : this.#record(partition, get));
     if (outcome.type !== 'value' && outcome.type !== 'done') {
       if (outcome.type === 'no_leader' && !isMoved(outcome)) this.#leaderless.set(partition, outcome);

@@ -146,14 +146,15 @@ export class Acquisition {
       const refused = await this.#prepare();
       if (refused !== undefined) return refused;
       // The copy is synced first, so that it cannot miss both the creation of the key and its deletion.
-      while (!queue.synced && this.#obstacle(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
-      let place = this.#obstacle(queue) ?? (await (taken ? this.#recheck(taken, queue) : this.#join(queue, undefined)));
+      while (!queue.synced && this.#reasonToGiveUp(queue) === undefined) await this.#sleepUntil(this.#deadlineAt);
+      let place =
+        this.#reasonToGiveUp(queue) ?? (await (taken ? this.#recheck(taken, queue) : this.#join(queue, undefined)));
       while (!isRefusal(place)) {
         const own = place;
         this.#queued = { place, ahead: () => queue.ahead(own) };
         const outcome = (await this.#waitForTurn(place, queue)) ?? (await this.#confirm(place, queue.revision));
         if (outcome !== 'outdated') return outcome;
-        place = this.#obstacle(queue) ?? (await this.#join(queue, place.revision));
+        place = this.#reasonToGiveUp(queue) ?? (await this.#join(queue, place.revision));
       }
       return place;
     } finally {
@@ -195,8 +196,8 @@ export class Acquisition {
     for (;;) {
       const standing = queue.standing(place);
       if (standing === 'first' || standing === 'gone') return undefined;
-      const obstacle = this.#obstacle(queue);
-      if (obstacle !== undefined) return obstacle;
+      const reason = this.#reasonToGiveUp(queue);
+      if (reason !== undefined) return reason;
       const now = this.#now();
       if (standing === 'waiting' && now >= this.#waitUntil) return this.#giveUp(place, queue);
       await this.#sleepUntil(standing === 'waiting' ? this.#waitUntil : this.#deadlineAt);
@@ -272,7 +273,7 @@ export class Acquisition {
     return refusal('outcome_unknown', `${advice} ${failure.detail}`);
   }
 
-  #obstacle(queue: ContenderQueue): Refusal | undefined {
+  #reasonToGiveUp(queue: ContenderQueue): Refusal | undefined {
     return this.#denied ?? queue.failure ?? (this.#now() >= this.#deadlineAt ? lagging : undefined);
   }
 

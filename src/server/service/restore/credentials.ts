@@ -27,7 +27,7 @@ export class CredentialRestore {
     this.#principal = principal;
   }
 
-  /** Finds obstacles before the restore closes the cluster. */
+  /** Finds reasons to refuse before the restore closes the cluster. */
   async check(header: BackupHeader): Promise<void> {
     const plan = await this.#ports.auth.planRestore(savedPolicy(header), this.#call());
     if (isRefusal(plan)) throw new RestoreStopped(plan);

@@ -1,11 +1,11 @@
-/** The obstacles that several kinds of cluster change share, each with its remedy. */
+/** The reasons that can block several kinds of cluster change, each with its remedy. */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Obstacle } from '../admin/change-types.ts';
+import type { BlockReason } from '../admin/change-types.ts';
 import type { Cluster } from './moves/placements.ts';
 
 const namedNodesMax = 5;
 
-export function nodeDown(nodes: readonly NodeId[]): Obstacle {
+export function nodeDown(nodes: readonly NodeId[]): BlockReason {
   return {
     cause: 'node_down',
     detail: `${nodesAre(nodes)} down or unreachable`,
@@ -13,7 +13,7 @@ export function nodeDown(nodes: readonly NodeId[]): Obstacle {
   };
 }
 
-export function lowOnSpace(nodes: readonly NodeId[]): Obstacle {
+export function lowOnSpace(nodes: readonly NodeId[]): BlockReason {
   return {
     cause: 'disk_space',
     detail: `${nodesAre(nodes)} low on disk space`,
@@ -22,7 +22,7 @@ export function lowOnSpace(nodes: readonly NodeId[]): Obstacle {
 }
 
 /** `missingBytes` is 0 for a node that is only known to be low. */
-export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): Obstacle {
+export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): BlockReason {
   const nodes = [...missingBytes.keys()];
   const needs = [...missingBytes].map(([nodeId, bytes]) =>
     bytes > 0 ? `${nodeId} needs ${Math.ceil(bytes / 2 ** 20)} MiB more free disk space` : lowOnSpace([nodeId]).detail,
@@ -34,7 +34,7 @@ export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): Obstacle 
   };
 }
 
-export function noLeader({ map, isUp }: Pick<Cluster, 'map' | 'isUp'>, partition: PartitionId): Obstacle {
+export function noLeader({ map, isUp }: Pick<Cluster, 'map' | 'isUp'>, partition: PartitionId): BlockReason {
   const holders = map.partition(partition)?.replicas.map(({ nodeId }) => nodeId) ?? [];
   const down = holders.filter((nodeId) => !isUp(nodeId));
   const manual = 'If a majority of the replicas is lost, see docs/operations/recovery.md#a-partition-has-no-leader.';
@@ -46,8 +46,8 @@ export function noLeader({ map, isUp }: Pick<Cluster, 'map' | 'isUp'>, partition
   return { cause: 'no_leader', detail: `no leader responds, and ${detail}`, remedy: `${remedy} ${manual}` };
 }
 
-/** An obstacle about which only the log of one node says more. */
-export function unexplained(detail: string, nodeId: NodeId): Obstacle {
+/** A reason about which only the log of one node says more. */
+export function unexplained(detail: string, nodeId: NodeId): BlockReason {
   return { cause: 'other', detail, remedy: `Read the log of ${nodeId}.` };
 }
 
