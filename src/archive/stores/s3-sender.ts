@@ -96,7 +96,7 @@ export class S3Sender {
     const abort = (): void => stop.abort();
     signal.addEventListener('abort', abort);
     this.#uploadingBytes += bytes;
-    // A small request can be queued after the other uploads.
+    // A small request can be queued behind the other uploads.
     const queuedMs = Math.min(this.#uploadingBytes, bufferedBytesMax) / this.#bytesPerMs;
     let timer: NodeJS.Timeout | undefined = setTimeout(abort, silenceMs + queuedMs + extraMs);
     observeProgress(command, {

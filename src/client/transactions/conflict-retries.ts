@@ -236,7 +236,7 @@ export class ConflictRetries {
     const place = keys.length === 0 || cause?.code === 'txn_conflict' ? '' : `, on ${keys.join(' or ')}${more}`;
     const conflicts =
       this.#conflicts === 0 && this.#lastConflict !== undefined
-        ? `It was queued after conflicting calls of this store${place}.`
+        ? `It was queued behind conflicting calls of this store${place}.`
         : `Conflicts with other writers: ${this.#conflicts}${place}. ${cause?.detail ?? ''}`;
     const reason = this.#lastConflict?.markExpired === true ? expiredReason : conflicts;
     const detail = `The ${this.#options.call} could not finish within ${this.#totalMs} ms. ${reason}`.trimEnd();

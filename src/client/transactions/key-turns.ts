@@ -150,7 +150,7 @@ function turnMsOf({ isRetry, queues }: Ticket): number {
 }
 
 /**
- * A turn that takes too long lets everything after it run, except the calls that have already lost on a range. Their
+ * A turn that takes too long lets everything behind it run, except the calls that have already lost on a range. Their
  * scans cost so much more than gets that they would make the next turn too long as well.
  */
 function skipsSlowTurn({ isRetry, names }: Ticket): boolean {

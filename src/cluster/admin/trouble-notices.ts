@@ -34,7 +34,7 @@ const troubleRpc = notification<Notice>('status.trouble', (payload) => {
   return isCount(sequence) && isListOf(unlinked, isNodeId) && lagging ? { sequence, unlinked, lagging } : undefined;
 });
 
-/** Long, because on a thin link a notice waits after the entries that the follower lacks. */
+/** Long, because on a thin link a notice waits behind the entries that the follower lacks. */
 const noticeTimeoutMs = 30_000;
 
 export class TroubleNotices {

@@ -1,6 +1,6 @@
 /**
  * Decides when a node forwards a large write to its leader. The write shares a connection with heartbeats, which must not
- * queue after dozens of them.
+ * queue behind dozens of them.
  *
  * A place is held until the leader responds, but for at most a second. The leader needs no place here to serve the write,
  * so two nodes never wait for each other's.

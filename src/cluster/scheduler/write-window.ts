@@ -1,5 +1,5 @@
 /**
- * Bounds the cost of the writes between their admission and their commit, so that a small write does not queue after
+ * Bounds the cost of the writes between their admission and their commit, so that a small write does not queue behind
  * megabytes in the log, on a link or on a follower. As in TCP Vegas (Brakmo and Peterson, 1995), the window grows while
  * writes take little longer than the fastest. It thus follows the disks and the distance.
  *

@@ -70,7 +70,7 @@ export class SharedCleanups {
     if (newest?.isOpen === true && this.#fits(newest, leases, partitions.deadlineAt)) return newest;
 
     const ids: LeaseId[] = [];
-    // A group does not queue after one that still waits itself, so it waits for at most one listing.
+    // A group does not queue behind one that still waits itself, so it waits for at most one listing.
     const turn = newest?.isOpen === false ? newest.listing : Promise.resolve();
     const listing = turn.then(() => {
       group.isOpen = false;
