@@ -1,6 +1,27 @@
 /**
- * The watches of this node. A watch starts at or after every write to its keys that was acknowledged before the
- * request, and continues through elections, replica moves and restarts of other nodes.
+ * The watches of this node. `docs/internals/watches.md` explains the protocol, and this comment maps the code.
+ *
+ * `WatchHub.watch` admits a watch, asks the leaders for their positions (`leader-points.ts`), and checks the client's
+ * cursor against them. The hub then connects these parts:
+ *
+ * - A `Watcher` holds the positions of one watch, and writes events and cursors to its `WatchSink`.
+ * - A `Listing` sends the current entries first, if the client asked for them. The watcher joins the feeds afterwards.
+ * - One `Feed` per partition polls for all watchers of this node. It reads through `ChangeSource`, which chooses a
+ *   replica: a local one (`open-polls.ts`) or a peer's (`peer-polls.ts`, served there by `change-server.ts`).
+ * - `WatchBuffers` limits the unread events. A watcher whose events do not fit, or that starts before its feed's
+ *   position, reads the log through `CatchUpReads` until it has caught up.
+ * - A `BookmarkRound` runs about every `watch.bookmarkMs` while there are watchers. It sends a bookmark to each watcher
+ *   that is current, and ends those that have gone unconfirmed for `watch.contactMs`.
+ * - `HistoryLeases` tells the replicas how much log to hold, and which keys need commit notices. The hub calls it when
+ *   a watch starts or follows a split, and after each round.
+ *
+ * Invariants:
+ *
+ * - A watch without a cursor starts at or after every write to its keys that was acknowledged before the request.
+ * - A watcher's position never passes a change that it still has to deliver. If no log reaches back to the position,
+ *   the watch ends with `too_old`.
+ * - A cursor is all that any node needs to resume a watch, so the hub stores nothing on disk. A watch continues through
+ *   elections, replica moves and restarts of other nodes.
  */
 import { keyHash } from '../../../base/key-hash.ts';
 import { Usage, type Quotas } from '../../../base/quotas.ts';
@@ -42,7 +63,7 @@ export interface WatchCall {
   readonly target: WatchTarget;
   /** The token whose quota the watch counts against. */
   readonly owner?: string;
-  /** Undefined starts at the current position. */
+  /** The cursor to resume from. Without one, the watch starts at the leaders' current positions. */
   readonly from: WatchCursor | undefined;
   /** The deadline for starting the watch, on the monotonic clock. */
   readonly deadlineAt: number;
@@ -53,11 +74,11 @@ export interface WatchCall {
   /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
   readonly list?: ReadListingPage | undefined;
   /**
-   * A new watch of a prefix with a tag follows only the tag's partition. Nodes of an earlier version refuse its
-   * cursors. A resumed watch keeps the partitions of its cursor.
+   * If set, a new watch of a prefix that contains a tag follows only the tag's partition. Nodes of an earlier
+   * version refuse the cursors of such a watch. A resumed watch ignores this, and keeps the partitions of its cursor.
    */
   readonly byTag?: boolean;
-  /** Reads the changes from the leader. A follower learns of a commit one message later at best. */
+  /** Reads the changes from the leader, because a follower learns of a commit at least one message later. */
   readonly fromLeader?: boolean;
 }
 
@@ -69,7 +90,7 @@ export type WatchOutcome =
   | { readonly type: 'too_many'; readonly detail: string }
   | { readonly type: 'failed'; readonly outcome: KvOutcome };
 
-/** The limit on the pages of all listings. They also count against the node's memory budget, which is much larger. */
+/** The memory for the pages of all listings together. The pages also count against the node's much larger budget. */
 const listingBytesMax = 32 * 1024 * 1024;
 
 export class WatchHub {
@@ -82,7 +103,7 @@ export class WatchHub {
   readonly #watchers = new Map<Watcher, string>();
   /** The watchers that are being sent their initial listing, and have not joined the feeds. */
   readonly #listing = new Set<Watcher>();
-  /** Includes the watches that are starting. */
+  /** The number of watches per owner, for the limits. It includes the watches that are still starting. */
   readonly #admitted = new Usage();
   /** The keys of the starting watches that will need commit notices. */
   readonly #starting = new Map<WatchCall, KeyBounds>();
@@ -188,7 +209,10 @@ export class WatchHub {
     return { type: 'watching', close: () => this.#close(watcher) };
   }
 
-  /** The leaders get this before the request for their positions, so every later commit has its notice. */
+  /**
+   * Tells the other replicas which keys the new watch needs. Call it before asking the leaders for their positions, so
+   * that they send a commit notice for every change to those keys after the start of the watch.
+   */
   #requestNotices(call: WatchCall, hash: number | undefined): void {
     const { history, map } = this.#options;
     const keys = keysOf(call.target);
@@ -196,7 +220,10 @@ export class WatchHub {
     history?.addWatched(keys, currentPartitions(map, hash));
   }
 
-  /** A resumed watch keeps the partitions of its cursor, unless that is invalid. */
+  /**
+   * Asks for the leader's position in each partition of the watch. A resumed watch uses the partitions of its cursor.
+   * If they do not fit this cluster, the current partitions are used instead, and `#begin` then checks the cursor.
+   */
   async #pointsFor(
     { target, from, deadlineAt }: WatchCall,
     hash: number | undefined,
@@ -223,7 +250,7 @@ export class WatchHub {
     this.#listing.add(watcher);
     await new Listing(watcher, {
       ...{ read, clock, limits, catchUp: this.#catchUp, buffers: this.#buffers },
-      // A lock's queue is consumed at once, and must not wait for the listings of slow clients.
+      // This node consumes the listing of a lock's queue at once, so it must not wait behind those of slow clients.
       slots: watcher.fromLeader ? undefined : this.#listingSlots,
       point,
       partitionOf: (key) => map.partitionOf(keyHash(key)).id,
@@ -255,7 +282,10 @@ export class WatchHub {
     this.#options.history?.request(oldest, watched);
   }
 
-  /** Checked before the response starts, because afterwards the stream could only be aborted. */
+  /**
+   * Refuses a position to which no log reaches back. This runs before the response starts, so that the client gets an
+   * error status. Afterwards, the stream could only be aborted.
+   */
   async #checkHistory(partition: PartitionId, from: WatchPosition, keys: KeyBounds): Promise<WatchOutcome | undefined> {
     const found = await this.#catchUp.read(partition, from, keys, false);
     return found.type === 'too_old' ? found : undefined;
