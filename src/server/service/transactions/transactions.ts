@@ -1,6 +1,31 @@
 /**
- * Runs a transaction: as one log entry if its keys and ranges share a partition, and otherwise by two-phase commit. One
- * that only reads usually needs neither.
+ * Runs a transaction on the node that received it. `docs/internals/transactions.md` explains the protocols.
+ *
+ * `KvService` authorizes the request and calls `Transactions.run`, which takes the first path that fits:
+ *
+ * - A transaction without keys only validates its ranges, with `RangeValidator` (`ranges.ts`).
+ * - One that only reads, and has no idempotency key, tries `readWithoutLocks` (`read-only.ts`). If that gives up, the
+ *   transaction takes one of the next two paths.
+ * - One whose keys share a partition, and that has no ranges, is an ordinary log entry.
+ * - Any other is split into one share per partition (`shares.ts`) and passed to the `Coordinator` (`coordinator.ts`).
+ *
+ * The coordinator first tries a shortcut if one applies: `one-entry.ts` for keys and ranges in one partition, or
+ * `two-rounds.ts` if this node leads the home, the partition of the lowest hash. Otherwise it runs two-phase commit, by
+ * way of `one-branch.ts`. It sends prepares and decisions through `CommitSteps` (`steps.ts`), and leaves the later
+ * steps to the `Resolver` (`resolver.ts`).
+ *
+ * Nothing in this directory is durable. The partitions' state machines apply the steps and keep the intents and commit
+ * records (`core/kv/commands/two-phase.ts`). A leader queues the requests for locked keys
+ * (`cluster/replica/write/lock-queue.ts`), and passes overdue records to its own node's resolver
+ * (`cluster/replica/expiry/transaction-timers.ts`).
+ *
+ * Every path keeps these invariants:
+ *
+ * - Only the home's log commits a transaction. A participant releases an intent without writing only once the
+ *   transaction can never commit.
+ * - The result for an idempotency key is recorded in the home, so a retry finds it whichever path it takes.
+ * - A path falls back to another only if it certainly has not committed.
+ * - A transaction that holds key locks waits for others only in ascending order of hashes, so no deadlock forms.
  */
 import { featureRefusal } from '../../../base/feature-levels.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
@@ -21,9 +46,9 @@ import { isReadOnly, readWithoutLocks } from './read-only.ts';
 import { splitTransaction } from './shares.ts';
 import type { SpanningTransaction } from './steps.ts';
 
-/** `empty`: the transaction names no key, so it wrote no log entry. It has failed only if one of its ranges has. */
+/** `empty`: the transaction names no key, so it wrote no log entry. `hasFailed` means that a range did not hold. */
 export type TransactionOutcome = (KvOutcome | Refusal | { readonly type: 'empty'; readonly hasFailed?: true }) & {
-  /** See `RangesOutcome`. It is not recorded for retries. */
+  /** A mark was too old to check (see `RangesOutcome`). The result that is recorded for retries omits this flag. */
   readonly markExpired?: true;
 };
 
@@ -36,13 +61,13 @@ interface SpanPlan extends Pick<SpanningTransaction, 'dedup' | 'validate' | 'loc
 /** Runs a transaction through the log. */
 type Commit = (context: RequestContext) => Promise<KvOutcome> | Refusal;
 
-/** An upper bound for what a prepare adds to its share. */
+/** An upper bound for the bytes that a prepare command needs besides its share. */
 const prepareOverheadBytes = 400;
 
 export class Transactions {
   readonly coordinator: Coordinator;
   readonly ranges: RangeValidator;
-  /** Read-only transactions that were tried without locks: those that needed none, and those that did after all. */
+  /** Counts the read-only transactions that completed without locks, and those that fell back to the log. */
   readonly reads = { lock_free: 0, fallback: 0 };
   readonly #ports: ServicePorts;
 
@@ -77,7 +102,7 @@ export class Transactions {
       spans
         ? this.#span(transaction, { dedup, validate, localRanges, layout }, within)
         : this.#send(transaction, { key, partition, dedup }, within);
-    // Safety: a request with an idempotency key stays in the log, so that its retries get the same result.
+    // Safety: a read with an idempotency key goes through the log, so that its retries get the same result.
     const isPlainRead = dedup === undefined && this.#needsNoLog(transaction);
     const outcome = await (isPlainRead
       ? this.#read(transaction, { validate, commit, layout }, context)
@@ -87,7 +112,7 @@ export class Transactions {
     if (result.type === 'transaction' && !result.succeeded) return withExpiry(outcome, compared);
     if (result.type === 'aborted') {
       const { succeeded, position, reason } = result;
-      // The client sends a lone increment as a transaction, and its caller knows no position.
+      // The client sends a lone increment as a transaction, so `then[0]` would mean nothing to the application.
       const place = keys.length === 1 ? '' : `${succeeded ? 'then' : 'else'}[${position}]: `;
       const rejection = rejectionOf(reason, this.#ports.limitAdvice?.());
       return { ...rejection, detail: `${place}${rejection.detail} Nothing was changed.`, origin };
@@ -107,7 +132,10 @@ export class Transactions {
     return outcome.holds ? { type: 'empty' } : withExpiry({ type: 'empty', hasFailed: true }, outcome);
   }
 
-  /** An older leader does not know the `collect` read. A transaction that may be too large is left to the usual checks. */
+  /**
+   * Whether to try the transaction as a read without locks. That needs a feature level, because an older leader does
+   * not know the `collect` read. A transaction that may be too large is left to the logged paths, which check its size.
+   */
   #needsNoLog(transaction: TransactionCommand): boolean {
     if (!isReadOnly(transaction) || featureRefusal('lockFreeReads', this.#ports.backend.activeLevel())) return false;
     return this.#checkSize(intentBytes(transaction)) === undefined;
@@ -192,7 +220,7 @@ function withExpiry(failed: TransactionOutcome, compared: RangesOutcome | undefi
   return compared?.type === 'compared' && compared.markExpired === true ? { ...failed, markExpired: true } : failed;
 }
 
-/** An intent lists its keys beside its share, and must fit into a snapshot chunk. */
+/** Bounds the size of an intent, which lists its keys beside its share and must fit into a snapshot chunk. */
 function intentBytes(transaction: TransactionCommand): number {
   const keyBytes = anyCommand.keys(transaction).reduce((bytes, key) => bytes + 2 + key.length, 0);
   return anyCommand.bytes(transaction) + keyBytes + prepareOverheadBytes;
