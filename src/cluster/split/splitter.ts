@@ -1,8 +1,26 @@
 /**
- * Carries out a partition's splits on its leader. docs/internals/splits.md has the protocol and its safety argument.
+ * Carries out a partition's splits on its leader. docs/internals/splits.md teaches the protocol and argues its safety.
  *
- * The next step follows from the partition's range record and the map alone, so any leader continues where the last one
- * stopped. Only a copy starts again, because the rows that have changed during it are known only in memory.
+ * `SplitHost` (`split-host.ts`) calls `runSplits` when this node leads a partition for which `hasSplitWork` is true.
+ * This file chooses the next step, and the state machine (`core/kv/commands/split.ts`) accepts or refuses it.
+ *
+ * - `split` runs up to the commit point. `Copy` (`copy.ts`) fills the child from a scan (`old-rows.ts`) and a backlog
+ *   (`changed-rows.ts`), and slows the writers that outrun it (`copy-meter.ts`). `rows.ts` selects the rows that the
+ *   child inherits. `handOver` (`hand-over.ts`) then pauses writes and proposes `narrow`. If a disk is filling
+ *   (`space.ts`), `giveUp` (`give-up.ts`) ends the copy instead.
+ * - `complete` runs after the commit point. It opens the child, and deletes the moved rows with `prune.ts`.
+ * - Both act through `Parent` (`parent.ts`), which repeats a step until it is applied: in the parent's own log, or in
+ *   the child's through `ChildCalls` (`child-calls.ts`). `progress.ts` holds the status that operators see.
+ *
+ * Three exceptions end work early. `AttemptFailed` makes `withRetries` start the work again. The interruption of
+ * `Parent.unless` ends work that is not wanted any more, such as the copy of a cancelled split. The end of the
+ * leadership (`leadership.ts`) unwinds all of `runSplits`.
+ *
+ * Invariants:
+ * - The next step follows from the partition's range record and the map alone, so any leader continues where the last
+ *   one stopped. Only a copy starts again, because the rows that have changed during it are known only in memory.
+ * - `open` is sent only when the applied range record shows `narrow`, so parent and child never serve the same key.
+ * - A partition runs one split at a time, and deletes the moved rows of one child before it begins the next.
  */
 import {
   hasAbandoned,
@@ -22,7 +40,7 @@ import { awaitVoters, dropMovedRows } from './prune.ts';
 
 type SplitMap = Pick<LiveMap, 'forming'>;
 
-/** The delay after a failed attempt doubles up to the maximum, because each one reads the whole partition. */
+/** The delay after a failed attempt doubles up to the maximum, because each attempt reads the whole partition. */
 const retryMsMin = 1000;
 const retryMsMax = 60_000;
 
@@ -40,7 +58,7 @@ function isDecided(range: RangeRecord, child: PartitionId): boolean {
   return hasChild(range, child) || hasAbandoned(range, child);
 }
 
-/** Resolves when nothing is left to do. */
+/** Resolves when the partition has no planned child and no moved rows left. */
 export async function runSplits(parent: Parent): Promise<void> {
   const { partition, replica } = parent.leadership;
   const { map, logger } = parent.ports;
@@ -70,14 +88,15 @@ async function withRetries(parent: Parent, attempt: () => Promise<void>): Promis
       const { partition } = parent.leadership;
       parent.ports.logger.warn({ partition, cause: error.message, retryMs }, 'a split has to start its step again');
       parent.status.setBlockReason('step', error.message);
-      // The attempt may have narrowed the partition after all, and the range has no owner until the child is open.
+      // The failed attempt may have committed `narrow` after all. The check then skips the delay, because no partition
+      // serves the moved range until the child is open.
       parent.check();
       await parent.wait(retryMs);
     }
   }
 }
 
-/** The steps up to the point of no return. */
+/** The steps up to the commit point, `narrow`. Gives up the copy if a node of the child runs short of space. */
 async function split(parent: Parent, { id, from, to }: PartitionDescriptor): Promise<void> {
   const child = { partition: id, from, to, revision: Infinity };
   const isShort = (): boolean => parent.shortNode(id) !== undefined;
@@ -95,8 +114,8 @@ async function copyAndNarrow(parent: Parent, child: CopyTarget): Promise<void> {
     await parent.wait(delayPollMs);
   }
   const attempt = await parent.begin();
-  // The entries of earlier attempts are applied now, and one of them may have narrowed the partition. `runSplits` then
-  // interrupts `begin` already, as it does any wait once the split is decided.
+  // Once `begin` is applied, so are the entries of earlier attempts, and one of them may have narrowed the partition.
+  // This is a second guard: `runSplits` interrupts every wait once the split is decided, including the one in `begin`.
   if (hasChild(parent.leadership.replica.range(), child.partition)) return;
   const copy = new Copy(parent, child, attempt);
   try {
@@ -107,7 +126,7 @@ async function copyAndNarrow(parent: Parent, child: CopyTarget): Promise<void> {
   }
 }
 
-/** The steps after the point of no return. */
+/** The steps after the commit point: `open`, `release`, `drop` and `finish`. A new leader may repeat any of them. */
 async function complete(parent: Parent, record: ChildRecord, moved: MovedRows): Promise<void> {
   const child = { ...record, partition: record.partition as PartitionId };
   if (!moved.isReleased) {
@@ -125,7 +144,10 @@ async function complete(parent: Parent, record: ChildRecord, moved: MovedRows): 
   await parent.propose({ step: 'finish', child: child.partition });
 }
 
-/** A forced recovery has continued the child from a replica that lacked rows. The parent still has them. */
+/**
+ * Fills the child again after it has refused `open`. That happens when a forced recovery has continued the child from a
+ * replica that lacked loads. The parent still has the rows, because it has not released them.
+ */
 async function refill(parent: Parent, child: CopyTarget): Promise<Copy> {
   const copy = new Copy(parent, child, await parent.begin());
   try {
