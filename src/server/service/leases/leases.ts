@@ -1,6 +1,29 @@
 /**
- * The lease operations of a node. A grant, a renewal and the end of a lease are log entries of its home partition.
- * `stubs.ts` attaches keys of other partitions, and `cleanup.ts` deletes them.
+ * The lease operations of a node. docs/internals/leases-and-locks.md explains the protocol.
+ *
+ * `Leases` authorizes each request and coordinates it on the node that received it. The replicated state is in the
+ * partitions: `core/kv/leases.ts` defines the records, and `core/kv/commands/lease.ts` applies the steps that change
+ * them. `LeasePartitions` (`partitions.ts`) sends those steps and the reads, and repeats a step if its outcome is lost.
+ *
+ * - `grant` has `Homes` choose the lease's home, the partition that holds its record and measures its time.
+ * - `keepAlive` goes through `SharedRenewals`, which lets concurrent renewals share a log entry.
+ * - `prepare` is called by `KvService` and by the locks before they send a put with a lease. It has `Stubs` create the
+ *   lease's stub in the key's partition, unless that is the home.
+ * - `revoke` calls `endLeases` (`cleanup.ts`), which runs on the home's leader if possible. It ends the lease, closes
+ *   its stubs and deletes its keys. `SharedCleanups` groups concurrent revokes, and `revoke-all.ts` revokes by owner.
+ * - `list` and `getWithKeys` read several partitions through `listings.ts`.
+ *
+ * Expiry does not pass through this class. On each leader, `LeaseTimers` (`cluster/replica/expiry/lease-timers.ts`)
+ * finds overdue leases, unfinished cleanups and stubs to check. It hands them to `LeaseReaper` (`reaper.ts`), which
+ * also uses `cleanup.ts`.
+ *
+ * Invariants:
+ *
+ * - Every step checks its precondition when it is applied, so a late or repeated step is harmless.
+ * - A partition accepts a put with a lease only while its own record of the lease, or its stub, is active.
+ * - An ended record never becomes active again. It stays until its keys are gone, so any node can finish the cleanup.
+ * - A lease's id is its home and the revision of its grant, so no id is issued twice.
+ * - Only the token that granted a lease, or an administrator, may read, renew or revoke it, or name it in a put.
  */
 import { leaseTtlMsMax, leaseTtlMsMin, operationsMax } from '../../../api/limits.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
@@ -37,7 +60,7 @@ export interface Lease {
 export interface LeaseWithKeys extends Lease {
   /** In byte order. */
   readonly keys: readonly Uint8Array[];
-  /** The list is incomplete. */
+  /** Whether the lease has more keys than `keys` lists. */
   readonly moreKeys: boolean;
 }
 
@@ -50,12 +73,14 @@ export interface LeasePage {
 
 export interface PreparedLeases {
   readonly type: 'prepared';
-  /** The keys' partitions in this layout are prepared, and no others. */
+  /** The layout in which the keys' partitions were looked up. Only those partitions are prepared for the leases. */
   readonly layout: Layout;
   /**
-   * Safety: an id that has not been issued yet is replaced by one that never will be. Otherwise the put could be
-   * applied after another token was granted that id. It fails in the log like any put with an unknown lease, and the
-   * other operations of its batch are unaffected.
+   * Returns the operation as it must be sent.
+   *
+   * Safety: a lease id that has not been issued yet is replaced by one that never will be. Otherwise the put could be
+   * applied after another token was granted a lease with that id. With the replaced id, the put fails in the log like
+   * any put with an unknown lease, and the other operations of its batch are unaffected.
    */
   readonly checked: <One extends Operation>(operation: One) => One;
 }
@@ -80,7 +105,7 @@ export class Leases {
     this.#cleanups = new SharedCleanups(ports);
   }
 
-  /** With `near`, the lease lives in that key's partition and needs no stub there. */
+  /** With `near`, that key's partition becomes the lease's home, so the keys of that partition need no stub. */
   async grant(
     { ttlMs, near }: { readonly ttlMs: number; readonly near?: Uint8Array | undefined },
     context: RequestContext,
@@ -99,7 +124,8 @@ export class Leases {
 
   /**
    * Returns one result per id. Safety: a renewal is committed before it is acknowledged, so a deposed leader cannot
-   * extend a lease. Its deadline counts from a time after the request was sent, on a clock that never runs ahead.
+   * extend a lease. The new deadline counts from the entry's log time, which is stamped after the client sent the
+   * request. Log time never runs ahead, so the lease lasts at least as long as the client expects.
    */
   async keepAlive(ids: readonly LeaseId[], context: RequestContext): Promise<(Lease | Refusal)[] | Refusal> {
     const refused = checkCount(ids) ?? this.#admit(context);
@@ -167,7 +193,7 @@ export class Leases {
     return refusal('outcome_unknown', `${detail} ${failure.detail}`);
   }
 
-  /** Works for a token that no longer exists, because the policy is not consulted about `owner`. */
+  /** Revokes all leases of the token `owner`. That token may have been deleted, because it is not looked up. */
   async revokeAll(request: RevokeAllRequest, context: RequestContext): Promise<RevokedLeases | Refusal> {
     return (
       this.#admit(context) ??
@@ -205,8 +231,8 @@ export class Leases {
   }
 
   /**
-   * Authorizes the leases that the puts among `operations` name, and prepares their partitions. Each operation must be
-   * sent as `checked` returns it.
+   * Checks that the caller may use the leases that the puts among `operations` name, and creates the stubs that those
+   * puts need. The caller must pass each operation through the result's `checked` before sending it.
    */
   async prepare(operations: readonly Operation[], context: RequestContext): Promise<PreparedLeases | Refusal> {
     const partitions = this.#partitions(context);
@@ -219,8 +245,9 @@ export class Leases {
     }
     const checkOwner = (owner: string): Refusal | undefined => this.#checkOwner(owner, context);
     const unissued = new Set<string>();
-    // Safety: the digest covers the lease as it is sent. With a key of its own, a put must get the digest that it would
-    // have alone, whatever was learned about its lease for the other partitions.
+    // Safety: a retry is recognized by a digest of the request, which covers the lease id as it is sent. A put with an
+    // idempotency key of its own must get the digest that it would have alone. So whether its id is replaced must not
+    // depend on what was learned about the lease for the puts in other partitions.
     const nameOf = ({ id, partition }: Target): string =>
       context.idempotencyKeys === undefined ? formatLeaseId(id) : `${formatLeaseId(id)} ${partition}`;
     const failures = await Promise.all(
@@ -264,7 +291,7 @@ export class Leases {
     return this.#access.check(principal, 'lease', 'lease') ?? (refused && refusal(refused.code, refused.detail));
   }
 
-  /** Undefined for a caller who may use every lease. */
+  /** The owner whose leases the caller may use. Undefined for an administrator, who may use every lease. */
   #requiredOwner({ principal }: RequestContext): string | undefined {
     return this.#access.holds(principal, 'admin') ? undefined : principal.id;
   }
@@ -275,7 +302,7 @@ export class Leases {
     return refused?.code === 'forbidden' ? notOwner : refused;
   }
 
-  /** Repeats a read that failed while this node learned of a split. */
+  /** Runs `read`, and repeats it with the new layout if it failed and this node has learned of a split meanwhile. */
   async #acrossSplits<Result extends object>(
     context: RequestContext,
     read: (partitions: LeasePartitions) => Promise<Result | Refusal>,

@@ -1,6 +1,27 @@
 /**
- * The lock operations of a node. Each contender has one leased key under the lock's prefix (`names.ts`). The key with
- * the lowest revision holds the lock, and that revision is the fencing token. An election is a lock with a value.
+ * The lock operations of a node. docs/internals/leases-and-locks.md explains the protocol.
+ *
+ * Each contender has one leased key under the lock's prefix (`names.ts`). The key with the lowest revision holds the
+ * lock, and that revision is the fencing token. An election is a lock with a value.
+ *
+ * `Locks` authorizes each request and limits the node's waiters. For `acquire`, it then uses these parts in order:
+ *
+ * - `tentative-queue.ts` reads the queue from this node's state if it leads the partition, which can save a watch.
+ * - `probe.ts` refuses a try of a held lock from reads alone, so that polling commits nothing.
+ * - `Leases` grants a lease if the request has a TTL instead of one. `Renewals` renews it while the request waits.
+ * - `Acquisition` runs the request: it joins the queue, waits until it is first, and confirms its key and its lease. It
+ *   reads and writes through `ContenderSteps` (`contender.ts`), and waits on a `ContenderQueue` (`queue.ts`), the
+ *   node's copy of the queue. `ContenderQueues` (`queues.ts`) shares each copy and its watch among a lock's waiters.
+ *
+ * `release` calls `ContenderSteps` directly, and `get` and `list` read through `inspection.ts`.
+ *
+ * Invariants:
+ *
+ * - The keys and their leases are the only replicated state, so a request can be repeated on any node.
+ * - A contender's key is created by a log entry of its own, so no two contenders have the same token.
+ * - A copy of the queue may lag. It can prove that no contender is ahead, but not that a key or a lease still exists.
+ * - A request that gives up deletes the key of the caller's lease only while another contender is ahead. Once the key
+ *   is first, a retry on another node may have been granted the lock.
  */
 import { lockLimits, operationsMax } from '../../../api/limits.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
@@ -29,13 +50,13 @@ export interface AcquireRequest {
   /** A lease of the caller, or the TTL of a lease to grant for this lock. */
   readonly lease: LeaseId | { readonly ttlMs: number };
   readonly value: Uint8Array;
-  /** 0 only tries. The context's timeout applies in addition. */
+  /** How long to wait for other contenders, in addition to the context's timeout. With 0, the request only tries. */
   readonly waitMs: number;
   /** Keeps the contender in the queue if the request ends without the lock. */
   readonly stay: boolean;
-  /** Calls `stop` when the client has gone, until the returned function is called. */
+  /** Registers `stop` to be called when the client disconnects. Returns a function that cancels the registration. */
   readonly onClientGone?: (stop: () => void) => () => void;
-  /** Receives the time that the request spent waiting for other contenders, before it returns. */
+  /** Called before the request returns, with the time that it spent waiting for other contenders. */
   readonly onWaited?: (waitedMs: number) => void;
 }
 
@@ -48,7 +69,10 @@ export interface ListLocksRequest {
 
 /** Extra capacity for locks that have no waiter yet, so that the waiters of one lock cannot shut out all others. */
 const reservedWaiters = 256;
-/** The contenders at the front of a queue that may use half of it. A refused client takes a second to ask again. */
+/**
+ * This many contenders at the front of a queue may use half of `reservedWaiters`. Their turn is near, and a client that
+ * is refused takes a second to ask again.
+ */
 const frontPlaces = 64;
 
 export class Locks {
@@ -61,7 +85,7 @@ export class Locks {
   readonly #memory: MemoryBudget;
   readonly #queues: ContenderQueues;
   readonly #renewals: Renewals;
-  /** In flight, by name. Later contenders wait for them too, and so join in order of arrival. */
+  /** The reads in flight, by lock name. Later contenders wait for the read too, and so join in order of arrival. */
   readonly #tentativeReads = new Map<string, Promise<TentativeQueue | undefined>>();
   readonly #waitersByName = new Usage();
   readonly #waitersByOwner = new Usage();
@@ -94,7 +118,7 @@ export class Locks {
     }
   }
 
-  /** Releases the lock or leaves its queue. Like a delete of the key, it needs write access but not the lease. */
+  /** Releases the lock or leaves its queue. The caller needs write access to the key, but need not own the lease. */
   async release(
     { name, lease, token }: { readonly name: string; readonly lease: string; readonly token: number | undefined },
     context: RequestContext,
@@ -122,8 +146,8 @@ export class Locks {
     const whole = locksQuery(prefix);
     const rest = cursor === undefined ? whole : resumeScan(whole, cursor);
     if (isRefusal(rest)) return rest;
-    // The client controls the cursor, and each listed lock is read whole, so it must not widen the range. `resumeScan`
-    // has already refused such a cursor.
+    // The client controls the cursor, and each listed lock is read whole, so a cursor must not widen the authorized
+    // range. This is a second check: `resumeScan` has already refused such a cursor.
     if (rest.from.compare(whole.from) < 0) return refusal('invalid_request', 'Invalid cursor. Omit it to start again.');
     return (
       checkScanLimit(Number.isInteger(limit) ? limit : 0, operationsMax) ??
@@ -134,8 +158,9 @@ export class Locks {
   }
 
   /**
-   * Contenders keep their places between requests, so a queue can be longer than the node's limit. If the requests of
-   * later ones filled the node, the contender whose turn it is would be refused, and the queue would stop.
+   * How far this request may exceed the node's limit on waiters. Contenders keep their places between requests, so a
+   * queue can be longer than that limit. If the requests of later contenders filled the node, the contender whose turn
+   * it is would be refused, and the queue would stop.
    */
   #reserveFor({ name, lease }: AcquireRequest): number {
     if (this.#waitersByName.of(name) === 0) return reservedWaiters;
@@ -151,7 +176,8 @@ export class Locks {
     if (total >= lockLimits.waitersMax + reserve) {
       return `${total} requests are already waiting for locks on this node. Try another node.`;
     }
-    // With the whole reserve, one token could pass `waitersMax`, and leave the others a single request per lock.
+    // A token's share counts only half of the reserve. With all of it, one token could exceed `waitersMax`, and leave
+    // the other tokens a single request per lock.
     const capacity = lockLimits.waitersMax + reserve / 2;
     const share = { owner, own: this.#waitersByOwner.of(owner), total, count: 1, capacity };
     return this.#ports.quotas?.checkShare('lock_waiters', share);
@@ -185,7 +211,7 @@ export class Locks {
       if (denied !== undefined) acquisition.stop(denied);
     };
     const subscriptions = [this.#access.onChange(recheck), request.onClientGone?.(() => acquisition.stop())];
-    // Access may have been lost during the grant.
+    // The caller may have lost access while its lease was granted, before the subscription above began.
     recheck();
     try {
       return await acquisition.run();
@@ -195,7 +221,10 @@ export class Locks {
     }
   }
 
-  /** Only a hint. Contenders that arrive together need a copy of the queue, and one that exists is as fast. */
+  /**
+   * Reads the queue from this node's own state, as a hint that the request may need no watch. Only a request that is
+   * alone gets the hint: contenders that arrive together need a copy of the queue, and an existing copy is as fast.
+   */
   async #maybeReadTentatively(name: string, context: RequestContext): Promise<TentativeQueue['places'] | undefined> {
     const prefix = lockPrefix(name);
     const isAlone = (): boolean => this.#waitersByName.of(name) === 1 && this.#queues.find(prefix) === undefined;
@@ -210,7 +239,7 @@ export class Locks {
     return isAlone() ? seen?.places : undefined;
   }
 
-  /** The outcome shows whether others contend, so a contender needs read access too. */
+  /** A contender needs read access as well as write access, because the response reveals whether others contend. */
   #mayContend(name: string, { principal }: RequestContext): Refusal | undefined {
     const keys = prefixBounds(lockPrefix(name));
     return this.#access.authorize(principal, 'write', keys) ?? this.#access.authorize(principal, 'read', keys);
