@@ -1,9 +1,27 @@
 /**
- * The controller runs on the metadata group's leader. It admits and removes nodes, and places replicas and leaders.
+ * The controller admits and removes nodes, and places replicas and leaders. Every node has one, but it acts only while
+ * the node leads the metadata group. `docs/internals/placement.md` explains the protocol.
  *
- * Each pass compares the current state (the metadata records, the groups' configurations, node reachability) with the
- * desired state and takes one step. Events affect only the timing of passes, and a successor needs nothing from this
- * controller's memory.
+ * `Controller` is a loop of passes. Each pass compares the current state (the metadata records, the groups'
+ * configurations, node reachability) with the desired state, and lets each of these parts take one step:
+ *
+ * - `members/`: `Admission` admits joining and wiped nodes, and `Removals` removes drained ones.
+ * - `moves/`: `Plans` calls the planner (`../planner/`) and caches its result. `MoveStarter` records the planned moves
+ *   that may start, and redirects stalled ones. `Moves` takes each recorded move one step further.
+ * - `splits/`: `Partitioning` decides which partition splits next, and `Splits` follows the splits in flight.
+ * - `leaders/`: `LeaderBalancer` transfers leaderships once no move is advancing.
+ * - `LevelRaiser` raises the feature level. `recordAddresses` and `LabelRecorder` keep the node records current.
+ *
+ * The parts plan with `ClusterView`, which adds this node's knowledge of unreachable nodes to the map, and with
+ * `MoveSpace`, which says whether a copy fits on a disk. They write records through `MetadataWriter`, and change a
+ * group's configuration through `GroupMembers`.
+ *
+ * `MetadataHost` creates the controller, and wakes it when the metadata group applies a write or changes its leader.
+ * Operators' requests arrive from any node through `control.ts`. `RequestedChanges` checks and records them, and later
+ * passes carry them out.
+ *
+ * Events affect only the timing of passes, so a missed one only causes a delay. A successor needs nothing from this
+ * controller's memory, which holds only timers, measurements and plans that it can make again.
  *
  * Safety: in each term the controller first reads its own group, so it has applied every earlier controller's writes
  * before it decides anything. Each of its writes compares the revisions that it read.
@@ -62,9 +80,9 @@ export class Controller {
   readonly #leaders: LeaderBalancer;
   readonly #view: ClusterView;
   readonly #changes: RequestedChanges;
-  /** The term in which the metadata group was last read. The controller decides nothing in any other term. */
+  /** The last term in which this node, as leader, has read the metadata group. It decides nothing in another term. */
   #confirmedTerm = 0;
-  /** The last attempt to balance leaders failed, so the next one waits for the idle interval. */
+  /** Whether the last attempt to balance leaders failed. The next one then waits for the idle interval. */
   #leadersStuck = false;
   /** While splits or stalled moves keep a rebalance open, leaders are not checked again before this monotonic time. */
   #leadersCheckAt = 0;
@@ -137,7 +155,7 @@ export class Controller {
     this.#schedule(0);
   }
 
-  /** The leader of a partition on this node has changed. */
+  /** Call when the leader of a partition on this node has changed. That postpones automatic leader balancing. */
   leaderChanged(): void {
     this.#leaders.leaderChanged();
   }
@@ -157,7 +175,10 @@ export class Controller {
     return this.#goal.record.auto;
   }
 
-  /** Why an embedded store, whose only node is the controller, should not copy a partition of this size yet. */
+  /**
+   * The reason to postpone copying a partition of this size, or undefined if there is none. An embedded store can ask
+   * directly, because its only node is the controller.
+   */
   copyDelay(bytes: number): string | undefined {
     return this.#partitioning.copyDelay(bytes);
   }
@@ -167,7 +188,7 @@ export class Controller {
     return { operations: this.#moves.status(), partitioning, waiting: this.waiting() };
   }
 
-  /** The changes that are getting nowhere. None on a follower, or before the first pass of a term. */
+  /** The changes that make no progress, with their causes. Empty on a follower, and before a term's first pass. */
   waiting(): readonly WaitingChange[] {
     const { replicas, state } = this.#ports;
     if (!this.leads() || replicas.leader(metadataPartition)?.term !== this.#confirmedTerm || !state.loaded) return [];
@@ -186,7 +207,7 @@ export class Controller {
     });
   }
 
-  /** Returns undefined, with nothing started, unless this node leads the metadata group. */
+  /** Starts a change that an operator has requested. Returns undefined, with nothing started, on a follower. */
   async change(
     change: ClusterChange,
     { dryRun, deadlineAt }: ChangeOptions,
@@ -206,7 +227,10 @@ export class Controller {
     return response;
   }
 
-  /** Works on the raise until the level is active or the deadline passes. False, with nothing begun, on a follower. */
+  /**
+   * Works on raising the feature level until it is active, the deadline passes or this node stops leading. So true does
+   * not mean that the level is active. Returns false, with nothing started, on a follower.
+   */
   async raiseLevel(level: number, deadlineAt: number): Promise<boolean> {
     const { levels, clock, config } = this.#ports;
     if (!(await this.#isConfirmedLeader(deadlineAt))) return false;
@@ -287,7 +311,7 @@ export class Controller {
     this.#leadersStuck = false;
     this.#moves.step().catch(onFailure);
     if (this.#moves.tracker.advancing().length > 0) return;
-    // Moves that wait for a split or for a stalled move do not hold up the leaders.
+    // Leader balancing waits behind planned moves, unless a split or a stalled move may be holding those up.
     const isAboutToStart = ({ partition }: Target): boolean => !state.moves.has(partition);
     if (!this.#splits.areInFlight && this.#moveStarter.pending(this.#view.current()).some(isAboutToStart)) return;
     if (this.#plans.needsRebalance(this.#view.current()))
@@ -299,7 +323,10 @@ export class Controller {
     return this.#ports.clock.monotonicMs() + this.#ports.config.placement.stepTimeoutMs;
   }
 
-  /** Whether this node leads, in a term in which it has read its group. */
+  /**
+   * Whether this node leads the metadata group, and has read it in this term. The first such read in a term discards
+   * the observations of earlier terms, because another controller may have acted since.
+   */
   async #isConfirmedLeader(deadlineAt: number): Promise<boolean> {
     const { replicas, state } = this.#ports;
     const term = replicas.leader(metadataPartition)?.term;
@@ -326,7 +353,7 @@ export class Controller {
     return read.type === 'value';
   }
 
-  /** A rebalance ends when the leaders are balanced too, and no split or move is left. */
+  /** Takes one step of leader balancing. Ends the rebalance once leaders are balanced and no split or move is left. */
   async #balanceLeaders(): Promise<void> {
     const { state, writer, clock, config } = this.#ports;
     const { balance } = state;
