@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => terminal.close());
 
 test.each([
-  ['README.md', 4],
+  ['README.md', 7],
   ['docs/reference/http-api.md', 46],
   ['docs/guides/adapters.md', 2],
   ['docs/reference/errors.md', 1],
