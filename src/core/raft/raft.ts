@@ -1,7 +1,30 @@
 /**
- * One member of one Raft group as a deterministic state machine: inputs in, a `Ready` out. No I/O, no clock, no
- * randomness of its own. The rules of the roles are in `election.ts`, `follower.ts` and `leader.ts`. Messages enter
- * through `receive.ts`, and the output leaves through `ready.ts`.
+ * The Raft core: one member of one group as a deterministic state machine. It has no I/O, no clock and no randomness of
+ * its own, so a simulation can replay it. docs/internals/raft.md explains the protocol.
+ *
+ * The caller, `cluster/replica/driver.ts`, runs this loop. `RaftCore` in `types.ts` is the interface.
+ * 1. It provides input with `step`, `tick`, `propose` and `readIndex`. These only change memory.
+ * 2. While `hasReady`, it takes a `Ready`, sends its messages, starts its disk write and applies its committed entries.
+ * 3. It reports back with `applied`, and with `persisted`, which returns the messages that waited for that write.
+ *
+ * `Raft` is a thin layer over one `Member` record, which the functions in the other files change:
+ * - `member.ts` defines that record and the transitions between roles. `start.ts` builds it from the stored state.
+ * - `receive.ts` checks a message's sender and term, and passes it to `election.ts`, `follower.ts` or `leader.ts`.
+ * - `leader.ts` tracks each follower with `progress.ts`, and pending reads with `reads.ts`. It also calls
+ *   `reconfiguration.ts`, `transfer.ts`, `slow-disk.ts` and `quiescence.ts`.
+ * - `install.ts` accepts a snapshot, and `divergence.ts` detects a leader that contradicts committed entries.
+ * - `log.ts` holds the entries, and `membership.ts` the configurations among them. `quorum.ts` computes majorities.
+ * - `durability.ts` tracks the writes in flight, and holds the messages that depend on them.
+ * - `ready.ts` collects the output.
+ *
+ * The core guarantees the following. `invariants.ts` checks the member's state after every step and before a `Ready` is
+ * returned, in production too.
+ * - A vote, vote request or acknowledgement leaves only once the state that it describes is durable.
+ * - The term and the commit index never decrease, and appliedIndex <= commitIndex <= lastIndex.
+ * - Each committed entry is delivered once and in order, unless a snapshot replaces it.
+ *
+ * In return, the caller must complete writes atomically and in order. It must also never make applied state durable
+ * before its entries, because a committed entry may be durable on a quorum but not yet on this member.
  */
 import { assert } from '../../base/assert.ts';
 import {
@@ -59,7 +82,7 @@ import { evict, leadershipOf, hasReady, takeReady } from './ready.ts';
 export class Raft implements RaftCore {
   readonly #member: Member;
   readonly #invariants: Invariants;
-  /** The leadership as of the last Ready. */
+  /** The role, term and leader that the caller was last told. A Ready reports them again only if they have changed. */
   #announced: Leadership;
 
   /** Starts from the stored state as a follower without a leader. `appliedIndex` must be within the stored log. */
@@ -162,7 +185,7 @@ export class Raft implements RaftCore {
     if (role.name !== 'leader') return;
     wake(this.#member);
     findProgress(role, replica)?.restarted(this.#member.log.lastIndex);
-    // Probe it at once, which also tells it who the leader is.
+    // Probe the restarted follower at once. The probe also tells it who the leader is.
     role.replicationDue = true;
   }
 
@@ -179,7 +202,7 @@ export class Raft implements RaftCore {
     return this.#member.configurations.newest;
   }
 
-  /** The partition's generation, from the configuration in force. */
+  /** The partition's generation, which a forced recovery or a restore raises. It is part of the configuration. */
   get incarnation(): number {
     return this.#member.membership.configuration.incarnation;
   }
@@ -213,7 +236,10 @@ export class Raft implements RaftCore {
     return this.#member.removed;
   }
 
-  /** A follower whose committed entries this term's leader has not matched yet, so it may have diverged. */
+  /**
+   * True on a follower that has committed entries, but has not matched its log with this term's leader yet. Until
+   * then, it cannot tell whether the two logs have diverged.
+   */
   get isUnverified(): boolean {
     const { role, commitIndex } = this.#member;
     return role.name === 'follower' && role.verifiedIndex === 0 && commitIndex > 0;
@@ -223,7 +249,7 @@ export class Raft implements RaftCore {
     return this.#member.log.lastTerm;
   }
 
-  /** Undefined unless the entry is committed and still in the log. */
+  /** The term of the entry at `index`. Undefined unless that entry is committed and still in the log. */
   committedTerm(index: LogIndex): Term | undefined {
     return index <= this.#member.commitIndex ? this.#member.log.term(index) : undefined;
   }
@@ -308,7 +334,7 @@ export class Raft implements RaftCore {
 
   compact(through: LogIndex): void {
     const member = this.#member;
-    // A snapshot was installed after the caller chose `through`.
+    // The entries are already gone if a snapshot was installed after the caller chose `through`.
     if (through < member.log.firstIndex) return;
     assert(through <= member.appliedIndex, () => `entry ${through} is not applied and can't be forgotten`);
     member.log.compact(through);

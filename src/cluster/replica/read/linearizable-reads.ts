@@ -1,9 +1,20 @@
 /**
  * Holds a replica's linearizable reads until they may be served (ReadIndex, thesis 6.4). A read needs a quorum to
  * confirm, after its arrival, that this replica still leads. Everything committed before it must also be applied here.
+ * docs/internals/raft.md explains the protocol.
  *
- * If one follower completes the quorum, a single request to its node confirms the reads of many groups. All other reads
- * of a turn share one heartbeat round of their own group. A read that arrives with that node's term stamp needs neither.
+ * `add` takes the first of these ways that applies:
+ * 1. The read carries the term stamp of a follower's node, `Confirmers` knows the same stamp, and the commit index is
+ *    applied. The read is served at once.
+ * 2. The read is tentative, so its caller confirms it by a commit (see `Tentative`). It is served at once if all
+ *    committed entries are applied.
+ * 3. One follower completes the quorum. `TermStamps` asks its node for its stamp, in one request for many groups. If
+ *    that does not confirm the read, or the read index is not applied yet, the read continues with 4.
+ * 4. The read waits in `PendingReads` for a heartbeat round of its own group. In each turn, the replica's driver calls
+ *    `seal` to request the round, `settle` with the core's results, and `serveReady` after applying entries.
+ *
+ * A read leaves exactly once: through `onDue`, which looks up the data, or with a refusal. It has no effect, so after a
+ * lost leadership or a timeout it gets `not_leader`, and the router may retry it on any node.
  */
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
@@ -42,7 +53,7 @@ export class LinearizableReads {
     this.#confirmers = new Confirmers(options.self, options.roundTripMs);
   }
 
-  /** Reads that await a response. */
+  /** The number of reads that wait here, whether for a stamp, a round or the apply of their read index. */
   get size(): number {
     return this.#pending.size + this.#awaitingStamp;
   }
@@ -51,7 +62,7 @@ export class LinearizableReads {
     return !this.#stopped && this.#options.leads();
   }
 
-  /** Whether any read waits in this group, whose ticks must then enforce its deadline. */
+  /** Whether any read waits in `PendingReads`. The replica must then keep ticking, to enforce that read's deadline. */
   get hasPending(): boolean {
     return this.#pending.size > 0;
   }
@@ -68,11 +79,12 @@ export class LinearizableReads {
         detail: `${pendingRequestsMax} reads are already waiting for this partition`,
       });
     }
-    // A quiesced group would never learn the new stamp. A round wakes it, and its heartbeats reach every follower.
+    // If the carried stamp is newer than the known one, run a round. A quiesced group would otherwise never learn the
+    // new stamp. The round wakes it, and its heartbeats then reach every follower.
     if (this.#hasOlderStamp(stamp) || !this.#maybeConfirmByStamp(read)) this.#addToGroup(read);
   }
 
-  /** Whether this leader and a follower on `nodeId`, whose term stamp it knows, are a quorum. */
+  /** Whether this leader knows the term stamp of `nodeId`, and forms a quorum with its follower on that node. */
   isConfirmableBy(nodeId: NodeId): boolean {
     const { raft } = this.#options;
     return this.#confirmers.inOrder.some(
@@ -140,7 +152,7 @@ export class LinearizableReads {
     this.#addToGroup(read);
   }
 
-  /** A follower has responded in this leader's term. */
+  /** Records the term stamp of a follower that has responded in this leader's term. */
   heard(confirmer: Confirmer): void {
     this.#confirmers.heard(confirmer);
   }
@@ -160,7 +172,7 @@ export class LinearizableReads {
     if (!this.#options.raft.readIndex(context, this.#confirmers.distant())) this.#refuse(context);
   }
 
-  /** Takes the results of earlier rounds. */
+  /** Takes the results of earlier rounds from a Ready. */
   settle(confirmed: readonly ReadState[], refused: readonly number[]): void {
     for (const { context, index } of confirmed) this.#pending.confirm(context, index);
     for (const context of refused) this.#refuse(context);
