@@ -1,4 +1,34 @@
-/** The state that a store shares with its namespaces: connections, watches, leases and the default timeout. */
+/**
+ * Holds the parts of the client. A `Store` checks a call's arguments and passes it to one of them, and shares its
+ * `Connection` with its namespaces. A `Connection` is not a socket: its parts keep a pool of sockets for each node.
+ * `docs/internals/client.md` follows a call through the parts, and explains the limiters.
+ *
+ * A call on keys goes down through these layers:
+ *
+ * - `Operations` (`batching/`) decides whether the call can share a request. If so, `Batcher` queues it in a `Lane`,
+ *   and `SharedRequest` sends it once. A call that is alone, cannot share or needs a retry goes to `Sender` (`keys/`).
+ * - `Sessions` (`calls/`) gives both paths the idempotency keys for their writes.
+ * - `Caller` (`calls/`) sends the requests. `Caller.attempt` makes one attempt, for a shared request. `Caller.call`
+ *   waits in `AdmissionControl`, follows redirects and retries until the deadline. It asks `Routing` for each node.
+ * - `ClusterPin` (`routing/`) checks that the address belongs to the cluster, and adds the token.
+ * - `HttpExchanger` (`http/`) owns the pooled sockets and the limit on them.
+ *
+ * The other parts build on those layers:
+ *
+ * - `transactions/` runs `update` and `transaction` as reads and a conditional write, and retries after a conflict.
+ * - `leases/` has leases, locks and elections. `LeaseKeeper` renews the leases, and `WaitingLines` and `IdleLocks` keep
+ *   most waiters for locks from holding a request open.
+ * - `ClusterCalls` and `AuthCalls` (`admin/`) use `Caller` directly.
+ * - `Watches` (`watch/`) and `Backups` (`admin/`) share the `Nodes` and the `ClusterPin` of `Caller`, but open a
+ *   connection for each stream, and retry by themselves.
+ *
+ * Every part preserves these invariants:
+ *
+ * - Once an attempt of a write may have taken effect, its idempotency key never changes, and an error has the
+ *   outcome `unknown` unless the partition's log has decided it. See `Pending.sentAs` and `calls/outcome.ts`.
+ * - A call waits only for a limiter that comes after those it holds: turn, gate, lane, flow, connection.
+ * - Leader hints, distances and limiters affect only where and when a request is sent.
+ */
 import { errorMessage } from '../base/errors.ts';
 import { AuthCalls } from './admin/auth.ts';
 import { Backups } from './admin/backup.ts';
@@ -22,7 +52,7 @@ import { Watches } from './watch/watches.ts';
 import { currentTrace } from './calls/tracing.ts';
 
 export interface StoreOptions extends CallerOptions {
-  /** Undefined selects the default. */
+  /** The timeout of calls that set none. Undefined selects the default, which is extended while a queue moves. */
   readonly timeoutMs: number | undefined;
   readonly autoBatch?: boolean | undefined;
 }
@@ -67,6 +97,7 @@ export class Connection implements LeaseConnection {
     this.#timeoutMs = options.timeoutMs;
   }
 
+  /** The timeout, abort signal and trace of a call. The call's own timeout takes precedence over the store's. */
   limits({ timeoutMs = this.#timeoutMs, signal }: CallOptions): CallLimits {
     const defaultTimeout = timeoutMs === undefined;
     // JavaScript callers may pass a null signal.
@@ -83,7 +114,10 @@ export class Connection implements LeaseConnection {
     return { timeoutMs, defaultTimeout, signal, trace, idempotencyKey: options.idempotencyKey };
   }
 
-  /** Like `close`, but with `drainMs` it first waits for the calls in flight. Later calls do not cut that wait short. */
+  /**
+   * Like `close`, but with `drainMs` it first waits for the calls in flight. Calling this method again during that wait
+   * does not shorten it.
+   */
   closeAfter(drainMs: number | undefined): Promise<void> {
     if (drainMs !== undefined && !this.keeper.isClosed) {
       this.#draining ??= this.caller.openCalls.drain(drainMs).then(() => this.close());
@@ -97,12 +131,12 @@ export class Connection implements LeaseConnection {
     return this.#closing;
   }
 
-  /** A spare lease holds nothing, so it may as well expire. */
+  /** A spare lease has no keys or locks, so a failed revocation is ignored and the lease left to expire. */
   #discardSpare({ id }: LeaseState): void {
     if (!this.keeper.isClosed) this.keeper.revoke(id, this.limits({})).catch(() => undefined);
   }
 
-  /** Closes everything synchronously if there are no leases to revoke. */
+  /** Revokes the store's leases before it closes `Caller`. Without leases, it closes everything synchronously. */
   async #close(): Promise<void> {
     const used = new Map([...this.keeper.close(), ...this.revocations.close()].map((lease) => [lease.id, lease]));
     const ids = new Set([...used.keys(), ...this.keeper.revoking, ...this.spareLeases.close()]);
@@ -113,9 +147,12 @@ export class Connection implements LeaseConnection {
     this.operations.close();
   }
 
-  /** Warns instead of rejecting, because programs close their store while they shut down or handle another error. */
+  /**
+   * If a revocation fails, this emits a warning instead of rejecting, because programs close their store while they
+   * shut down or handle another error.
+   */
   async #revokeOnClose(ids: readonly string[], used: ReadonlyMap<string, LeaseState>): Promise<void> {
-    // As with the default timeout, the deadline moves while earlier revocations succeed, because there may be thousands.
+    // There may be thousands of leases, so `defaultTimeout` extends each deadline while earlier revocations succeed.
     const timeoutMs = Math.min(this.limits({}).timeoutMs, leaseLimits.revokeTimeoutMs);
     const limits = { timeoutMs, defaultTimeout: true };
     const failures: { readonly id: string; readonly error: unknown }[] = [];
