@@ -1,6 +1,28 @@
 /**
- * Applies a request at most once per name. A command or batch item carries the name in an idempotency block:
- * u8 name length | name | 16 bytes of the request's digest.
+ * Applies a request at most once per name, by recording its result in the partition's state. The name is derived from
+ * the request's idempotency key. `docs/internals/retries.md` explains the protocol.
+ *
+ * The parts, in the order in which a request meets them:
+ * - `server/service/idempotency.ts` derives a `Dedup`: the name, and a digest of the request's content.
+ * - `cluster/replica/write/idempotent-requests.ts` admits the request on the leader. If the leader cannot propose it,
+ *   that file calls `earlierResult`, so that a retry still gets its recorded result.
+ * - `machine.ts` calls `runOnce` when it applies a command, and `commands/batch.ts` calls it for each item of a batch.
+ *   `commands/two-phase.ts` also calls it, for a transaction across partitions.
+ * - `runOnce` keeps one record per ordinary name. It leaves the names of client sessions (retry slots) to
+ *   `sessions.ts`, which keeps one record per session.
+ * - `cluster/replica/expiry/sweeper.ts` proposes the removal of old records. `commands/sweep.ts` applies it, and raises
+ *   the horizon at or below which no session's record is created.
+ *
+ * Invariants:
+ * - Records change only when an entry is applied, so all replicas agree on whether a request is a retry.
+ * - A record goes into the same `EntryEffects` as the request's writes, so storage has both or neither.
+ * - A recorded result never changes, and is returned only for the same digest.
+ *
+ * A command or batch item carries its `Dedup` in an idempotency block:
+ *
+ * ```
+ * u8 name length | name | 16 bytes of the request's digest
+ * ```
  */
 import { asBuffer, writeBytes } from '../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
@@ -16,13 +38,16 @@ const requestNameBytesMax = 255;
 /** Why a request with an idempotency key is neither applied nor replayed. */
 type Rejection = Extract<CommandResult, { type: 'key_reused' | 'session_expired' }>;
 
-/** Runs `effect` and records its result, unless the name already has one. Inconclusive results are not recorded. */
+/**
+ * Runs `effect` and records its result, unless the request has an `earlierResult`. A result that does not decide the
+ * request, such as `wrong_epoch`, is not recorded, so a retry runs `effect` again.
+ */
 export function runOnce<Result extends CommandResult>(
   entry: EntryEffects,
   dedup: Dedup,
   effect: () => Result,
 ): { readonly result: Result | Rejection; readonly replayed: boolean } {
-  // The same request has the same type of result.
+  // The cast holds because a recorded result is returned only for the same request, which has the same result type.
   const earlier = earlierResult(entry, dedup) as Result | Rejection | undefined;
   if (earlier !== undefined) return { result: earlier, replayed: isReplay(earlier) };
   const result = effect();
@@ -34,7 +59,7 @@ export function runOnce<Result extends CommandResult>(
   return { result, replayed: false };
 }
 
-/** The result of a request that must not be applied now. Undefined for a new request. */
+/** The recorded result of a retry, or a `Rejection`. Undefined for a new request, which may be applied. */
 export function earlierResult(
   state: Pick<StateReader, 'remembered' | 'sessionHorizon'>,
   { name, digest }: Dedup,
@@ -83,7 +108,7 @@ export function writeName(body: Buffer, at: number, name: RequestName): number {
   return at + 1 + name.length;
 }
 
-/** Returns undefined for a name length of 0. */
+/** Returns undefined for a name length of 0, which marks a request without an idempotency key. */
 export function readDedup(reader: ByteReader): Dedup | undefined {
   const length = reader.u8();
   return length === 0 ? undefined : { name: reader.bytes(length), digest: reader.bytes(dedupDigestBytes) };
