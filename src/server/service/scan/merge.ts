@@ -1,15 +1,30 @@
 /**
- * Merges the keys of all partitions into one order. Each partition is read in pages. A page is linearizable; the whole
- * scan is not a snapshot.
+ * Merges the keys of all partitions into one order. docs/internals/scans.md explains how a scan works. The response to
+ * one read of a partition is a "chunk" there, and a "page" in this file.
  *
- * Every partition's next key is known whenever an item is delivered, so no key is skipped. A page starts right after
- * the previous one, so no key is repeated, even across leader changes.
+ * The parts, from the caller down:
  *
- * Memory: a partition holds at most one page and a quarter. A value larger than a page is *oversized*. Once oversized
- * values total `scanBytesMax`, partitions fetch only their next key, and the value when the merge reaches that key.
+ * - `delivery.ts` calls `scan`, and turns its items into the client's page or stream. It waits for a locked key, and
+ *   starts another merge after a split. `cursor.ts` lets a later request continue, and `snapshot.ts` validates a page.
+ * - `scan` keeps the next key of each partition in a `KeyHeap`, and delivers the first of them.
+ * - A `Stream` buffers the items of one partition, and knows where its next page starts. When one has run dry,
+ *   `readAhead` refills all that are low.
+ * - `partition-reads.ts` implements the reads of `ScanPorts`: it sends them to the leaders, and accounts for memory.
  *
- * A partition's page can be empty because all its keys had expired. Its last key then takes part in the merge as a
- * *gap*, so the caller learns how far the scan has come, and can end its own page there.
+ * Invariants:
+ *
+ * - Every partition's next key is known whenever an item is delivered, so no key is skipped.
+ * - A page starts right after the previous one, so no key is repeated, even across leader changes.
+ * - Each page is linearizable, but the whole scan is not a snapshot.
+ * - A partition buffers at most one page and a quarter, apart from *oversized* values, which are larger than a page.
+ *
+ * A stream that has no item to offer takes part in the merge with a `Placeholder` key:
+ *
+ * - `deferred`: once oversized values total `scanBytesMax`, partitions fetch only their next key. The value is fetched
+ *   when the merge reaches that key.
+ * - `gap`: a page was empty, as when all its keys had expired. The last key that it passed tells the caller how far the
+ *   scan has come, so that the caller can end its own page there.
+ * - `lock`: a stalled transaction has locked the key, and the scan ends there.
  *
  * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A
  * node of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
@@ -49,9 +64,9 @@ export interface ScanPorts {
    * without an outcome is read with `read`.
    */
   readonly readShared?: (reads: readonly PageRead[], bytesEach: number) => Promise<SharedOutcomes>;
-  /** Sees each page that was read. */
+  /** Is called with each page that was read. */
   readonly onPage?: (partition: PartitionId, page: RangePage) => void;
-  /** Receives the items that were read but are not delivered, because their folder already was. */
+  /** Receives the items that were read but are not delivered, because their folder was delivered before. */
   discard?(item: ScanItem): void;
   /** The scan ends at a key that a stalled transaction has locked, instead of waiting. See `ScanProgress.lock`. */
   readonly stopsAtLock?: boolean;
@@ -75,7 +90,7 @@ export interface ScanLimits {
 export interface ScanItem extends KeyValue {
   /** The log time of the item's response, in ms. It converts `expiresAt` to wall time. */
   readonly logTime: number;
-  /** If set, the item stands for this folder. `key` is then one of the folder's keys, and `record` is of no use. */
+  /** If set, the item stands for this folder. `key` is then one of the folder's keys, and `record` is meaningless. */
   readonly folder: Buffer | undefined;
 }
 
@@ -83,9 +98,9 @@ export interface ScanItem extends KeyValue {
 export interface ScanProgress {
   /** Set if expired keys follow the last item: every key up to and including this one is done. */
   passed?: Uint8Array | undefined;
-  /** A partition's page has ended among expired or deleted keys. */
+  /** Set once a partition's page has ended among expired or deleted keys, so further reads may find few items. */
   isSlow?: boolean;
-  /** No read follows the items that were yielded. */
+  /** Set once the scan has finished its reads, so that the items just yielded are its last. */
   hasEnded?: boolean;
   /** Set if the scan has ended at this locked key. Every key before it is done. */
   lock?: { readonly partition: PartitionId; readonly key: Uint8Array };
@@ -104,13 +119,13 @@ export class ScanFailure extends Error {
 
 /**
  * Keys are spread by hash, so the standard deviation of a partition's share is about the square root of an even share.
- * With this margin, a few percent of the scans over twelve partitions need a second read. A larger one costs every scan
- * more keys that are read and not delivered.
+ * With this margin, a few percent of the scans over twelve partitions need a second read. A larger margin would make
+ * every scan read more keys that it does not deliver.
  */
 const shareDeviations = 2.5;
-/** The merge needs a partition's next key too. */
+/** Added to a share, because the merge must also know the key that follows a partition's last delivered one. */
 const spareKeys = 2;
-/** For a partition that has run dry. Without a minimum, a scan with a low limit could need many tiny pages. */
+/** The fewest keys to ask of a partition that has run dry, or a scan with a low limit could need many tiny pages. */
 const pageKeysMin = 8;
 const pageBytesMin = 16 * 1024;
 /** An upper bound for the version, times and lengths of one value in a response. */
@@ -209,7 +224,7 @@ async function readAhead(streams: readonly Stream[], { ports, oversized, bytesMa
   const atOnce = ports.limits.scanPiecesAtOnce;
   let low = streams.filter((stream) => stream.isLow());
   if (ports.readShared !== undefined && oversized.bytes === 0 && low.length > 0) {
-    // A second page for each partition adds up to the allowance for oversized values.
+    // Allow twice a page per partition. The extra pages add up to `scanBytesMax`, the allowance for oversized values.
     const outcomes = await ports.readShared(low, 2 * bytesMax);
     low = low.filter((stream, at) => {
       const outcome = outcomes[at];
@@ -261,7 +276,7 @@ class Stream implements PageRead {
     this.#range = range;
   }
 
-  /** The next page. */
+  /** The range and the limits of the next page to read. */
   get range(): KeyRange {
     return this.#range;
   }
@@ -270,26 +285,26 @@ class Stream implements PageRead {
     return this.#placeholder?.type;
   }
 
-  /** After a read, undefined only at the end. */
+  /** Once a page has been read, this is undefined only if the partition has no more keys in the range. */
   nextKey(): Uint8Array | undefined {
     return this.#placeholder?.key ?? this.#items.at(-1)?.key;
   }
 
-  /** Undefined at a placeholder. */
+  /** Removes and returns the next item. Returns undefined if a placeholder stands in for it. */
   take(): ScanItem | undefined {
     const item = this.#items.pop();
     if (item !== undefined) this.#account(item, -1);
     return item;
   }
 
-  /** At a placeholder in a folder that is already listed: continues after the folder. */
+  /** Continues after `folder`. Call it when the placeholder lies in a folder that is already listed. */
   skip(folder: Buffer): void {
     this.#placeholder = undefined;
     this.#range = afterFolder(this.#range, folder);
     this.#ended = isEmptyRange(this.#range);
   }
 
-  /** Nothing is buffered, and the partition may have more. */
+  /** Whether the buffer is empty although the partition may have more keys. */
   isDry(): boolean {
     return !this.#ended && this.#items.length === 0;
   }
@@ -299,7 +314,10 @@ class Stream implements PageRead {
     return this.#items.length <= this.#options.limit / 4 && this.#bytes <= this.#options.bytesMax / 4;
   }
 
-  /** Tags can put most of a range into one partition. One that has run dry expects to keep its share of the items. */
+  /**
+   * Enlarges the next page of a partition that has run dry. Tags can put most of a range into one partition, so it is
+   * expected to supply the same share of the remaining items as of those delivered so far.
+   */
   growToShareOf(delivered: number): void {
     if (delivered === 0 || this.#itemsRead === 0) return;
     const { wanted, limitMax } = this.#options;
@@ -337,7 +355,10 @@ class Stream implements PageRead {
     this.#range = { ...this.#range, limit: Math.min(limitMax, Math.max(limit, wanted - this.#itemsRead)) };
   }
 
-  /** The next page starts at this key, so it cannot hold an earlier one, whatever is written meanwhile. */
+  /**
+   * Reads only the next key, as a placeholder. The next page starts at that key, so a key that is written meanwhile
+   * cannot appear before it and break the order.
+   */
   async #readKey(): Promise<void> {
     const range = { ...this.#range, keysOnly: true, limit: 1 };
     const [item] = this.#itemsOf(await this.#options.ports.read(this.partition, range));
@@ -349,7 +370,7 @@ class Stream implements PageRead {
     this.#ended = false;
   }
 
-  /** Sets a placeholder if the partition has more, but no item is available. */
+  /** Returns a page's items and moves the range past them. Sets a placeholder if keys remain but no item is at hand. */
   #itemsOf(outcome: KvOutcome): ScanItem[] {
     if (outcome.type !== 'values') throw new ScanFailure(outcome);
     this.#options.ports.onPage?.(this.partition, outcome.page);
