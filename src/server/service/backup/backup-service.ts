@@ -1,4 +1,28 @@
-/** Backups, independent of any protocol: authorizes and audits them, and turns a cut into the content of a file. */
+/**
+ * The backups that this node serves. `docs/internals/backups.md` explains the protocol, and this comment maps the code.
+ *
+ * `BackupService.start` authorizes and audits a request, takes a cut (the states of all partitions at one instant), and
+ * builds the file's header. It knows no client protocol: `server/http/routes/backup.ts` writes the file. The parts are:
+ *
+ * - `BackupCoordinator`, the `BackupBackend`, finds the leaders and retries until a cut succeeds. It also asks the
+ *   replicas to keep their logs for the next increment, and announces successful backups for the members' metrics.
+ * - A `Cut` is one attempt. It runs the hold and confirm rounds, and then renews, reads and releases the views.
+ * - `CutSource` serves those calls (`messages.ts`) on each leader, and owns the timers that end a pause and close
+ *   abandoned views.
+ * - A `HeldPartition` is one partition of a cut on its leader. It pauses writes through the replica's `WriteHold`, and
+ *   reads pages from the view. For an increment, `partition-changes.ts` finds the changed keys in the log.
+ * - A `RunningBackup` reads the partitions one after another at a limited rate, and releases the cut when it ends.
+ *
+ * Archives (`src/archive/`) are written by a client of this service. Restores are in `server/service/restore/`.
+ *
+ * Invariants:
+ *
+ * - Every hold of a cut precedes every confirmation, and no page is read before all partitions are confirmed.
+ * - A backup writes no log entry and stores nothing on the nodes. If a view that it still needs is lost, it fails.
+ * - An increment has every key that was written since its position, or the request is refused.
+ * - Every cut is released: by the coordinator if the attempt fails, by `#prepare` if it refuses the request, and
+ *   otherwise by the `RunningBackup`.
+ */
 import type { BackupCredentials, BackupHeader } from '../../../api/backup/format.ts';
 import { encodePosition, type PartitionMark, type Position } from '../../../api/backup/position.ts';
 import type { Config } from '../../../config/config.ts';
@@ -15,19 +39,19 @@ import type { ChangeCount, Page, PartitionCut } from './messages.ts';
 import { RunningBackup, type RunningBackupOptions } from './running-backup.ts';
 
 export interface CutRequest {
-  /** The longest time for which one attempt may pause writes. The default follows the members' distance. */
+  /** The longest time for which one attempt may pause writes. The default grows with the members' distance. */
   readonly pauseMs?: number | undefined;
-  /** On the monotonic clock. No attempt starts after it. */
+  /** A time on the monotonic clock, after which no attempt starts. */
   readonly deadlineAt: number;
-  /** Ends the retries once it returns false. */
+  /** Returns false once the cut is not needed, as when the caller has left. That ends the retries. */
   readonly isWanted: () => boolean;
 }
 
-/** Holds a database snapshot on every leader until it is released. */
+/** A confirmed cut. Every leader keeps its view, a database snapshot, until the cut is released. */
 export interface TakenCut {
   readonly id: string;
   readonly partitions: readonly PartitionCut[];
-  /** Undefined if a leader runs a release without increments. */
+  /** The cut's place in each partition's log. Undefined if a leader runs a release without increments. */
   readonly marks: readonly PartitionMark[] | undefined;
   findChanges(since: readonly PartitionMark[]): Promise<readonly ChangeCount[] | Refusal>;
   /** With `changes`, it reads only the keys that `findChanges` has counted. */
@@ -37,7 +61,10 @@ export interface TakenCut {
 
 export interface BackupBackend {
   takeCut(request: CutRequest): Promise<TakenCut | Refusal>;
-  /** Keeps the logs from there on for about this long, but at least as a watch does, and within the same size. */
+  /**
+   * Asks the replicas to keep their logs from `marks` on for about `forMs`. The hold lasts at least as long as that of
+   * a watch (`historyLeaseMs`), so 0 asks for that minimum. It has the same size limit too.
+   */
   holdLog(marks: readonly PartitionMark[], forMs: number): void;
   announceSuccess(): void;
   announceStored(at: number): void;
@@ -55,13 +82,13 @@ export interface BackupServicePorts {
 }
 
 export interface BackupRequest extends CutRequest {
-  /** Includes the roles and token hashes. */
+  /** Whether the file includes the roles and token hashes. */
   readonly credentials: boolean;
-  /** Asks for an increment. */
+  /** Asks for an increment: only the keys that have changed since this position. */
   readonly since?: Position | undefined;
-  /** The caller can restore the state at `since`. */
+  /** The caller reports that it has stored the files that are needed to restore the state at `since`. */
   readonly isStored?: boolean;
-  /** The caller will ask for an increment within this time. */
+  /** The caller will ask for an increment within this time, so the replicas should keep their logs until then. */
   readonly holdMs?: number | undefined;
   /** The caller will report that it has stored the file, with `confirm` or with `isStored` in its next request. */
   readonly willConfirm?: boolean;
@@ -84,7 +111,7 @@ export class BackupService {
     this.#audit = new BackupAudit(ports.audit, ports.clock);
   }
 
-  /** Takes the cut. The caller must end the returned backup. */
+  /** Takes the cut. The caller must end the returned backup with `succeed` or `fail`, which releases the cut. */
   async start(principal: Principal, request: BackupRequest): Promise<RunningBackup | Refusal> {
     const { backend, access, clock, limits } = this.#ports;
     const audit = this.#audit;
@@ -113,7 +140,7 @@ export class BackupService {
     return backup;
   }
 
-  /** The caller has just stored a backup. */
+  /** Takes the caller's report that it has just stored a backup, and announces the success to the members. */
   confirm(principal: Principal): Refusal | undefined {
     const { backend, access } = this.#ports;
     const refused = access.check(principal, 'backup', action);
@@ -137,7 +164,7 @@ export class BackupService {
           'That position is of another cluster. Take a full backup, and continue from it.',
         );
       }
-      // The caller asks from the same position again if it fails to store this increment.
+      // Keep the logs from `since` on, because a caller that fails to store this increment asks from there again.
       backend.holdLog(since.marks, 0);
       if (isStored === true) backend.announceStored(since.takenAtMs);
     }
@@ -170,7 +197,7 @@ export class BackupService {
     };
   }
 
-  /** No request changes both keys and credentials, so they need not be part of the cut. */
+  /** No request changes both keys and credentials, so the credentials need not be read at the instant of the cut. */
   async #readCredentials(deadlineAt: number): Promise<BackupCredentials | Refusal> {
     const policy = await this.#ports.auth.readPolicy(deadlineAt);
     if (policy === undefined) return refusal('no_leader', 'No leader of the metadata group responded in time.');
@@ -180,14 +207,18 @@ export class BackupService {
 }
 
 /**
- * A file that was sent may never be stored, so it counts as a success only if no report will follow. An increment is of
- * no use without its base.
+ * Whether the metrics count the backup as a success as soon as it is sent. The caller may still fail to store the file,
+ * so if it has promised a report, the metrics wait for that. Sending an increment never counts, because an increment is
+ * of no use without its base.
  */
 function countsOnceSent({ since, willConfirm }: BackupRequest): boolean {
   return since === undefined && willConfirm !== true;
 }
 
-/** A continuous backup raises an alert unless it reports points, so a caller that promises no reports is not one. */
+/**
+ * Whether the request comes from a continuous backup. Once a node has seen one, an alert fires unless stored points are
+ * reported regularly. A caller that only holds the logs, and neither sends nor promises a report, must not cause that.
+ */
 function isContinuous({ holdMs, willConfirm, isStored }: BackupRequest): boolean {
   return holdMs !== undefined && (willConfirm === true || isStored === true);
 }
