@@ -1,15 +1,28 @@
 /**
  * Decides when work starts on a node, so that one heavy caller can neither delay the others much nor cause an election.
- * Work waits at four points, each for one resource:
+ * docs/internals/scheduler.md explains the design.
  *
- * - `requests`: a client's request, for time in the event loop
- * - `ranges`: a read from storage, for a pool thread
- * - `forwards`: a large write, for the link to its leader
- * - `writes`: a write at its leader, for the disks and the links
+ * `Scheduler` owns four parts, each of which protects one resource. Callers use the parts directly:
  *
- * Raft messages, renewals of leases, health checks and the steps that unlock keys pass none of them. Safety: the
- * scheduler changes only timing. A step that it delays is like one that the network delayed, and one that it refuses
- * has had no effect.
+ * - `requests` (`RequestQueue`): time in the event loop. The HTTP server asks it before it reads a request's body, and
+ *   costly later steps call its `takeTurn`. Requests that will read ranges have a separate queue in it.
+ * - `ranges` (`RangeQueue`): the pool threads. A leader's `RangeReads` takes a slot for each read from storage.
+ * - `forwards` (`ForwardQueue`): the links to leaders. The router takes a place before it forwards a large write.
+ * - `writes` (`WriteQueue`): the disks and the links to followers. `HostedReplicas` adds a client's write before the
+ *   leader proposes it. `WriteAdmission` measures how many writes the disk can take.
+ *
+ * Each part is built on `StepQueue`, which keeps a turn's allowance and orders the waiting steps in a `FairQueue`, by
+ * their `Account`. `Shares` counts each caller's steps, and `LightSteps` decides from these counts which steps may pass
+ * a queue. `forwards` and `writes` each have a `WriteWindow`. One `Pace` scales the limits of all parts.
+ *
+ * The parts get their turns in two ways. `requests` and `ranges` ask for `#turn`, which runs after pending I/O. The
+ * drive loop calls `turnWrites` just before it runs the replicas, so that they propose the started writes at once.
+ *
+ * Safety: the scheduler changes only timing. A step that it delays is like one that the network delayed, and one that
+ * it refuses has had no effect. Progress depends on two more rules:
+ *
+ * - Raft messages, renewals of leases, health checks and the steps that unlock keys wait in no queue.
+ * - A slot is held only for local work, and a place in a window lapses, so two nodes never wait for each other.
  */
 import type { Clock } from '../../base/clock.ts';
 import { defaults, type Config } from '../../config/config.ts';
@@ -30,7 +43,7 @@ export interface SchedulerOptions {
   /** The size of the thread pool. */
   readonly threads: number;
   readonly admission: WriteAdmission;
-  /** See `Storage.pendingBytes`. */
+  /** The bytes that storage has queued or is writing. See `Storage.pendingBytes`. */
   readonly pendingBytes: () => number;
   /** See `cluster/map/distance.ts`. */
   readonly farthestMs: () => number;
@@ -44,7 +57,7 @@ export type SchedulerReadings = Readonly<
 
 /** Above this share of `storage.pendingBytesMax`, only light writes start. */
 const laggingShare = 0.75;
-/** While connections wait to be accepted, heavy steps get a turn this often. */
+/** While every turn accepts a connection, the allowance for heavy steps is still renewed this often. */
 const acceptingMsMax = 100;
 
 export class Scheduler {
@@ -85,15 +98,19 @@ export class Scheduler {
   }
 
   /**
-   * Call it for each new connection. Node accepts only one per turn, so a light caller's would wait for seconds after
-   * those of a flood. Turns that start no heavy step are short, and soon empty the listener's queue.
+   * Call it for each new connection. Node.js accepts only one connection per turn, so a light caller's connection could
+   * wait for seconds behind those of a flood. A turn that has accepted one therefore does not renew the allowance for
+   * heavy steps. Such turns are short, and soon empty the listener's queue.
    */
   accepted(): void {
     this.#hasAccepted = true;
     this.#wake();
   }
 
-  /** Call it before the replicas run, and at least once per tick. */
+  /**
+   * Advances the pace, and starts the waiting writes and forwards that have room. Call it before the replicas run, and
+   * at least once per tick, because places in a window lapse with time.
+   */
   turnWrites(): void {
     this.#pace.advance();
     this.forwards.turn();
@@ -109,7 +126,7 @@ export class Scheduler {
     };
   }
 
-  /** Refuses the waiting writes. Requests and reads still start, and then learn that the node has stopped. */
+  /** Refuses the waiting writes. Waiting requests and reads still start, and then find that the node has stopped. */
   stop(): void {
     this.#lag?.close();
     this.writes.stop();
