@@ -1,11 +1,32 @@
 /**
- * A node's storage on disk. It uses these entries of the data directory:
+ * A node's storage on disk, shared by all of its Raft groups. docs/internals/storage.md explains the design.
  *
- *   log/           the Raft log, in a write-ahead log or a LevelDB (`storage.logStore`)
- *   state/         the applied state, in a LevelDB
- *   HIGHWATER      the last acknowledged log batch
- *   boot.json      the system boot during which the tables were last verified
+ * `openLevelStorage` opens these entries of the data directory, and starts their background work:
+ *
+ *   log/           the Raft logs, in a write-ahead log (`wal/`) or a LevelDB, as `storage.logStore` chooses
+ *   state/         the applied state, in a LevelDB (`leveldb/`)
+ *   HIGHWATER      the last acknowledged log batch (`high-water.ts`)
+ *   boot.json      the system boot during which LevelDB's tables were last verified (`leveldb/table-trust.ts`)
  *   *.syncpoints   only in tests, see `sync-points.ts`
+ *
+ * It passes both stores to `openNodeStorage` as a `Database`. The following parts know only that interface, so the
+ * simulator runs the same code on databases in memory.
+ *
+ * - `recovery.ts` loads and checks the records of each group at startup.
+ * - `NodeStorage` is the object that replicas call. It has a `Group` for each partition, and owns the shared caches.
+ * - A `Group` consists of a `GroupLog`, a `GroupState` and a `StagingArea` for incoming snapshots. They serve reads
+ *   and encode writes as records (`format/`), but start no batch themselves.
+ * - `GroupCommit` has one `CommitQueue` for each store. `appendLog` and `stageState` only add to these queues, and
+ *   `flush`, which the node calls once per event loop turn, starts the batches. When a batch is durable, the groups
+ *   learn of it first, and then the replicas that wait for it.
+ *
+ * Invariants:
+ * - Each store has at most one batch in flight, so its writes become durable in the order of submission.
+ * - The state is never durable ahead of its log (`group-commit.ts`), and a log is never compacted past the durable
+ *   state (`Group.queued`). A restart can therefore always apply the entries that the state lacks.
+ * - Installing a snapshot and deleting a replica change both stores. Each commits with one log batch, and the next
+ *   start finishes the remaining steps (`snapshot/staging-area.ts`, `destruction.ts`).
+ * - A failed batch is never retried. Nothing further is acknowledged, and `onFailure` must stop the node.
  */
 import { randomInt } from 'node:crypto';
 import path from 'node:path';
@@ -43,24 +64,24 @@ export interface LevelStorageOptions {
   readonly incarnation: number;
   /** Called once, if a batch cannot be made durable. The node must stop. */
   readonly onFailure: (error: unknown) => void;
-  /** See `NodeStorageOptions`. */
+  /** How long a snapshot transfer that a restart interrupted can be resumed. See `NodeStorageOptions`. */
   readonly snapshotResumeMs?: number;
   readonly logger?: Logger;
   readonly meter?: StorageMeter | undefined;
 }
 
 export interface LevelStorage extends OfflineStorage {
-  /** While the disk is low, the space of deleted records is reclaimed without delay. */
+  /** Tells both stores whether the disk is low on space. While it is, they reclaim the space of deleted records. */
   saveSpace(isLow: boolean): void;
   /** Rejects with a FileLost if a restart would not find the files of the log or the state. */
   checkFiles(): Promise<void>;
-  /** See `NodeStorage.fail`. */
+  /** Fails the storage for a cause that was found outside it. No further batch is written or acknowledged. */
   fail(error: unknown): void;
-  /** The compaction cycle of the state database. */
+  /** Tracks how close the state database is to its next level-0 compaction, so that nodes can stagger theirs. */
   readonly compactionCycle: CompactionCycle;
-  /** The state's tables, and the numbers of keys and tables beyond which requests slow down. */
+  /** The number of tables in the state database, and the numbers of keys and tables beyond which requests slow down. */
   capacity(): { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
-  /** Undefined if the device's read-ahead is unknown. */
+  /** The number of completed prefetches, and the device's read-ahead. Undefined if the read-ahead is unknown. */
   diskReads(): { readonly prefetches: number; readonly readAheadBytes: number } | undefined;
 }
 
@@ -150,12 +171,13 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       state.saveSpace(isLow);
     };
     const capacity: LevelStorage['capacity'] = () => ({
-      // After an overflow, keys that would fit again stay uncached until the cache is refilled.
+      // Once the header cache has overflowed, the keys that it holds are the limit: other keys stay uncached until the
+      // cache is refilled, even if they would fit again.
       cachedKeysMax: Math.min(cachedKeysMax(config.headerCacheBytes), storage.headers.keysIfOverflowed ?? Infinity),
       tables: state.database.tableCount(),
       openTablesMax: descriptors.openMax,
     });
-    // An open file keeps the read-ahead that it was opened with, so a later change takes a restart.
+    // An open file keeps the read-ahead that it was opened with, so a new device setting needs a restart.
     const readAhead = readAheadBytes(path.join(directory, 'state'));
     const diskReads: LevelStorage['diskReads'] = () =>
       readAhead === undefined ? undefined : { prefetches: storage.prefetcher.counts.done, readAheadBytes: readAhead };
@@ -171,8 +193,9 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
 }
 
 /**
- * A directory keeps the store that it was created with. Refusing to start instead would turn a change to a shared
- * configuration file into an outage, and offline tools have no configuration.
+ * A data directory keeps the log store that it was created with, even if `storage.logStore` names the other one. If the
+ * node refused to start instead, a change to a shared configuration file would cause an outage. Offline tools must also
+ * open either kind of directory, and they have no configuration.
  */
 function chooseLogStore({ directory, config, logger }: LevelStorageOptions): LogStoreName {
   const logStore = storedLogStore(directory) ?? config.logStore;
