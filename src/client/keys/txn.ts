@@ -22,7 +22,7 @@ export interface PreparedTransaction {
   readonly body: Buffer;
   readonly onSuccess: readonly KeyOperation[];
   readonly onFailure: readonly KeyOperation[];
-  /** The number of marks. With any, it locks its keys even if they share a partition. */
+  /** The number of marks. With any, it may have to lock its keys even if they share a partition. */
   readonly ranges: number;
   readonly reads: boolean;
   readonly writes: boolean;

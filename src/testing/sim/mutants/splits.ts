@@ -1,4 +1,4 @@
-/** Seeded bugs in splits, one for each rule of docs/internals/splits.md. */
+/** Seeded bugs in splits. Each breaks one rule of docs/internals/splits.md. */
 import type { Edit, Mutant } from './patch.ts';
 
 function bug(description: string, ...edits: readonly Edit[]): Mutant & { readonly storyOnly: true } {
