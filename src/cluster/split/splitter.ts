@@ -9,6 +9,7 @@
  *   child inherits. `handOver` (`hand-over.ts`) then pauses writes and proposes `narrow`. If a disk is filling
  *   (`space.ts`), `giveUp` (`give-up.ts`) ends the copy instead.
  * - `complete` runs after the commit point. It opens the child, and deletes the moved rows with `prune.ts`.
+ *   If a forced recovery has cost the child some loads, `refill` copies the rows again before the child opens.
  * - Both act through `Parent` (`parent.ts`), which repeats a step until it is applied: in the parent's own log, or in
  *   the child's through `ChildCalls` (`child-calls.ts`). `progress.ts` holds the status that operators see.
  *
