@@ -2,9 +2,10 @@
  * Executes the recorded moves. Each step is computed from the group's current state (`move.ts`). When the group has its
  * target members, one transaction updates the directory and deletes the move.
  *
- * Safety: a step applies only to the configuration that was read, and this node confirms its leadership of the metadata
- * group between the read and the change. So if this controller is deposed, its successor either would have taken the
- * same step, or sees it before it finishes the move.
+ * Safety: a membership change applies only to the configuration that was read. Between the read and the request, this
+ * node confirms that it leads the metadata group and that the move's record is unchanged. So a deposed controller
+ * cannot undo a later change. A delayed request can still apply after its move was given up, if the configuration has
+ * not changed since. The directory then differs from the group: see `../members/unlisted-learners.ts`.
  */
 import type { Logger } from '../../../base/logger.ts';
 import type { PlacementConfig, RaftConfig } from '../../../config/config.ts';
