@@ -2,7 +2,7 @@
  * Decides when work starts on a node, so that one heavy caller can neither delay the others much nor cause an election.
  * docs/internals/scheduler.md explains the design.
  *
- * `Scheduler` owns four parts, each of which protects one resource. Callers use the parts directly:
+ * `Scheduler` owns four parts, each of which protects one resource. Other modules call the parts directly:
  *
  * - `requests` (`RequestQueue`): time in the event loop. The HTTP server asks it before it reads a request's body, and
  *   costly later steps call its `takeTurn`. Requests that will read ranges have a separate queue in it.
