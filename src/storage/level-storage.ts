@@ -17,8 +17,8 @@
  * - A `Group` consists of a `GroupLog`, a `GroupState` and a `StagingArea` for incoming snapshots. They serve reads
  *   and encode writes as records (`format/`), but start no batch themselves.
  * - `GroupCommit` has one `CommitQueue` for each store. `appendLog` and `stageState` only add to these queues, and
- *   `flush`, which the node calls once per event loop turn, starts the batches. When a batch is durable, the groups
- *   learn of it first, and then the replicas that wait for it.
+ *   `flush`, which the node calls once per event loop turn, starts the batches. The writes of a snapshot or a deletion
+ *   call `flush` themselves. When a batch is durable, the groups learn of it first, and then the replicas that wait.
  *
  * Invariants:
  * - Each store has at most one batch in flight, so its writes become durable in the order of submission.
