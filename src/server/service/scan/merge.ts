@@ -7,8 +7,8 @@
  * - `delivery.ts` calls `scan`, and turns its items into the client's page or stream. It waits for a locked key, and
  *   starts another merge after a split. `cursor.ts` lets a later request continue, and `snapshot.ts` validates a page.
  * - `scan` keeps the next key of each partition in a `KeyHeap`, and delivers the first of them.
- * - A `Stream` buffers the items of one partition, and knows where its next page starts. When one has run dry,
- *   `readAhead` refills all that are low.
+ * - A `Stream` buffers the items of one partition, and knows where its next page starts. When one has run dry (its
+ *   buffer is empty), `readAhead` refills all that have at most a quarter of a page left.
  * - `partition-reads.ts` implements the reads of `ScanPorts`: it sends them to the leaders, and accounts for memory.
  *
  * Invariants:
