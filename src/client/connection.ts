@@ -7,6 +7,7 @@
  *
  * - `Operations` (`batching/`) decides whether the call can share a request. If so, `Batcher` queues it in a `Lane`,
  *   and `SharedRequest` sends it once. A call that is alone, cannot share or needs a retry goes to `Sender` (`keys/`).
+ *   A transaction passes `TransactionGates` before either path.
  * - `Sessions` (`calls/`) gives both paths the idempotency keys for their writes.
  * - `Caller` (`calls/`) sends the requests. `Caller.attempt` makes one attempt, for a shared request. `Caller.call`
  *   waits in `AdmissionControl`, follows redirects and retries until the deadline. It asks `Routing` for each node.
@@ -16,6 +17,7 @@
  * The other parts build on those layers:
  *
  * - `transactions/` runs `update` and `transaction` as reads and a conditional write, and retries after a conflict.
+ *   `KeyTurns` makes the attempts on a contended key take turns.
  * - `leases/` has leases, locks and elections. `LeaseKeeper` renews the leases, and `WaitingLines` and `IdleLocks` keep
  *   most waiters for locks from holding a request open.
  * - `ClusterCalls` and `AuthCalls` (`admin/`) use `Caller` directly.
