@@ -72,6 +72,16 @@ const checkRestore = optionsOf('restoreArchive', {
 /**
  * Keeps `archive`, a directory or `s3://bucket/path`, current with all keys of the store's cluster. It works in the
  * background, retries after failures, and does not keep the process alive. It throws only for an invalid argument.
+ *
+ * @example
+ * ```ts
+ * import { followBackup } from 'flotilla/backup';
+ *
+ * const backup = followBackup(store, './backups', { every: '5s', keep: '30d' });
+ * await store.set('person/7', 'Ada');
+ * await backup.close(); // Close it before the store, so that it can store a last point.
+ * await store.close();
+ * ```
  */
 export function followBackup(store: Store, archive: string | URL, options: FollowOptions = {}): BackupFollower {
   const location = locationOf('followBackup', store, archive);
@@ -101,6 +111,15 @@ export function followBackup(store: Store, archive: string | URL, options: Follo
 /**
  * Restores a point of an archive into an empty cluster, like `store.restore`. It first verifies and combines the files
  * in the system's temporary directory. `createdAt` is the point that it chose. Check `warnings`.
+ *
+ * @example
+ * ```ts
+ * import { restoreArchive } from 'flotilla/backup';
+ *
+ * // This restores the newest point. For an earlier one, pass an option such as `{ at: '10m ago' }`.
+ * const { keys, warnings = [] } = await restoreArchive(store, './backups');
+ * console.log(keys, warnings); // => 1 []
+ * ```
  */
 export async function restoreArchive(
   store: Store,
@@ -125,7 +144,18 @@ export async function restoreArchive(
   }
 }
 
-/** Verifies a backup or an increment from `store.backup()`. Rejects with `invalid_backup` if it is not intact. */
+/**
+ * Verifies a backup or an increment from `store.backup()`. Rejects with `invalid_backup` if it is not intact.
+ *
+ * @example
+ * ```ts
+ * import { createReadStream } from 'node:fs';
+ * import { describeBackup } from 'flotilla/backup';
+ *
+ * const { kind, keys } = await describeBackup(createReadStream('./backup.ndjson.gz'));
+ * console.log(kind, keys); // => base 1
+ * ```
+ */
 export async function describeBackup(source: BackupSource): Promise<BackupDescription> {
   try {
     const file = await openSource(source);
@@ -141,6 +171,16 @@ export async function describeBackup(source: BackupSource): Promise<BackupDescri
 /**
  * Yields a whole backup for `store.restore`, from a backup and the increments that follow it, oldest first. Fails with
  * `invalid_backup` if one is not intact, or does not continue the one before it.
+ *
+ * @example
+ * ```ts
+ * import { createReadStream } from 'node:fs';
+ * import { applyIncrements } from 'flotilla/backup';
+ *
+ * const increments = ['./monday.ndjson.gz', './tuesday.ndjson.gz'].map((path) => createReadStream(path));
+ * const { keys } = await store.restore(applyIncrements(createReadStream('./backup.ndjson.gz'), increments));
+ * console.log(keys); // => 3
+ * ```
  */
 export async function* applyIncrements(
   base: BackupSource,

@@ -31,11 +31,33 @@ export interface StoredFile {
 export interface BackupFollower {
   /** The newest point that this backup has stored, and that can be restored. Monitor its age. */
   readonly newestPoint: Date | undefined;
-  /** Stores a point now, which has every write that was acknowledged before the call. Rejects if that fails. */
+  /**
+   * Stores a point now, which has every write that was acknowledged before the call. Rejects if that fails.
+   *
+   * @example
+   * ```ts
+   * import { followBackup } from 'flotilla/backup';
+   *
+   * const backup = followBackup(store, './backups');
+   * await store.set('person/7', 'Ada');
+   * const at = await backup.flush(); // `restoreArchive` with this `at` restores the write.
+   * await backup.close();
+   * ```
+   */
   flush(): Promise<Date>;
   /**
    * Stores a last point, finishes a base or deletion that is due, and stops, all within `closeTimeoutMs`. Resolves with
    * whether that point can be restored, and never rejects.
+   *
+   * @example
+   * ```ts
+   * import { followBackup } from 'flotilla/backup';
+   *
+   * const backup = followBackup(store, './backups', { closeTimeoutMs: 60_000 });
+   * await store.set('person/7', 'Ada');
+   * // It does not reject if the last point is missing, so check the result.
+   * console.log(await backup.close()); // => true
+   * ```
    */
   close(): Promise<boolean>;
 }

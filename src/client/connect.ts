@@ -44,6 +44,16 @@ export type { TlsOptions } from './options/security.ts';
  * Creates a client. `servers` is an address (`localhost:7001`, `https://proxy/flotilla`), a comma-separated list or an
  * array. Connections open on demand, so an unreachable address is reported by the first call. Throws a FlotillaError
  * (`invalid_argument`) for a malformed address or option.
+ *
+ * @example
+ * ```ts
+ * import { connect } from 'flotilla';
+ *
+ * const store = connect('localhost:7001'); // Create one store, and share it throughout the process.
+ * await store.set('greeting', 'hello');
+ * console.log((await store.get('greeting'))?.text()); // => hello
+ * await store.close();
+ * ```
  */
 export function connect(servers: string | readonly string[], options: ConnectOptions = {}): Store {
   optionCheckers.connect.check(options);

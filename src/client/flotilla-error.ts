@@ -73,7 +73,21 @@ export class FlotillaError extends Error {
     Object.defineProperty(this.prototype, brand, { value: true });
   }
 
-  /** Makes `instanceof` recognize the errors of other copies of the client. A subclass keeps the usual test. */
+  /**
+   * Makes `instanceof` recognize the errors of other copies of the client. A subclass keeps the usual test.
+   *
+   * @example
+   * ```ts
+   * import { FlotillaError } from 'flotilla';
+   *
+   * try {
+   *   await store.set('person/7', 'Ada', { ifMatch: '*' });
+   * } catch (error) {
+   *   if (!(error instanceof FlotillaError)) throw error;
+   *   console.log(error.code, error.outcome); // => precondition_failed not_applied
+   * }
+   * ```
+   */
   static override [Symbol.hasInstance](value: unknown): boolean {
     if (this !== FlotillaError) return Function.prototype[Symbol.hasInstance].call(this, value);
     return typeof value === 'object' && value !== null && brand in value;

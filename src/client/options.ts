@@ -139,12 +139,39 @@ export interface TouchResult {
 
 export interface Content {
   readonly value: Uint8Array;
-  /** The value as UTF-8. */
+  /**
+   * The value as UTF-8.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * const entry = await store.get('person/7');
+   * console.log(entry?.text()); // => Ada
+   * ```
+   */
   readonly text: () => string;
-  /** Parses the value as JSON, or throws `invalid_json`. The result is not checked against `Type`. */
+  /**
+   * Parses the value as JSON, or throws `invalid_json`. The result is not checked against `Type`.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('settings', { theme: 'dark' });
+   * const entry = await store.get('settings');
+   * console.log(entry?.json<{ theme: string }>().theme); // => dark
+   * ```
+   */
   // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- a cast, as in other clients
   readonly json: <Type = unknown>() => Type;
-  /** Makes `JSON.stringify` write the value as text, or as `valueBase64` if it is not UTF-8. */
+  /**
+   * Makes `JSON.stringify` write the value as text, or as `valueBase64` if it is not UTF-8.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * const entry = await store.get('person/7');
+   * console.log(JSON.stringify(entry)); // => {…"value":"Ada"…}
+   * ```
+   */
   readonly toJSON?: () => object;
 }
 
@@ -187,14 +214,69 @@ export type TxScanOptions = Omit<ScanOptions, keyof CallOptions | 'consistency'>
 
 /** The reads and writes of one run of `store.transaction`. Writes are buffered until the function returns. */
 export interface Tx {
-  /** Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`. */
+  /**
+   * Reads each key once. A value that this transaction has set comes back with revision 0 and an empty `etag`.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.transaction(async (tx) => {
+   *   const entry = await tx.get('person/7');
+   *   if (entry !== undefined) tx.set('archive/7', entry.value);
+   * });
+   * console.log((await store.get('archive/7'))?.text()); // => Ada
+   * ```
+   */
   get(key: Key): Promise<Entry | undefined>;
+  /**
+   * Like `store.getJson`. The function runs again if the key changes before the commit.
+   *
+   * @example
+   * ```ts
+   * await store.transaction(async (tx) => {
+   *   const tags = (await tx.getJson<string[]>('tags')) ?? [];
+   *   tx.setJson('tags', [...tags, 'new']);
+   * });
+   * console.log(await store.getJson('tags')); // => [ 'new' ]
+   * ```
+   */
   getJson<Type = unknown>(key: Key): Promise<Type | undefined>;
+  /**
+   * Whether a key exists. Like `get`, it makes the transaction depend on the key, even an absent one.
+   *
+   * @example
+   * ```ts
+   * await store.transaction(async (tx) => {
+   *   if (await tx.has('name/ada')) throw new Error('the name is taken');
+   *   tx.set('name/ada', '7');
+   * });
+   * ```
+   */
   has(key: Key): Promise<boolean>;
+  /**
+   * Like `get` for each key. Returns the entries in order, with undefined for a missing key.
+   *
+   * @example
+   * ```ts
+   * await store.set('account/ada', '70');
+   * const entries = await store.transaction((tx) => tx.getMany(['account/ada', 'account/bob']));
+   * console.log(entries.map((entry) => entry?.text())); // => [ '70', undefined ]
+   * ```
+   */
   getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]>;
   /**
    * Like `store.scan`, with this transaction's writes applied. The function runs again if a key is added, changed or
    * deleted in the part of the range that it has iterated over. A transaction may read 100 pages.
+   *
+   * @example
+   * ```ts
+   * // The team never gets a fourth member, however many transactions run at once.
+   * await store.transaction(async (tx) => {
+   *   let members = 0;
+   *   for await (const _ of tx.scan('team/red/', { keysOnly: true })) members += 1;
+   *   if (members < 3) tx.set('team/red/ada', '');
+   * });
+   * ```
    */
   scan<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
     options?: TxScanOptions & ListingShape<KeysOnly, Delimiter>,
@@ -203,11 +285,59 @@ export interface Tx {
     prefix: Key,
     options?: TxScanOptions & ListingShape<KeysOnly, Delimiter>,
   ): AsyncIterable<Listed<KeysOnly, Delimiter>>;
-  /** Like `store.set`, it clears the key's TTL and lease unless it has `keepTtl` and `keepLease`. */
+  /**
+   * Like `store.set`, it clears the key's TTL and lease unless it has `keepTtl` and `keepLease`.
+   *
+   * @example
+   * ```ts
+   * await store.transaction((tx) => {
+   *   // Writes are buffered until the commit, so there is nothing to await.
+   *   tx.set('person/7', 'Ada');
+   *   tx.set('invitation/7', 'sent', { ttl: '1h' });
+   * });
+   * ```
+   */
   set(key: Key, value: Value, options?: TxSetOptions): void;
+  /**
+   * Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`.
+   *
+   * @example
+   * ```ts
+   * await store.transaction((tx) => {
+   *   tx.setJson('person/7', { name: 'Ada' });
+   *   tx.set('name/ada', '7');
+   * });
+   * console.log(await store.getJson('person/7')); // => { name: 'Ada' }
+   * ```
+   */
   setJson(key: Key, value: unknown, options?: TxSetOptions): void;
+  /**
+   * Deletes a key at the commit. A missing key is not an error.
+   *
+   * @example
+   * ```ts
+   * await store.set('draft/7', 'Hello');
+   * await store.transaction(async (tx) => {
+   *   const draft = await tx.get('draft/7');
+   *   if (draft !== undefined) tx.set('post/7', draft.value);
+   *   tx.delete('draft/7');
+   * });
+   * console.log(await store.has('draft/7')); // => false
+   * ```
+   */
   delete(key: Key): void;
-  /** Adds to a counter at the commit. It does not read the key, so other writers of the counter cause no conflict. */
+  /**
+   * Adds to a counter at the commit. It does not read the key, so other writers of the counter cause no conflict.
+   *
+   * @example
+   * ```ts
+   * await store.transaction((tx) => {
+   *   tx.set('order/7', 'paid');
+   *   tx.increment('revenue', 30);
+   * });
+   * console.log((await store.get('revenue'))?.text()); // => 30
+   * ```
+   */
   increment(key: Key, byOrOptions?: number | bigint | TxIncrementOptions): void;
   increment(key: Key, by: number | bigint, options: Omit<TxIncrementOptions, 'by'>): void;
 }

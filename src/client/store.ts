@@ -1,4 +1,7 @@
-/** The client's public methods. Each checks its arguments, applies the namespace and delegates. */
+/**
+ * The client's public methods. Each checks its arguments, applies the namespace and delegates. `connection.ts` has the
+ * overview of the client.
+ */
 import { withOwnSignal } from './abort.ts';
 import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts';
 import { AuthCalls } from './admin/auth.ts';
@@ -139,7 +142,17 @@ export class Store {
     for (const calls of [this, this.leases, this.locks]) this.#connection.caller.openCalls.adopt(calls);
   }
 
-  /** Reads a key. Returns undefined if it does not exist. */
+  /**
+   * Reads a key. Returns undefined if it does not exist.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * const entry = await store.get('person/7');
+   * console.log(entry?.text()); // => Ada
+   * console.log(await store.get('person/8')); // => undefined
+   * ```
+   */
   async get(key: Key, options: GetOptions = {}): Promise<Entry | undefined> {
     const { openCalls } = this.#connection.caller;
     openCalls.begin();
@@ -150,12 +163,30 @@ export class Store {
     }
   }
 
-  /** Reads a key and parses its value, or fails with `invalid_json`. The result is not checked against `Type`. */
+  /**
+   * Reads a key and parses its value, or fails with `invalid_json`. The result is not checked against `Type`.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('settings', { theme: 'dark' });
+   * const settings = await store.getJson<{ theme: string }>('settings'); // Undefined if the key is missing.
+   * console.log(settings?.theme); // => dark
+   * ```
+   */
   async getJson<Type = unknown>(key: Key, options: GetOptions = {}): Promise<Type | undefined> {
     return (await this.#read('getJson', key, options))?.json<Type>();
   }
 
-  /** Whether a key exists. It costs as much as `get`. */
+  /**
+   * Whether a key exists. It costs as much as `get`.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * console.log(await store.has('person/7')); // => true
+   * console.log(await store.has('person/8')); // => false
+   * ```
+   */
   async has(key: Key, options: GetOptions = {}): Promise<boolean> {
     return (await this.#read('has', key, options)) !== undefined;
   }
@@ -163,6 +194,13 @@ export class Store {
   /**
    * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it
    * is not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
+   *
+   * @example
+   * ```ts
+   * await store.set('account/ada', '70');
+   * const entries = await store.getMany(['account/ada', 'account/bob'], { atomic: true });
+   * console.log(entries.map((entry) => entry?.text())); // => [ '70', undefined ]
+   * ```
    */
   async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
     this.#connection.nestedCalls.check('getMany');
@@ -178,8 +216,16 @@ export class Store {
   }
 
   /**
-   * Stores a value, replacing any previous value, TTL and lease. Automatic retries apply at most once. If a condition is
-   * not met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
+   * Stores a value, replacing any previous value, TTL and lease. Automatic retries apply at most once. If a condition
+   * is not met, fails with `precondition_failed`; the error has the current `etag` and `revision`.
+   *
+   * @example
+   * ```ts
+   * const { etag } = await store.set('person/7', 'Ada', { ttl: '1h' });
+   * // Writes only if the key is unchanged. Without `keepTtl`, the key would become permanent.
+   * const { created } = await store.set('person/7', 'Ada L.', { ifMatch: etag, keepTtl: true });
+   * console.log(created); // => false
+   * ```
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
     this.#connection.nestedCalls.check('set');
@@ -197,6 +243,12 @@ export class Store {
   /**
    * Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. A
    * field that JSON cannot hold, such as a `Set` or `NaN`, causes one warning.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('settings', { theme: 'dark' });
+   * console.log(await store.getJson('settings')); // => { theme: 'dark' }
+   * ```
    */
   async setJson(key: Key, value: unknown, options: SetOptions = {}): Promise<SetResult> {
     this.#connection.nestedCalls.check('setJson');
@@ -209,6 +261,16 @@ export class Store {
    * Atomically replaces a value with the result of `updater`, and returns the resulting entry. If another writer
    * changes the key first, waits briefly and calls `updater` again. Keeps the TTL and content type by default. After an
    * error with outcome `unknown`, the last result of `updater` may have been stored.
+   *
+   * @example
+   * ```ts
+   * // The function may run several times, so it should have no side effects.
+   * const updated = await store.update('tags', (entry) => {
+   *   const tags = entry?.json<string[]>() ?? [];
+   *   return JSON.stringify([...tags, 'new']);
+   * });
+   * console.log(updated.json()); // => [ 'new' ]
+   * ```
    */
   update(key: Key, updater: Updater<Value>, options?: UpdateOptions): Promise<Entry>;
   update(key: Key, updater: Updater, options?: UpdateOptions): Promise<Entry | undefined>;
@@ -219,7 +281,16 @@ export class Store {
     return new Update(this.#connection.operations, this.#keys.key(key), options, limits).run(updater);
   }
 
-  /** Deletes a key. A missing key is not an error unless `ifMatch` is set. */
+  /**
+   * Deletes a key. A missing key is not an error unless `ifMatch` is set.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * console.log((await store.delete('person/7')).deleted); // => true
+   * console.log((await store.delete('person/7')).deleted); // => false
+   * ```
+   */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
     this.#connection.nestedCalls.check('delete');
     optionCheckers.delete.check(options);
@@ -230,6 +301,13 @@ export class Store {
   /**
    * Atomically adds to a counter, which starts at 0 if the key does not exist. A number in place of the options is the
    * amount. Automatic retries apply at most once. Fails with `not_an_integer` or `integer_overflow`, changing nothing.
+   *
+   * @example
+   * ```ts
+   * await store.increment('requests/ada', { ttl: '1h' }); // The TTL applies only when the counter is created.
+   * const { value } = await store.increment('requests/ada', 5);
+   * console.log(Number(value)); // => 6
+   * ```
    */
   increment(key: Key, byOrOptions?: number | bigint | IncrementOptions): Promise<IncrementResult>;
   increment(key: Key, by: number | bigint, options: Omit<IncrementOptions, 'by'>): Promise<IncrementResult>;
@@ -247,6 +325,13 @@ export class Store {
   /**
    * Makes a key expire `ttl` from now: a number of seconds, or a duration such as `60s`. The value and ETag stay, and
    * watchers see no event. A missing or expired key is not an error, and is not revived.
+   *
+   * @example
+   * ```ts
+   * await store.set('session/7', 'Ada', { ttl: '30m' });
+   * console.log((await store.touch('session/7', '1h')).touched); // => true
+   * console.log((await store.touch('session/8', '1h')).touched); // => false
+   * ```
    */
   async touch(key: Key, ttl: number | string, options: WriteOptions = {}): Promise<TouchResult> {
     if (!['number', 'string'].includes(typeof ttl)) {
@@ -260,6 +345,14 @@ export class Store {
   /**
    * Deletes every key with a non-empty prefix. `timeoutMs` applies to each request, not to the whole call. Not atomic:
    * a key written meanwhile may survive, and after an error with outcome `unknown` some keys may be deleted.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.set('personnel', '12');
+   * // Without the slash, the prefix would match both keys.
+   * console.log(await store.deletePrefix('person/')); // => { deleted: 1 }
+   * ```
    */
   async deletePrefix(prefix: Key, options: CallOptions = {}): Promise<DeletePrefixResult> {
     optionCheckers.deletePrefix.check(options);
@@ -269,7 +362,16 @@ export class Store {
     return deletePrefix(this.#connection.caller, this.#keys.key(prefix, 'prefix'), this.#connection.limits(options));
   }
 
-  /** Deletes all keys of a namespace, like `deletePrefix` of its prefix in the parent store. Needs a namespace. */
+  /**
+   * Deletes all keys of a namespace, like `deletePrefix` of its prefix in the parent store. Needs a namespace.
+   *
+   * @example
+   * ```ts
+   * const cache = store.namespace('cache/');
+   * await cache.set('home', '<h1>Hello</h1>');
+   * console.log(await cache.clear()); // => { deleted: 1 }
+   * ```
+   */
   async clear(options: CallOptions = {}): Promise<DeletePrefixResult> {
     optionCheckers.clear.check(options);
     if (this.#keys === KeySpace.root) {
@@ -284,6 +386,16 @@ export class Store {
    * batch is not: some may fail while others succeed. Operations on one key run in order.
    *
    * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
+   *
+   * @example
+   * ```ts
+   * const results = await store.batch([
+   *   { op: 'put', key: 'person/7', value: 'Ada' },
+   *   { op: 'put', key: 'person/8', value: 'Grace', ifMatch: '*' },
+   * ]);
+   * // A failed operation does not make the call reject, so check each result.
+   * console.log(results.map((result) => result.type)); // => [ 'put', 'failed' ]
+   * ```
    */
   batch<const Names extends OperationNames, Results extends BatchResult[] = BatchResultsOf<Names>>(
     operations: BatchOf<Names>,
@@ -299,6 +411,18 @@ export class Store {
   /**
    * Atomically runs `then` if every comparison holds, and `else` otherwise. It may name any keys, and is fastest if
    * they share a `{tag}`. Automatic retries apply at most once.
+   *
+   * @example
+   * ```ts
+   * const { succeeded } = await store.txn({
+   *   compare: [{ key: 'name/ada', exists: false }],
+   *   then: [
+   *     { op: 'put', key: 'name/ada', value: '7' },
+   *     { op: 'put', key: 'person/7', value: 'Ada' },
+   *   ],
+   * });
+   * console.log(succeeded); // => true
+   * ```
    */
   txn<const Then extends OperationNames, Result extends TxnResult = BranchResultOf<Then>>(
     transaction: UnconditionalOf<Then>,
@@ -320,6 +444,18 @@ export class Store {
    * Runs `run`, then atomically applies its writes if nothing that it read has changed, and returns its result.
    * Otherwise it waits briefly and runs it again, by default for up to 60 s. If `run` throws, nothing is written. After
    * an error with outcome `unknown`, the writes of the last run may have been applied.
+   *
+   * @example
+   * ```ts
+   * await store.set('account/ada', '100');
+   * await store.transaction(async (tx) => {
+   *   // Use `tx` here: a call on `store` is not part of the transaction.
+   *   if (Number((await tx.get('account/ada'))?.text() ?? 0) < 30) throw new Error('insufficient funds');
+   *   tx.increment('account/ada', -30);
+   *   tx.increment('account/bob', 30);
+   * });
+   * console.log((await store.get('account/ada'))?.text()); // => 70
+   * ```
    */
   async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
     return runOptimistic(
@@ -334,6 +470,15 @@ export class Store {
    * page, each partition is read at one point in time, but the scan is a snapshot only with `consistency`.
    *
    * With `delimiter`, it yields the folders under the prefix, in order among the keys, and skips their contents.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.set('person/10', 'Grace');
+   * for await (const { key, text } of store.scan('person/')) console.log(key, text());
+   * // => person/10 Grace
+   * // => person/7 Ada
+   * ```
    */
   scan(options: FolderScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey | ScanFolder>;
   scan(options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
@@ -356,6 +501,18 @@ export class Store {
   /**
    * Returns one page of a listing, and the cursor of the next. The cursor may come from an untrusted client: it cannot
    * select keys outside the range that the other options give. `timeoutMs` applies to each request.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.set('person/8', 'Grace');
+   * const first = await store.page('person/', { limit: 1 });
+   * // The cursor is undefined on the last page. Passing undefined would start over.
+   * if (first.cursor !== undefined) {
+   *   const second = await store.page('person/', { limit: 1, cursor: first.cursor });
+   *   console.log(second.entries.map((entry) => entry.text())); // => [ 'Grace' ]
+   * }
+   * ```
    */
   page<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
     options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
@@ -373,6 +530,13 @@ export class Store {
   /**
    * Counts the keys that `scan` would list, without transferring them. `timeoutMs` applies to each request, not to the
    * whole call. Not a snapshot: a key written or deleted meanwhile may or may not be counted.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.set('person/8', 'Grace');
+   * console.log(await store.count('person/')); // => 2
+   * ```
    */
   count(options?: CountOptions): Promise<number>;
   count(prefix: Key, options?: CountOptions): Promise<number>;
@@ -388,6 +552,15 @@ export class Store {
    * fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
    *
    * With `initial: true`, it first yields the current entries as puts, then a `synced` event.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * for await (const event of store.watch('person/', { initial: true })) {
+   *   if (event.type === 'synced') break; // A real program keeps watching.
+   *   console.log(event.type, event.key); // => put person/7
+   * }
+   * ```
    */
   watch(options: InitialWatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange | WatchSynced>;
   watch(options: InitialWatchOptions): AsyncIterable<WatchEvent>;
@@ -409,6 +582,15 @@ export class Store {
   /**
    * Keeps a local, read-only map of the keys with this prefix; `''` selects all keys. Resolves once the map holds every
    * write acknowledged before the call. Close the mirror, or the store, when it is no longer needed.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * const flags = await store.mirror('flags/');
+   * // Reads are local, and can lag even this store's later writes.
+   * console.log(flags.get('flags/beta')?.text()); // => on
+   * await flags.close();
+   * ```
    */
   async mirror(prefix: Key, given: MirrorOptions = {}): Promise<Mirror> {
     const options = optionCheckers.mirror.copyOf(given);
@@ -426,6 +608,16 @@ export class Store {
   /**
    * Returns a cursor for the current moment. Take a cursor, read the keys, then `watch` the same key or prefix `from`
    * it: no change is missed. The watch may repeat changes that the read already saw.
+   *
+   * @example
+   * ```ts
+   * const from = await store.watchCursor('person/');
+   * await store.set('person/7', 'Ada'); // The watch has not started yet, but reports this write.
+   * for await (const event of store.watch('person/', { from })) {
+   *   console.log(event.type, event.key); // => put person/7
+   *   break;
+   * }
+   * ```
    */
   watchCursor(options?: WatchCursorOptions): Promise<string>;
   watchCursor(prefix: Key, options?: CallOptions): Promise<string>;
@@ -437,6 +629,15 @@ export class Store {
   /**
    * Grants a lease and renews it in the background. Pass it as the `lease` option of a write: the key is then deleted
    * when the lease is revoked, or `ttl` after this process has stopped renewing it.
+   *
+   * @example
+   * ```ts
+   * const lease = await store.lease({ ttl: '30s' });
+   * await store.set('workers/1', 'idle', { lease });
+   * await store.set('workers/1', 'busy', { keepLease: true }); // A plain write would detach the key.
+   * await lease.revoke();
+   * console.log(await store.has('workers/1')); // => false
+   * ```
    */
   async lease(options: LeaseOptions = {}): Promise<Lease> {
     return new Lease(this.#connection, await grantLease(this.#connection, this.#keys, options));
@@ -445,12 +646,36 @@ export class Store {
   /**
    * Waits for a lock, first come, first served. Locks are not reentrant. Fails with `lock_held` after `timeoutMs`, and
    * with `lease_lost` if the cluster cannot be reached for about `ttl`.
+   *
+   * @example
+   * ```ts
+   * const lock = await store.lock('report', { timeoutMs: 30_000 });
+   * try {
+   *   await lock.set('{report}/status', 'done'); // Unlike `store.set`, it fails if the lock was lost.
+   * } finally {
+   *   await lock.release();
+   * }
+   * ```
    */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
     return waitForLock(this.#connection, this.#keys, name, optionCheckers.lock.copyOf(options));
   }
 
-  /** Takes a lock if it is free, and otherwise returns undefined. */
+  /**
+   * Takes a lock if it is free, and otherwise returns undefined.
+   *
+   * @example
+   * ```ts
+   * const lock = await store.tryLock('report');
+   * if (lock !== undefined) {
+   *   try {
+   *     await lock.set('{report}/status', 'done');
+   *   } finally {
+   *     await lock.release();
+   *   }
+   * }
+   * ```
+   */
   async tryLock(name: string, options: TryLockOptions = {}): Promise<Lock | undefined> {
     return takeLock(this.#connection, this.#keys, name, optionCheckers.tryLock.copyOf(options), 0);
   }
@@ -458,6 +683,15 @@ export class Store {
   /**
    * Runs `work` under a lock, and returns its result. Fails with `lock_lost` if the lock was lost meanwhile, or `close`
    * released it before `work` had ended.
+   *
+   * @example
+   * ```ts
+   * const result = await store.withLock('report', async (lock) => {
+   *   await lock.set('{report}/status', 'done'); // Unlike `store.set`, it fails if the lock was lost.
+   *   return 'finished';
+   * });
+   * console.log(result); // => finished
+   * ```
    */
   withLock<Result>(name: string, work: LockWork<Result>, options?: LockOptions): Promise<Result>;
   withLock<Result>(name: string, options: LockOptions, work: LockWork<Result>): Promise<Result>;
@@ -467,7 +701,17 @@ export class Store {
     return whileHolding(await this.lock(name, options as LockOptions), work as LockWork<Result>);
   }
 
-  /** Returns a handle for campaigning in an election or observing it. An election is the lock of the same name. */
+  /**
+   * Returns a handle for campaigning in an election or observing it. An election is the lock of the same name.
+   *
+   * @example
+   * ```ts
+   * const election = store.election('scheduler');
+   * await election.campaign('worker-1'); // Waits until this process leads.
+   * console.log((await election.leader())?.value); // => worker-1
+   * await election.resign();
+   * ```
+   */
   election(name: string, options: ElectionOptions = {}): Election {
     optionCheckers.election.check(options);
     const { prefix } = lockNameOf(name, this.#keys);
@@ -484,12 +728,27 @@ export class Store {
   /**
    * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results.
    * It shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` are unprefixed.
+   *
+   * @example
+   * ```ts
+   * const shop = store.namespace('shop/'); // No separator is added, so end the prefix with one.
+   * await shop.set('person/7', 'Ada');
+   * console.log((await store.get('shop/person/7'))?.text()); // => Ada
+   * ```
    */
   namespace(prefix: Key): Store {
     return new Store(this.#connection, this.#keys.child(prefix));
   }
 
-  /** Returns one node's view of the cluster's members and partitions. */
+  /**
+   * Returns one node's view of the cluster's members and partitions.
+   *
+   * @example
+   * ```ts
+   * const { nodes } = await store.status();
+   * console.log(nodes.map((node) => `${node.nodeId} ${node.state}`)); // => [ 'n1 up', 'n2 up', 'n3 up' ]
+   * ```
+   */
   async status(options: CallOptions = {}): Promise<StoreStatus> {
     optionCheckers.status.check(options);
     return clusterStatus(this.#connection.caller, this.#connection.limits(options));
@@ -499,13 +758,32 @@ export class Store {
    * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It
    * starts on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard the bytes.
    * `flotilla/backup` keeps an archive current with increments.
+   *
+   * @example
+   * ```ts
+   * import { rename, writeFile } from 'node:fs/promises';
+   *
+   * // The file gets its name only when it is complete, because a download can fail midway.
+   * await writeFile('./backup.partial', store.backup(), { flush: true });
+   * await rename('./backup.partial', './backup.ndjson.gz');
+   * ```
    */
   backup(given: BackupOptions = {}): AsyncIterable<Uint8Array> {
     const options = optionCheckers.backup.copyOf(given);
     return this.#connection.backups.download(options, this.#connection.limits(options));
   }
 
-  /** Reports for the nodes' metrics that a backup has just been stored. See the option `confirm` of `backup`. */
+  /**
+   * Reports for the nodes' metrics that a backup has just been stored. See the option `confirm` of `backup`.
+   *
+   * @example
+   * ```ts
+   * import { writeFile } from 'node:fs/promises';
+   *
+   * await writeFile('./backup.ndjson.gz', store.backup({ confirm: true }), { flush: true });
+   * await store.confirmBackup();
+   * ```
+   */
   async confirmBackup(options: CallOptions = {}): Promise<void> {
     optionCheckers.confirmBackup.check(options);
     return confirmBackup(this.#connection.caller, this.#connection.limits(options));
@@ -515,6 +793,15 @@ export class Store {
    * Restores a backup into an empty cluster, whatever the namespace. Clients get `restoring` until all of it has been
    * verified and stored. If it fails midway, they keep getting it until the restore is repeated or aborted. Fails with
    * `change_refused` if the cluster holds a key. `timeoutMs` applies until the upload starts.
+   *
+   * @example
+   * ```ts
+   * import { createReadStream } from 'node:fs';
+   *
+   * // The cluster must be empty.
+   * const { keys } = await store.restore(createReadStream('./backup.ndjson.gz'));
+   * console.log(keys); // => 1
+   * ```
    */
   async restore(source: BackupSource, options: RestoreOptions = {}): Promise<Restored> {
     optionCheckers.restore.check(options);
@@ -524,6 +811,13 @@ export class Store {
   /**
    * Deletes the keys that an unfinished restore has imported, and reopens the cluster. Returns false if no restore was
    * unfinished. Without `timeoutMs`, it gives up only if no key is deleted for 30 minutes.
+   *
+   * @example
+   * ```ts
+   * // A restore has failed midway, so calls on keys fail with `restoring`.
+   * console.log(await store.abortRestore()); // => true
+   * console.log(await store.count()); // => 0
+   * ```
    */
   async abortRestore(options: CallOptions = {}): Promise<boolean> {
     optionCheckers.abortRestore.check(options);
@@ -536,13 +830,32 @@ export class Store {
     return abortWhileProgressing(abort, { timeoutMs, countKeys });
   }
 
-  /** Like `close()`, but with `drainMs` it first lets the calls in flight finish, and ends watches without an error. */
+  /**
+   * Like `close()`, but with `drainMs` it first lets the calls in flight finish, and ends watches without an error.
+   *
+   * @example
+   * ```ts
+   * const write = store.set('person/7', 'Ada');
+   * await store.close({ drainMs: 10_000 });
+   * console.log((await write).created); // => true
+   * ```
+   */
   // oxlint-disable-next-line typescript/unified-signatures -- Only the overload without a parameter fits any callback.
   close(options: CloseOptions): Promise<void>;
   /**
    * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls
-   * fail with `closed`; writes already sent have outcome `unknown`. A running function of `withLock` first gets a second
-   * to end. Never rejects: a lease that is not revoked expires, and causes the warning `FLOTILLA_LEASE_NOT_REVOKED`.
+   * fail with `closed`; writes already sent have outcome `unknown`. A running function of `withLock` first gets a
+   * second to end. Never rejects: a lease that is not revoked expires, and causes the warning
+   * `FLOTILLA_LEASE_NOT_REVOKED`.
+   *
+   * @example
+   * ```ts
+   * try {
+   *   await store.set('person/7', 'Ada'); // Await every call first, or it fails with `closed`.
+   * } finally {
+   *   await store.close();
+   * }
+   * ```
    */
   close(): Promise<void>;
   async close(options?: CloseOptions | null): Promise<void> {
@@ -552,7 +865,17 @@ export class Store {
     return this.#connection.closeAfter(drainMs);
   }
 
-  /** Closes the store at the end of an `await using` scope. */
+  /**
+   * Closes the store at the end of an `await using` scope.
+   *
+   * @example
+   * ```ts
+   * import { connect } from 'flotilla';
+   *
+   * await using store = connect('localhost:7001');
+   * await store.set('greeting', 'hello');
+   * ```
+   */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

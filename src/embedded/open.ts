@@ -42,6 +42,16 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  * Opens the store in `directory`, which is created if it is missing. Without one, the store is temporary, and `close`
  * deletes it. Rejects with a FlotillaError: `directory_in_use`, `cluster_member`, `storage_failed` or
  * `invalid_argument`.
+ *
+ * @example
+ * ```ts
+ * import { open } from 'flotilla/embedded';
+ *
+ * const store = await open('./data');
+ * await store.set('greeting', 'hello');
+ * console.log((await store.get('greeting'))?.text()); // => hello
+ * await store.close();
+ * ```
  */
 export async function open(directory?: string | URL, options: OpenOptions = {}): Promise<Store> {
   optionCheckers.open.check(options);

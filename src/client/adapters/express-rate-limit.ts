@@ -46,7 +46,21 @@ export class FlotillaRateLimitStore {
   readonly #breaker = new CircuitBreaker((key) => this.#store.get(key));
   #windowMs: number | undefined;
 
-  /** `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`). */
+  /**
+   * `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`).
+   *
+   * @example
+   * ```ts
+   * import express from 'express';
+   * import { rateLimit } from 'express-rate-limit';
+   * import { FlotillaRateLimitStore } from 'flotilla/express-rate-limit';
+   *
+   * const app = express();
+   * // Give each limiter its own prefix, or they share their counts.
+   * const hits = new FlotillaRateLimitStore(store, { prefix: 'rate-limit/login/' });
+   * app.use('/login', rateLimit({ store: hits, windowMs: 60_000, limit: 5 }));
+   * ```
+   */
   constructor(store: Calls, options: FlotillaRateLimitStoreOptions = {}) {
     checkStore(store, 'FlotillaRateLimitStore');
     checkOptions(options, ['prefix']);

@@ -55,7 +55,20 @@ export class FlotillaSessionStore extends expressSession.Store {
   readonly #breaker = new CircuitBreaker((id) => this.#records.read(id));
   readonly #tracked = new WeakMap<object, Tracked>();
 
-  /** `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`). */
+  /**
+   * `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`).
+   *
+   * @example
+   * ```ts
+   * import express from 'express';
+   * import session from 'express-session';
+   * import { FlotillaSessionStore } from 'flotilla/express-session';
+   *
+   * const app = express();
+   * const sessions = new FlotillaSessionStore(store, { ttl: '2h' });
+   * app.use(session({ store: sessions, secret: 'change me', resave: false, saveUninitialized: false }));
+   * ```
+   */
   constructor(store: Calls, options: FlotillaSessionStoreOptions = {}) {
     super();
     checkStore(store, 'FlotillaSessionStore');

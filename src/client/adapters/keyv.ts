@@ -41,7 +41,20 @@ export class KeyvFlotilla extends EventEmitter {
   readonly #keyv5 = new Keyv5Layout();
   #layout: Layout = this.#keyv5;
 
-  /** Takes the arguments of `connect`, or a store, which it does not close. */
+  /**
+   * Takes the arguments of `connect`, or a store, which it does not close.
+   *
+   * @example
+   * ```ts
+   * import { KeyvFlotilla } from 'flotilla/keyv';
+   * import { Keyv } from 'keyv';
+   *
+   * // Without `throwOnErrors`, Keyv 5 hides most failures.
+   * const keyv = new Keyv(new KeyvFlotilla(store), { namespace: 'sessions', throwOnErrors: true });
+   * await keyv.set('ada', { theme: 'dark' }, 3_600_000);
+   * console.log(await keyv.get('ada')); // => { theme: 'dark' }
+   * ```
+   */
   constructor(servers: Source, options: KeyvFlotillaOptions = {}) {
     super();
     if (Object.hasOwn(Object(options) as object, 'namespace')) {

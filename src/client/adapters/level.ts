@@ -66,8 +66,18 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   #connection: AdapterConnection;
 
   /**
-   * `servers` and the other options are those of `connect`. It may instead be a store, which `close` leaves open. Throws
-   * a FlotillaError if an argument is invalid.
+   * `servers` and the other options are those of `connect`. It may instead be a store, which `close` leaves open.
+   * Throws a FlotillaError if an argument is invalid.
+   *
+   * @example
+   * ```ts
+   * import { FlotillaLevel } from 'flotilla/level';
+   *
+   * const db = new FlotillaLevel<string, { balance: number }>(store, { namespace: 'bank', valueEncoding: 'json' });
+   * await db.put('ada', { balance: 70 });
+   * console.log(await db.get('ada')); // => { balance: 70 }
+   * await db.close();
+   * ```
    */
   constructor(servers: Source, options: FlotillaLevelOptions<Key, Value>) {
     checkLibrary();

@@ -43,7 +43,16 @@ export class AuthCalls {
     this.#limitsOf = limitsOf;
   }
 
-  /** Creates a role, or replaces all its grants and its rate. Safe to retry. */
+  /**
+   * Creates a role, or replaces all its grants and its rate. Safe to retry.
+   *
+   * @example
+   * ```ts
+   * // The grants are key prefixes. The call replaces them all, so pass those that stay too.
+   * const role = await store.auth.putRole('shop', { read: ['shop/', 'flags/'], write: ['shop/'] });
+   * console.log(role.write); // => [ 'shop/' ]
+   * ```
+   */
   async putRole(name: string, grants: Partial<Grants>, options: CallOptions = {}): Promise<Role> {
     optionCheckers.putRole.check(options);
     partCheckers.grants.check(grants);
@@ -52,27 +61,62 @@ export class AuthCalls {
     return roleOf(await this.#send<RoleBody>(request, options));
   }
 
-  /** Returns undefined if the role does not exist. */
+  /**
+   * Returns a role with its grants, or undefined if it does not exist.
+   *
+   * @example
+   * ```ts
+   * await store.auth.putRole('shop', { read: ['shop/'] });
+   * console.log((await store.auth.getRole('shop'))?.read); // => [ 'shop/' ]
+   * console.log(await store.auth.getRole('billing')); // => undefined
+   * ```
+   */
   async getRole(name: string, options: CallOptions = {}): Promise<Role | undefined> {
     optionCheckers.getRole.check(options);
     const body = await this.#find<RoleBody>(rolePath(name), options);
     return body && roleOf(body);
   }
 
-  /** Includes the built-in roles. */
+  /**
+   * Lists the roles, including the built-in ones.
+   *
+   * @example
+   * ```ts
+   * await store.auth.putRole('shop', { read: ['shop/'] });
+   * const roles = await store.auth.listRoles();
+   * console.log(roles.filter((role) => !role.builtIn).map((role) => role.name)); // => [ 'shop' ]
+   * ```
+   */
   async listRoles(options: CallOptions = {}): Promise<Role[]> {
     optionCheckers.listRoles.check(options);
     const { roles } = await this.#send<ResponseBody<'roles'>>({ method: 'GET', path: '/v1/auth/roles' }, options);
     return roles.map(roleOf);
   }
 
-  /** `deleted` is false if the role did not exist. */
+  /**
+   * Deletes a role. `deleted` is false if it did not exist.
+   *
+   * @example
+   * ```ts
+   * await store.auth.putRole('shop', { read: ['shop/'] });
+   * console.log(await store.auth.deleteRole('shop')); // => { deleted: true }
+   * ```
+   */
   async deleteRole(name: string, options: CallOptions = {}): Promise<{ readonly deleted: boolean }> {
     optionCheckers.deleteRole.check(options);
     return { deleted: await this.#delete(rolePath(name), options) };
   }
 
-  /** If the response is lost, the call is not retried: look for the token with `listTokens`, and revoke it. */
+  /**
+   * If the response is lost, the call is not retried: look for the token with `listTokens`, and revoke it.
+   *
+   * @example
+   * ```ts
+   * await store.auth.putRole('shop', { read: ['shop/'], write: ['shop/'] });
+   * // Save `token` now: the cluster cannot show the secret again. `id` is safe to log.
+   * const { id, token } = await store.auth.createToken({ name: 'web', roles: ['shop'], ttl: '30d' });
+   * ```
+   */
   async createToken(token: NewToken, options: CallOptions = {}): Promise<CreatedToken> {
     optionCheckers.createToken.check(options);
     partCheckers.token.check(token);
@@ -89,6 +133,14 @@ export class AuthCalls {
   /**
    * Gives a token a new secret. It keeps its id, roles, leases and idempotency records. Takes the token's id, or one of
    * its secrets. If the response is lost, the call is not retried: rotate again.
+   *
+   * @example
+   * ```ts
+   * const old = await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * // Both secrets work for a day. Deploy `rotated.token` within that time.
+   * const rotated = await store.auth.rotateToken(old.id, { overlap: '1d' });
+   * console.log(rotated.id === old.id, rotated.token === old.token); // => true false
+   * ```
    */
   async rotateToken(token: string, options: RotateOptions = {}): Promise<CreatedToken> {
     optionCheckers.rotateToken.check(options);
@@ -102,6 +154,13 @@ export class AuthCalls {
   /**
    * Limits one token to `rate` operations per second on each node, or lifts its limit with null. Its grants and secret
    * stay, and the rates of its roles still apply. Takes the token's id, or one of its secrets. Safe to retry.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * console.log((await store.auth.limitToken(id, 100)).rate); // => 100
+   * console.log((await store.auth.limitToken(id, null)).rate); // => undefined
+   * ```
    */
   async limitToken(token: string, rate: number | null, options: CallOptions = {}): Promise<LimitedToken> {
     optionCheckers.limitToken.check(options);
@@ -117,25 +176,61 @@ export class AuthCalls {
   /**
    * Makes this store and its namespaces send another secret from now on. If it comes from `rotateToken`, their leases,
    * locks, watches and retries carry on.
+   *
+   * @example
+   * ```ts
+   * // The store must have been connected with a token.
+   * const { id } = await store.auth.whoami();
+   * if (id !== undefined) store.auth.useToken((await store.auth.rotateToken(id)).token);
+   * console.log((await store.auth.whoami()).id === id); // => true
+   * ```
    */
   useToken(token: string): void {
     this.#caller.guard.replace(token);
   }
 
-  /** Takes a token's id, or the token itself. Returns undefined if it does not exist. */
+  /**
+   * Takes a token's id, or the token itself. Returns undefined if it does not exist.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * const info = await store.auth.getToken(id);
+   * console.log(info?.name, info?.roles); // => dashboard [ 'monitor' ]
+   * ```
+   */
   async getToken(id: string, options: CallOptions = {}): Promise<TokenInfo | undefined> {
     optionCheckers.getToken.check(options);
     const body = await this.#find<TokenBody>(tokenPath(idOf(id)), options);
     return body && tokenOf(body);
   }
 
+  /**
+   * Lists the tokens, without their secrets.
+   *
+   * @example
+   * ```ts
+   * await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * const tokens = await store.auth.listTokens();
+   * console.log(tokens.filter(({ roles }) => roles.includes('monitor')).map(({ name }) => name)); // => [ 'dashboard' ]
+   * ```
+   */
   async listTokens(options: CallOptions = {}): Promise<TokenInfo[]> {
     optionCheckers.listTokens.check(options);
     const { tokens } = await this.#send<ResponseBody<'tokens'>>({ method: 'GET', path: '/v1/auth/tokens' }, options);
     return tokens.map(tokenOf);
   }
 
-  /** Takes a token's id, or the token itself. `deleted` is false if it did not exist. */
+  /**
+   * Takes a token's id, or the token itself. `deleted` is false if it did not exist.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * const { deleted } = await store.auth.revokeToken(id);
+   * console.log(deleted); // => true
+   * ```
+   */
   async revokeToken(
     token: string,
     options: RevokeOptions = {},
@@ -145,7 +240,15 @@ export class AuthCalls {
     return { id, deleted: await this.#delete(tokenPath(id) + (options.force === true ? '?force=true' : ''), options) };
   }
 
-  /** Describes this store's token. Any valid token may ask. */
+  /**
+   * Describes this store's token. Any valid token may ask.
+   *
+   * @example
+   * ```ts
+   * const { roles, required } = await store.auth.whoami();
+   * console.log(roles, required); // => [ 'admin' ] true
+   * ```
+   */
   async whoami(options: CallOptions = {}): Promise<Principal> {
     optionCheckers.whoami.check(options);
     const body = await this.#send<SelfBody>({ method: 'GET', path: '/v1/auth/self' }, options);
@@ -153,13 +256,30 @@ export class AuthCalls {
     return { id: id ?? undefined, name, roles, ...grantsOf(body), expiresAt: dateOf(body.expiresAt), required };
   }
 
-  /** Reports which nodes require tokens, and what blocks `enable`. */
+  /**
+   * Reports which nodes require tokens, and what blocks `enable`.
+   *
+   * @example
+   * ```ts
+   * const { state, blockers } = await store.auth.status();
+   * console.log(state, blockers); // => enabled []
+   * ```
+   */
   async status(options: CallOptions = {}): Promise<AuthStatus> {
     optionCheckers.status.check(options);
     return this.#send<StatusBody>({ method: 'GET', path: '/v1/auth' }, options);
   }
 
-  /** Makes every node require tokens, permanently. The store must use an admin token. Safe to retry. */
+  /**
+   * Makes every node require tokens, permanently. The store must use an admin token. Safe to retry.
+   *
+   * @example
+   * ```ts
+   * // Give every application a token first, because this cannot be undone.
+   * const { state } = await store.auth.enable();
+   * console.log(state); // => enabled
+   * ```
+   */
   async enable(options: EnableAuthOptions = {}): Promise<AuthStatus> {
     optionCheckers.enable.check(options);
     const json = { insecure: options.insecure === true };

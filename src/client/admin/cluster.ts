@@ -48,7 +48,18 @@ export class ClusterCalls {
     this.#limitsOf = limitsOf;
   }
 
-  /** Adds a node and moves its share of replicas to it. */
+  /**
+   * Adds a node and moves its share of replicas to it.
+   *
+   * @example
+   * ```ts
+   * // n4 is running with `"join": []`, so it waits to be added.
+   * const node = { nodeId: 'n4', http: 'http://localhost:7004', peer: 'localhost:7104' };
+   * const { risks } = await store.cluster.addNode(node, { dryRun: true });
+   * console.log(risks); // => []
+   * await store.cluster.addNode(node);
+   * ```
+   */
   async addNode(node: NewNode, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.addNode.check(options);
     partCheckers.node.check(node);
@@ -57,14 +68,34 @@ export class ClusterCalls {
     return this.#change({ method: 'POST', path: '/v1/cluster/nodes', ...body }, options);
   }
 
-  /** Moves a node's replicas to other nodes, then removes it from the cluster. */
+  /**
+   * Moves a node's replicas to other nodes, then removes it from the cluster.
+   *
+   * @example
+   * ```ts
+   * const { risks } = await store.cluster.removeNode('n4', { dryRun: true });
+   * console.log(risks); // => []
+   * // Keep the node running until `store.status()` shows it as `removed`.
+   * await store.cluster.removeNode('n4');
+   * ```
+   */
   async removeNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.removeNode.check(options);
     checkNodeId(nodeId);
     return this.#change({ method: 'DELETE', path: `/v1/cluster/nodes/${encodeURIComponent(nodeId)}` }, options);
   }
 
-  /** Keeps a draining node in the cluster. Safe to retry. Fails with `change_refused` once it holds no replica. */
+  /**
+   * Keeps a draining node in the cluster. Safe to retry. Fails with `change_refused` once it holds no replica.
+   *
+   * @example
+   * ```ts
+   * // After `removeNode('n2')`, while n2 still holds replicas:
+   * await store.cluster.cancelDrain('n2');
+   * const { nodes } = await store.status();
+   * console.log(nodes.find((node) => node.nodeId === 'n2')?.state); // => up
+   * ```
+   */
   async cancelDrain(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.cancelDrain.check(options);
     checkNodeId(nodeId);
@@ -75,8 +106,16 @@ export class ClusterCalls {
   }
 
   /**
-   * Asks whether a node's Raft groups keep a quorum without it. If so, no other node may stop until this one has, or for
-   * two minutes. It stops nothing. Repeat it while `mayStop` is false. Fails like `stats` before an upgrade.
+   * Asks whether a node's Raft groups keep a quorum without it. If so, no other node may stop until this one has, or
+   * for two minutes. It stops nothing. Repeat it while `mayStop` is false. Fails like `stats` before an upgrade.
+   *
+   * @example
+   * ```ts
+   * import { setTimeout } from 'node:timers/promises';
+   *
+   * while (!(await store.cluster.prepareStop('n2')).mayStop) await setTimeout(1000);
+   * // Stop n2 within two minutes.
+   * ```
    */
   async prepareStop(nodeId: string, options: ChangeOptions = {}): Promise<StopDecision> {
     optionCheckers.prepareStop.check(options);
@@ -86,7 +125,15 @@ export class ClusterCalls {
     return jsonOf(await this.#caller.call(call), 'unknown') as Documented<'stopDecision', StopDecision>;
   }
 
-  /** Lets a removed node id join again, with an empty data directory. Members refuse it until then. */
+  /**
+   * Lets a removed node id join again, with an empty data directory. Members refuse it until then.
+   *
+   * @example
+   * ```ts
+   * // n4 was removed earlier. After this call, start it with an empty data directory.
+   * await store.cluster.readmitNode('n4');
+   * ```
+   */
   async readmitNode(nodeId: string, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.readmitNode.check(options);
     checkNodeId(nodeId);
@@ -94,7 +141,17 @@ export class ClusterCalls {
     return this.#change({ method: 'POST', path, newRoute: true }, options);
   }
 
-  /** Makes members close and refuse peer connections with a certificate. The plan's `risks` name the nodes cut off. */
+  /**
+   * Makes members close and refuse peer connections with a certificate. The plan's `risks` name the nodes cut off.
+   *
+   * @example
+   * ```ts
+   * const { nodes } = await store.cluster.certificates();
+   * const serial = nodes.find((node) => node.nodeId === 'n3')?.serial;
+   * if (typeof serial !== 'string') throw new Error('n3 is unreachable, or has no certificate');
+   * await store.cluster.revokeCertificate(serial); // This cuts n3 off until it gets a new certificate.
+   * ```
+   */
   async revokeCertificate(serial: string, options: RevokeCertificateOptions = {}): Promise<Plan> {
     optionCheckers.revokeCertificate.check(options);
     if (typeof serial !== 'string') throw invalidArgument('The serial number must be a string of hexadecimal digits.');
@@ -102,7 +159,16 @@ export class ClusterCalls {
     return this.#change({ method: 'POST', path: '/v1/cluster/certificates/revoke', ...body, newRoute: true }, options);
   }
 
-  /** Lists the serial numbers of the certificates that the members use, and of the revoked ones. */
+  /**
+   * Lists the serial numbers of the certificates that the members use, and of the revoked ones.
+   *
+   * @example
+   * ```ts
+   * const { nodes, revoked } = await store.cluster.certificates();
+   * for (const { nodeId, serial } of nodes) console.log(nodeId, serial); // => n1 …
+   * console.log(revoked); // => []
+   * ```
+   */
   async certificates(options: CallOptions = {}): Promise<CertificateStatus> {
     optionCheckers.certificates.check(options);
     const call = {
@@ -116,13 +182,31 @@ export class ClusterCalls {
     return { nodes, revoked: revoked.map((one) => ({ ...one, revokedAt: new Date(one.revokedAt) })) };
   }
 
-  /** Balances replicas across the nodes. */
+  /**
+   * Balances replicas across the nodes.
+   *
+   * @example
+   * ```ts
+   * const plan = await store.cluster.rebalance({ dryRun: true });
+   * console.log(`${plan.replicas} replicas would move`); // => 0 replicas would move
+   * await store.cluster.rebalance();
+   * ```
+   */
   async rebalance(options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.rebalance.check(options);
     return this.#change({ method: 'POST', path: '/v1/cluster/rebalance' }, options);
   }
 
-  /** Sets the replication factor to 1, 3, 5 or 7. `replication` in `store.status()` reports the progress. */
+  /**
+   * Sets the replication factor to 1, 3, 5 or 7. `replication` in `store.status()` reports the progress.
+   *
+   * @example
+   * ```ts
+   * // Each partition has one replica so far. The call returns before the new ones are copied.
+   * const { moves } = await store.cluster.setReplicas(3);
+   * console.log(moves.every((move) => move.from === null)); // => true
+   * ```
+   */
   async setReplicas(factor: number, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.setReplicas.check(options);
     if (!isReplicationFactor(factor)) throw invalidArgument('The replication factor must be 1, 3, 5 or 7.');
@@ -132,14 +216,32 @@ export class ClusterCalls {
     );
   }
 
-  /** Gives the upper half of a partition's range to a new partition. `partitioning` reports the progress. */
+  /**
+   * Gives the upper half of a partition's range to a new partition. `partitioning` reports the progress.
+   *
+   * @example
+   * ```ts
+   * const { partition } = await store.cluster.locate('person/7');
+   * const { splits } = await store.cluster.splitPartition(partition);
+   * console.log(splits?.length); // => 1
+   * ```
+   */
   async splitPartition(partition: number, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.splitPartition.check(options);
     checkPartition(partition, 'splitPartition(3)');
     return this.#change({ method: 'POST', path: `/v1/cluster/partitions/${partition}/split`, newRoute: true }, options);
   }
 
-  /** Raises the partition count, or switches automatic splits on or off. `partitioning` reports the progress. */
+  /**
+   * Raises the partition count, or switches automatic splits on or off. `partitioning` reports the progress.
+   *
+   * @example
+   * ```ts
+   * // Partitions cannot be merged, so the count can never be lowered again.
+   * await store.cluster.setPartitions({ count: 4 });
+   * console.log((await store.cluster.partitioning()).target); // => 4
+   * ```
+   */
   async setPartitions(change: PartitioningChange, options: ChangeOptions = {}): Promise<Plan> {
     optionCheckers.setPartitions.check(options);
     const { count, auto } = checkPartitioningChange(change);
@@ -153,6 +255,13 @@ export class ClusterCalls {
   /**
    * Cancels one split or all, and drops those that have not begun. It is too late for a split that has reached `prune`:
    * naming it fails with `change_refused`, and otherwise the plan's `risks` mention it.
+   *
+   * @example
+   * ```ts
+   * // Partition 1 is being split, and is still at the step `copy`.
+   * const { splits } = await store.cluster.cancelSplits({ partition: 1 });
+   * console.log(splits?.map((split) => split.partition)); // => [ 1 ]
+   * ```
    */
   async cancelSplits(options: CancelSplitsOptions = {}): Promise<Plan> {
     optionCheckers.cancelSplits.check(options);
@@ -164,7 +273,15 @@ export class ClusterCalls {
     });
   }
 
-  /** Reports the partition count and the splits in progress. Fails with `feature_not_enabled` before an upgrade. */
+  /**
+   * Reports the partition count and the splits in progress. Fails with `feature_not_enabled` before an upgrade.
+   *
+   * @example
+   * ```ts
+   * const { count, target, splits } = await store.cluster.partitioning();
+   * console.log(`${count} of ${target} partitions, ${splits.length} splitting`); // => 1 of 1 partitions, 0 splitting
+   * ```
+   */
   async partitioning(options: CallOptions = {}): Promise<Partitioning> {
     optionCheckers.partitioning.check(options);
     const { partitioning } = await ClusterCalls.progressOf(this, options);
@@ -172,7 +289,16 @@ export class ClusterCalls {
     return partitioning;
   }
 
-  /** Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry. */
+  /**
+   * Transfers a partition's leadership. Fails with `leader_not_moved` if the node cannot take over. Safe to retry.
+   *
+   * @example
+   * ```ts
+   * // The node must hold a replica of the partition.
+   * const { leader } = await store.cluster.moveLeader(1, 'n2');
+   * console.log(leader); // => n2
+   * ```
+   */
   async moveLeader(partition: number, nodeId: string, options: CallOptions = {}): Promise<LeaderMoved> {
     optionCheckers.moveLeader.check(options);
     checkPartition(partition, 'moveLeader(3, "n2")');
@@ -184,7 +310,16 @@ export class ClusterCalls {
     return { leader, term };
   }
 
-  /** Reports which partition and nodes a key belongs to, whether or not it exists. The key must be text. */
+  /**
+   * Reports which partition and nodes a key belongs to, whether or not it exists. The key must be text.
+   *
+   * @example
+   * ```ts
+   * const profile = await store.cluster.locate('{ada}/profile');
+   * const cart = await store.cluster.locate('{ada}/cart');
+   * console.log(profile.partition === cart.partition); // => true
+   * ```
+   */
   async locate(key: string, options: CallOptions = {}): Promise<KeyLocation> {
     optionCheckers.locate.check(options);
     const path = `/v1/locate/${keyBytes(key).toString('hex').replaceAll(/../g, '%$&')}`;
@@ -193,13 +328,31 @@ export class ClusterCalls {
     return { hash, partition, leader, replicas };
   }
 
-  /** Lists running and queued replica moves. */
+  /**
+   * Lists running and queued replica moves.
+   *
+   * @example
+   * ```ts
+   * // n2 is being drained.
+   * for (const { reason, from, to } of await store.cluster.operations()) {
+   *   console.log(reason, from, to); // => drain [ 'n2' ] [ 'n1' ]
+   * }
+   * ```
+   */
   async operations(options: CallOptions = {}): Promise<Operation[]> {
     optionCheckers.operations.check(options);
     return (await ClusterCalls.progressOf(this, options)).operations;
   }
 
-  /** Lists the changes that are getting nowhere, and why. Fails with `feature_not_enabled` before an upgrade. */
+  /**
+   * Lists the changes that are getting nowhere, and why. Fails with `feature_not_enabled` before an upgrade.
+   *
+   * @example
+   * ```ts
+   * // On a healthy cluster, the list is empty.
+   * for (const { subject, detail, remedy } of await store.cluster.waiting()) console.log(subject, detail, remedy);
+   * ```
+   */
   async waiting(options: CallOptions = {}): Promise<WaitingChange[]> {
     optionCheckers.waiting.check(options);
     const { waiting } = await ClusterCalls.progressOf(this, options);
@@ -207,7 +360,17 @@ export class ClusterCalls {
     return waiting;
   }
 
-  /** Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded. */
+  /**
+   * Reports the resource use and counters of every node. Fails with `route_not_found` if no node is upgraded.
+   *
+   * @example
+   * ```ts
+   * // An unreachable node is listed too, but has no figures.
+   * for (const { id, reachable, memoryBytes } of await store.cluster.stats()) {
+   *   console.log(id, reachable ? `uses ${memoryBytes} bytes` : 'is unreachable'); // => n1 uses … bytes
+   * }
+   * ```
+   */
   async stats(options: CallOptions = {}): Promise<NodeStats[]> {
     optionCheckers.stats.check(options);
     const call = { method: 'GET', path: '/v1/cluster/stats', newRoute: true, ...this.#limitsOf(options) } as const;
@@ -220,7 +383,16 @@ export class ClusterCalls {
     }));
   }
 
-  /** Reports recent rates, latencies and outages, and the load per partition. Fails like `stats`. */
+  /**
+   * Reports recent rates, latencies and outages, and the load per partition. Fails like `stats`.
+   *
+   * @example
+   * ```ts
+   * const { samples } = await store.cluster.history({ last: '5m' });
+   * const peak = Math.max(0, ...samples.map(({ total }) => total.operationsPerSecond));
+   * console.log(`at most ${peak} operations per second`); // => at most … operations per second
+   * ```
+   */
   async history(options: HistoryOptions = {}): Promise<ClusterHistory> {
     optionCheckers.history.check(options);
     const last = typeof options.last === 'number' ? `${Math.ceil(1000 * options.last)}ms` : options.last;
@@ -230,7 +402,16 @@ export class ClusterCalls {
     return { ...history, samples: history.samples.map((sample) => ({ ...sample, at: new Date(sample.at) })) };
   }
 
-  /** Lists recent elections, replica moves and node changes, newest first. Fails like `stats`. */
+  /**
+   * Lists recent elections, replica moves and node changes, newest first. Fails like `stats`.
+   *
+   * @example
+   * ```ts
+   * const events = await store.cluster.events({ limit: 20 });
+   * const failures = events.filter((event) => event.type === 'node_down');
+   * console.log(failures.map((event) => event.node)); // => []
+   * ```
+   */
   async events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
     optionCheckers.events.check(options);
     const path = `/v1/cluster/events${options.limit === undefined ? '' : `?limit=${options.limit}`}`;
@@ -239,13 +420,32 @@ export class ClusterCalls {
     return events.map((event) => ({ ...event, at: new Date(event.at) }));
   }
 
-  /** Lists the busiest callers, keys and ranges of the whole cluster. Needs the admin role. Fails like `stats`. */
+  /**
+   * Lists the busiest callers, keys and ranges of the whole cluster. Needs the admin role. Fails like `stats`.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * const { keys } = await store.cluster.top({ last: '1m', sort: 'written', limit: 5 });
+   * for (const { key, callsPerSecond } of keys) console.log(key, callsPerSecond); // => person/7 …
+   * ```
+   */
   async top(options: Diagnosis.TopOptions = {}): Promise<Diagnosis.TopReport> {
     optionCheckers.top.check(options);
     return readTop(this.#caller, options, this.#limitsOf(options));
   }
 
-  /** Sums the keys and bytes of each folder. Needs the admin role. The timeout applies to each of its requests. */
+  /**
+   * Sums the keys and bytes of each folder. Needs the admin role. The timeout applies to each of its requests.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.set('person/8', 'Grace');
+   * const { entries } = await store.cluster.sizes();
+   * for (const { prefix, keys } of entries) console.log(prefix, keys); // => person/ 2
+   * ```
+   */
   async sizes(options: Diagnosis.SizesOptions = {}): Promise<Diagnosis.SizesReport> {
     optionCheckers.sizes.check(options);
     return readSizes(this.#caller, options, this.#limitsOf(options));
@@ -254,6 +454,16 @@ export class ClusterCalls {
   /**
    * Lists the changes of a key or a prefix that the logs still hold, newest first. Needs the admin role. It may search
    * every log, so its default timeout is 60 s, whatever the store's.
+   *
+   * @example
+   * ```ts
+   * await store.set('person/7', 'Ada');
+   * await store.delete('person/7');
+   * const { changes } = await store.cluster.changes({ key: 'person/7' });
+   * for (const { type, value } of changes) console.log(type, value);
+   * // => delete undefined
+   * // => put Ada
+   * ```
    */
   async changes(options: Diagnosis.KeyChangesOptions): Promise<Diagnosis.KeyChangesReport> {
     optionCheckers.changes.check(options);
@@ -261,7 +471,15 @@ export class ClusterCalls {
     return readChanges(this.#caller, options, this.#limitsOf({ ...options, timeoutMs }));
   }
 
-  /** Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded. */
+  /**
+   * Reports the feature levels of the cluster and its nodes. Fails with `route_not_found` if no node is upgraded.
+   *
+   * @example
+   * ```ts
+   * const { state, blockers } = await store.cluster.upgradeStatus();
+   * console.log(state, blockers); // => finalized []
+   * ```
+   */
   async upgradeStatus(options: CallOptions = {}): Promise<UpgradeStatus> {
     optionCheckers.upgradeStatus.check(options);
     const call = { method: 'GET', path: '/v1/cluster/upgrade', ...this.#limitsOf(options) } as const;
@@ -271,6 +489,13 @@ export class ClusterCalls {
   /**
    * Enables the features of the new version, after which nodes cannot be rolled back. Fails with `change_refused` while
    * a member is unreachable or runs an older version. Safe to retry.
+   *
+   * @example
+   * ```ts
+   * // Call it only once every node runs the new version, and you will not roll back.
+   * const { state } = await store.cluster.finalizeUpgrade();
+   * console.log(state); // => finalized
+   * ```
    */
   async finalizeUpgrade(options: CallOptions = {}): Promise<UpgradeStatus> {
     optionCheckers.finalizeUpgrade.check(options);

@@ -21,7 +21,21 @@ import { recordWrites } from './writes.ts';
 
 export type * from './types.ts';
 
-/** Declares a collection, whose keys begin with `name/`. The schema checks writes and reads, and gives the types. */
+/**
+ * Declares a collection, whose keys begin with `name/`. The schema checks writes and reads, and gives the types.
+ *
+ * @example
+ * ```ts
+ * import { collection } from 'flotilla/collections';
+ * import { z } from 'zod';
+ *
+ * const users = collection(store, 'users', {
+ *   schema: z.object({ name: z.string(), age: z.number() }),
+ *   indexes: { name: { fields: ['name'], unique: true }, age: { fields: ['age'] } },
+ * });
+ * await users.buildIndexes(); // Until then, lookups fail with `index_not_built`.
+ * ```
+ */
 export function collection<Input, Value, const Indexes extends IndexDefinitions<Value> | undefined = undefined>(
   store: Store,
   name: string,

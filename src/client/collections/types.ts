@@ -88,15 +88,57 @@ export type IndexRange<Types, Equal extends unknown[] = []> =
   | (Types extends readonly [infer Next, ...infer Rest] ? IndexRange<Rest, [...Equal, Next]> : never);
 
 export interface Listings<Value, Range> {
-  /** Iterates in order. Outside a transaction, an index may miss or repeat a record whose value changes meanwhile. */
+  /**
+   * Iterates in order. Outside a transaction, an index may miss or repeat a record whose value changes meanwhile.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * await users.insert('bob', { name: 'Bob', age: 9 });
+   * for await (const { id, value } of users.by('age').list({ gte: 18 })) console.log(id, value.age); // => ada 36
+   * ```
+   */
   list(options?: Range & ListOptions): AsyncIterable<Item<Value>>;
-  /** Pass the previous page's `cursor` for the next. Any page may be short, and only the last has no cursor. */
+  /**
+   * Pass the previous page's `cursor` for the next. Any page may be short, and only the last has no cursor.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * let cursor: string | undefined;
+   * do {
+   *   const page = await users.page({ limit: 20, cursor });
+   *   for (const { id } of page.entries) console.log(id); // => ada
+   *   cursor = page.cursor;
+   * } while (cursor !== undefined);
+   * ```
+   */
   page(options?: Range & ListOptions & { readonly cursor?: string | null | undefined }): Promise<Page<Item<Value>>>;
+  /**
+   * Counts the records, or the index entries, in a range. Without a range, it counts them all.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * await users.insert('bob', { name: 'Bob', age: 9 });
+   * console.log(await users.count()); // => 2
+   * console.log(await users.by('age').count({ gte: 18 })); // => 1
+   * ```
+   */
   count(options?: Range & CallOptions): Promise<number>;
 }
 
 export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> {
-  /** Returns the record with this value. If the index is not unique, it is the first by id. */
+  /**
+   * Returns the record with this value. If the index is not unique, it is the first by id.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * console.log(await users.by('name').get('Ada')); // => { id: 'ada', value: { name: 'Ada', age: 36 } }
+   * console.log(await users.by('name').get('ADA')); // => undefined
+   * ```
+   */
   get(value: IndexValue<Types>, options?: CallOptions): Promise<Item<Value> | undefined>;
 }
 type TypesOf<Value, Fields> = { -readonly [At in keyof Fields]: TypeAt<Value, Fields[At]> };
@@ -104,57 +146,227 @@ type IndexOf<Value, Of> = Of extends IndexDefinition ? Index<Value, TypesOf<Valu
 
 /** A read fails with `invalid_record`, and a write with `invalid_value`, if the value does not fit the schema. */
 export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<string>> {
+  /**
+   * Reads a record. Returns undefined if it does not exist.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * console.log(await users.get('ada')); // => { name: 'Ada', age: 36 }
+   * console.log(await users.get('bob')); // => undefined
+   * ```
+   */
   get(id: string, options?: CallOptions): Promise<Value | undefined>;
+  /**
+   * Reads several records and returns them in order, with undefined for a missing one.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * const found = await users.getMany(['ada', 'bob']);
+   * console.log(found.map((user) => user?.name)); // => [ 'Ada', undefined ]
+   * ```
+   */
   getMany(ids: readonly string[], options?: CallOptions): Promise<(Value | undefined)[]>;
-  /** Returns the stored entry without checking it against the schema. */
+  /**
+   * Returns the stored entry without checking it against the schema.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('users/records/ada', { name: 'Ada', age: '36' }); // `get` would fail with `invalid_record`.
+   * const entry = await users.getRaw('ada');
+   * console.log(entry?.json()); // => { name: 'Ada', age: '36' }
+   * ```
+   */
   getRaw(id: string, options?: CallOptions): Promise<Entry | undefined>;
-  /** Creates a record, and returns the schema's output. Fails with `duplicate` if its id or a unique value is taken. */
+  /**
+   * Creates a record, and returns the schema's output. Fails with `duplicate` if its id or a unique value is taken.
+   *
+   * @example
+   * ```ts
+   * import type { FlotillaError } from 'flotilla';
+   *
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * await users.insert('ada', { name: 'Ada L.', age: 36 }).catch((error: FlotillaError) => {
+   *   console.log(error.code); // => duplicate
+   * });
+   * ```
+   */
   insert(id: string, value: Input, options?: RecordOptions): Promise<Value>;
-  /** Like `insert`, but replaces an existing record and its TTL. */
+  /**
+   * Like `insert`, but replaces an existing record and its TTL.
+   *
+   * @example
+   * ```ts
+   * await users.set('ada', { name: 'Ada', age: 36 }, { ttl: '1h' });
+   * await users.set('ada', { name: 'Ada', age: 37 }); // This also removes the TTL.
+   * console.log((await users.get('ada'))?.age); // => 37
+   * ```
+   */
   set(id: string, value: Input, options?: RecordOptions): Promise<Value>;
   /**
    * Atomically replaces the given fields, or the record with the result of a function, which may run several times. A
    * field that is given as undefined is removed. Keeps the TTL by default. Returns the new value, or undefined if the
    * record does not exist.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * await users.update('ada', { name: 'Ada L.' });
+   * const ada = await users.update('ada', (user) => ({ ...user, age: user.age + 1 }));
+   * console.log(ada); // => { name: 'Ada L.', age: 37 }
+   * console.log(await users.update('bob', { age: 10 })); // => undefined
+   * ```
    */
   update(id: string, change: Change<Input, Value>, options?: RecordOptions): Promise<Value | undefined>;
-  /** Like `update` with a function, but if the record does not exist, the function gets undefined and creates it. */
+  /**
+   * Like `update` with a function, but if the record does not exist, the function gets undefined and creates it.
+   *
+   * @example
+   * ```ts
+   * const ada = await users.upsert('ada', (user) => ({ name: user?.name ?? 'Ada', age: 36 }));
+   * console.log(ada); // => { name: 'Ada', age: 36 }
+   * ```
+   */
   upsert(
     id: string,
     change: (value: Value | undefined) => Input | PromiseLike<Input>,
     options?: RecordOptions,
   ): Promise<Value>;
-  /** Returns whether the record existed. */
+  /**
+   * Deletes a record and its index entries. Returns whether the record existed.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * console.log(await users.delete('ada')); // => true
+   * console.log(await users.delete('ada')); // => false
+   * ```
+   */
   delete(id: string, options?: CallOptions): Promise<boolean>;
   /**
    * Checks all items, and then inserts them in order. Outside a transaction it is not atomic: an error's `written` has
    * the ids that were written, and `undecided` those that may have been. `timeoutMs` applies to each commit.
+   *
+   * @example
+   * ```ts
+   * import type { FlotillaError } from 'flotilla';
+   *
+   * await users.insert('bob', { name: 'Bob', age: 9 });
+   * const items = [
+   *   { id: 'ada', value: { name: 'Ada', age: 36 } },
+   *   { id: 'bob', value: { name: 'Bob', age: 10 } },
+   * ];
+   * await users.insertMany(items).catch((error: FlotillaError) => console.log(error.written)); // => [ 'ada' ]
+   * ```
    */
   insertMany(items: Iterable<Item<Input>>, options?: RecordOptions): Promise<Value[]>;
-  /** Like `insertMany`, but replaces existing records and their TTLs. */
+  /**
+   * Like `insertMany`, but replaces existing records and their TTLs.
+   *
+   * @example
+   * ```ts
+   * await users.setMany([
+   *   { id: 'ada', value: { name: 'Ada', age: 36 } },
+   *   { id: 'bob', value: { name: 'Bob', age: 9 } },
+   * ]);
+   * console.log(await users.count()); // => 2
+   * ```
+   */
   setMany(items: Iterable<Item<Input>>, options?: RecordOptions): Promise<Value[]>;
-  /** Returns the number of records that existed. It fails as `insertMany` does. */
+  /**
+   * Returns the number of records that existed. It fails as `insertMany` does.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * console.log(await users.deleteMany(['ada', 'bob'])); // => 1
+   * ```
+   */
   deleteMany(ids: Iterable<string> & object, options?: CallOptions): Promise<number>;
-  /** Looks records up by an index. Its calls fail with `index_not_built` until `buildIndexes` has finished. */
+  /**
+   * Looks records up by an index. Its calls fail with `index_not_built` until `buildIndexes` has finished.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * const found = await users.by('name').get('Ada');
+   * console.log(found?.id); // => ada
+   * ```
+   */
   by<Name extends keyof Indexes>(index: Name): IndexOf<Value, Indexes[Name]>;
 }
 type Change<Input, Value> = Partial<Input> | ((value: Value) => Input | PromiseLike<Input>);
 
 export interface Collection<Input, Value = Input, Indexes = unknown> extends Records<Input, Value, Indexes> {
-  /** The records within a transaction of the same store and namespace. Await each call. It has no pages. */
+  /**
+   * The records within a transaction of the same store and namespace. Await each call. It has no pages.
+   *
+   * @example
+   * ```ts
+   * await store.transaction(async (tx) => {
+   *   await users.in(tx).insert('ada', { name: 'Ada', age: 36 }); // Unlike `tx.set`, it must be awaited.
+   *   tx.increment('signups');
+   * });
+   * console.log(await users.count()); // => 1
+   * ```
+   */
   in(tx: Tx): Omit<Records<Input, Value, Indexes>, 'page'>;
-  /** Deletes all records, and returns their number. The indexes stay built. A record written meanwhile may survive. */
+  /**
+   * Deletes all records, and returns their number. The indexes stay built. A record written meanwhile may survive.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * console.log(await users.clear()); // => 1
+   * ```
+   */
   clear(options?: CallOptions): Promise<number>;
-  /** Yields the changes to the records, in order per record. It starts at the first iteration. */
+  /**
+   * Yields the changes to the records, in order per record. It starts at the first iteration.
+   *
+   * @example
+   * ```ts
+   * await users.insert('ada', { name: 'Ada', age: 36 });
+   * for await (const event of users.watch({ initial: true })) {
+   *   if (event.type === 'put') console.log(event.id, event.value.age); // => ada 36
+   *   if (event.type === 'synced') break; // A real program keeps watching, and handles `reset`.
+   * }
+   * ```
+   */
   watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
-  /** Makes each index that is not built yet agree with the records. Call it once every writer declares the index. */
+  /**
+   * Makes each index that is not built yet agree with the records. Call it once every writer declares the index.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('users/records/ada', { name: 'Ada', age: 36 }); // This record is older than the indexes.
+   * await users.buildIndexes();
+   * console.log((await users.by('name').get('Ada'))?.id); // => ada
+   * ```
+   */
   buildIndexes(options?: CallOptions): Promise<void>;
   /**
    * Checks every record and entry, and corrects those that disagree, as after a change to the schema's transforms. The
    * indexes stay usable. If a record cannot be indexed, it repairs the others and then fails as `buildIndexes` does.
+   *
+   * @example
+   * ```ts
+   * await store.setJson('users/records/ada', { name: 'Ada', age: 36 }); // This write bypasses the indexes.
+   * await users.repairIndexes();
+   * console.log((await users.by('name').get('Ada'))?.id); // => ada
+   * ```
    */
   repairIndexes(options?: CallOptions): Promise<{ readonly repaired: number }>;
-  /** Deletes the entries of an index that no writer declares any more, or that is to be built again. */
+  /**
+   * Deletes the entries of an index that no writer declares any more, or that is to be built again.
+   *
+   * @example
+   * ```ts
+   * // First deploy a collection without the index to every writer. Then pass the index's old definition.
+   * await users.dropIndex({ fields: ['team', 'age'] });
+   * ```
+   */
   dropIndex(definition: IndexDefinition, options?: CallOptions): Promise<void>;
 }
 

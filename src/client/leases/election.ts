@@ -44,6 +44,17 @@ export class Election implements AsyncDisposable {
   /**
    * Waits until this candidate is the leader, and returns the lock that it holds. Candidates lead in the order in which
    * they campaigned. Once the lock's `signal` has aborted, the candidate may campaign again.
+   *
+   * @example
+   * ```ts
+   * const election = store.election('scheduler');
+   * const lock = await election.campaign('worker-1');
+   * try {
+   *   await lock.set('{scheduler}/plan', 'nightly'); // Fails if this process has lost the leadership.
+   * } finally {
+   *   await election.resign();
+   * }
+   * ```
    */
   async campaign(value = '', options: WaitOptions = {}): Promise<Lock> {
     optionCheckers.campaign.check(options);
@@ -70,7 +81,17 @@ export class Election implements AsyncDisposable {
     }
   }
 
-  /** Gives up the leadership, or ends a waiting campaign with the error `aborted`. Otherwise it does nothing. */
+  /**
+   * Gives up the leadership, or ends a waiting campaign with the error `aborted`. Otherwise it does nothing.
+   *
+   * @example
+   * ```ts
+   * const election = store.election('scheduler');
+   * await election.campaign('worker-1');
+   * await election.resign();
+   * console.log(await election.leader()); // => undefined
+   * ```
+   */
   async resign(options: CallOptions = {}): Promise<void> {
     optionCheckers.resign.check(options);
     const campaign = this.#campaign;
@@ -81,7 +102,17 @@ export class Election implements AsyncDisposable {
     await lock?.release(options);
   }
 
-  /** Returns the current leader, or undefined if there is no candidate. */
+  /**
+   * Returns the current leader, or undefined if there is no candidate.
+   *
+   * @example
+   * ```ts
+   * await using election = store.election('scheduler');
+   * console.log(await election.leader()); // => undefined
+   * await election.campaign('worker-1');
+   * console.log((await election.leader())?.value); // => worker-1
+   * ```
+   */
   async leader(options: CallOptions = {}): Promise<LockHolder | undefined> {
     return (await this.#source.inspect(options)).holder;
   }
@@ -89,6 +120,16 @@ export class Election implements AsyncDisposable {
   /**
    * Yields the current leader and then each new one, with undefined while there is no candidate. A slow consumer skips
    * to the latest. Ends when the loop exits or `signal` aborts.
+   *
+   * @example
+   * ```ts
+   * await using election = store.election('scheduler');
+   * await election.campaign('worker-1');
+   * for await (const leader of election.observe()) {
+   *   console.log(leader?.value ?? 'no leader'); // => worker-1
+   *   break; // A real program keeps observing.
+   * }
+   * ```
    */
   observe(options: CallOptions = {}): AsyncIterable<LockHolder | undefined> {
     optionCheckers.observe.check(options);
@@ -115,7 +156,18 @@ export class Election implements AsyncDisposable {
     return iterator;
   }
 
-  /** Resigns and ends the observers at the end of an `await using` scope. Never rejects. */
+  /**
+   * Resigns and ends the observers at the end of an `await using` scope. Never rejects.
+   *
+   * @example
+   * ```ts
+   * {
+   *   await using election = store.election('scheduler');
+   *   await election.campaign('worker-1');
+   * }
+   * console.log(await store.election('scheduler').leader()); // => undefined
+   * ```
+   */
   [Symbol.asyncDispose](): Promise<void> {
     for (const observer of this.#observers) observer.abort();
     return this.resign().catch(() => undefined);

@@ -30,27 +30,66 @@ export class LeaseCalls {
     this.#keys = keys;
   }
 
-  /** Grants a lease that expires unless it is renewed. */
+  /**
+   * Grants a lease that expires unless it is renewed.
+   *
+   * @example
+   * ```ts
+   * // Unlike `store.lease`, this does not renew the lease. Call `keepAlive` well within each TTL.
+   * const { id, ttlMs } = await store.leases.grant({ ttl: '1m' });
+   * await store.set('workers/1', 'idle', { lease: id });
+   * console.log(ttlMs); // => 60000
+   * ```
+   */
   async grant(options: LeaseOptions = {}): Promise<LeaseTerm> {
     const { id, ttlMs } = await grantLease(this.#connection, this.#keys, options);
     return { id, ttlMs };
   }
 
-  /** Renews a lease once. Fails with `lease_not_found` if it has ended. */
+  /**
+   * Renews a lease once. Fails with `lease_not_found` if it has ended.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.leases.grant({ ttl: '1m' });
+   * const { ttlMs } = await store.leases.keepAlive(id);
+   * console.log(ttlMs); // => 60000
+   * ```
+   */
   async keepAlive(id: string, options: CallOptions = {}): Promise<LeaseTerm> {
     optionCheckers.keepAlive.check(options);
     const { ttlMs } = await this.#connection.renewals.renewOnce(checkedId(id), this.#connection.limits(options));
     return { id, ttlMs };
   }
 
-  /** Takes over the renewal of an existing lease. Fails with `lease_not_found` if it has ended. */
+  /**
+   * Takes over the renewal of an existing lease. Fails with `lease_not_found` if it has ended.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.leases.grant({ ttl: '1m' }); // Another process may have granted it.
+   * const lease = await store.leases.resume(id);
+   * await store.set('workers/1', 'idle', { lease });
+   * await lease.revoke();
+   * ```
+   */
   async resume(id: string, options: CallOptions = {}): Promise<Lease> {
     optionCheckers.resume.check(options);
     const connection = this.#connection;
     return new Lease(connection, await connection.keeper.renewOnce(checkedId(id), connection.limits(options)));
   }
 
-  /** Returns undefined if the lease has ended. In a namespace, `keys` has only the keys of that namespace. */
+  /**
+   * Returns undefined if the lease has ended. In a namespace, `keys` has only the keys of that namespace.
+   *
+   * @example
+   * ```ts
+   * await using lease = await store.lease();
+   * await store.set('workers/1', 'idle', { lease });
+   * const info = await store.leases.get(lease.id, { keys: true });
+   * console.log(info?.keys); // => [ 'workers/1' ]
+   * ```
+   */
   async get(id: string, options: GetLeaseOptions = {}): Promise<LeaseInfo | undefined> {
     optionCheckers.getLease.check(options);
     const path = leasePath(checkedId(id)) + (options.keys === true ? '?keys=true' : '');
@@ -65,13 +104,30 @@ export class LeaseCalls {
     }
   }
 
-  /** Lists the leases of this store's token, or all leases for an administrator. `timeoutMs` applies to each page. */
+  /**
+   * Lists the leases of this store's token, or all leases for an administrator. `timeoutMs` applies to each page.
+   *
+   * @example
+   * ```ts
+   * await store.leases.grant({ ttl: '1m' });
+   * for (const { ttlMs } of await store.leases.list()) console.log(ttlMs); // => 60000
+   * ```
+   */
   async list(options: CallOptions = {}): Promise<LeaseInfo[]> {
     optionCheckers.listLeases.check(options);
     return (await list<ListedLease>(this.#connection.caller, 'leases', this.#connection.limits(options))).map(infoOf);
   }
 
-  /** Ends a lease and deletes its keys. `revoked` is false if it had ended already. */
+  /**
+   * Ends a lease and deletes its keys. `revoked` is false if it had ended already.
+   *
+   * @example
+   * ```ts
+   * const { id } = await store.leases.grant({ ttl: '1m' });
+   * console.log(await store.leases.revoke(id)); // => { revoked: true }
+   * console.log(await store.leases.revoke(id)); // => { revoked: false }
+   * ```
+   */
   async revoke(id: string, options: CallOptions = {}): Promise<{ readonly revoked: boolean }> {
     optionCheckers.revokeLease.check(options);
     return { revoked: await this.#connection.keeper.revoke(checkedId(id), this.#connection.limits(options)) };
@@ -80,6 +136,13 @@ export class LeaseCalls {
   /**
    * Ends all leases of the token with the id `owner`, even a revoked one, and deletes their keys. Only an administrator
    * may name another token. Each request gets `timeoutMs`, but at least 30 s. `revoked` omits failed attempts.
+   *
+   * @example
+   * ```ts
+   * await store.leases.grant({ ttl: '1m' });
+   * const { id } = await store.auth.whoami(); // The token's id, not its secret.
+   * if (id !== undefined) console.log(await store.leases.revokeAll(id)); // => { revoked: 1 }
+   * ```
    */
   async revokeAll(owner: string, options: CallOptions = {}): Promise<{ readonly revoked: number }> {
     optionCheckers.revokeAllLeases.check(options);

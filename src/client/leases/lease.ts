@@ -32,7 +32,20 @@ export class Lease implements AsyncDisposable {
     this.#state = state;
   }
 
-  /** Ends the lease and deletes its keys. If this fails, the store repeats it in the background and at `close`. */
+  /**
+   * Ends the lease and deletes its keys. If this fails, the store repeats it in the background and at `close`.
+   *
+   * @example
+   * ```ts
+   * const lease = await store.lease();
+   * try {
+   *   await store.set('workers/1', 'idle', { lease });
+   * } finally {
+   *   await lease.revoke();
+   * }
+   * console.log(await store.has('workers/1')); // => false
+   * ```
+   */
   async revoke(options: CallOptions = {}): Promise<void> {
     optionCheckers.revokeLease.check(options);
     this.#stop('revoked');
@@ -40,7 +53,17 @@ export class Lease implements AsyncDisposable {
     this.#needsRevoking = false;
   }
 
-  /** Stops renewing without revoking. The lease expires unless something else renews it, such as `leases.resume`. */
+  /**
+   * Stops renewing without revoking. The lease expires unless something else renews it, such as `leases.resume`.
+   *
+   * @example
+   * ```ts
+   * const lease = await store.lease({ ttl: '5m' });
+   * await store.set('workers/1', 'restarting', { lease });
+   * lease.abandon(); // The next process has up to five minutes to call `store.leases.resume(lease.id)`.
+   * console.log(await store.has('workers/1')); // => true
+   * ```
+   */
   abandon(): void {
     this.#stop('abandoned');
     this.#connection.revocations.forget(this.id);
@@ -48,7 +71,18 @@ export class Lease implements AsyncDisposable {
     this.#needsRevoking = false;
   }
 
-  /** Revokes the lease at the end of an `await using` scope. Never rejects. */
+  /**
+   * Revokes the lease at the end of an `await using` scope. Never rejects.
+   *
+   * @example
+   * ```ts
+   * {
+   *   await using lease = await store.lease();
+   *   await store.set('workers/1', 'idle', { lease });
+   * }
+   * console.log(await store.has('workers/1')); // => false
+   * ```
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#needsRevoking) await this.revoke().catch(() => undefined);
   }

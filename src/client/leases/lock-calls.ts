@@ -27,7 +27,16 @@ export class LockCalls {
     this.#keys = keys;
   }
 
-  /** Returns the holder, if any, and the number of waiters. */
+  /**
+   * Returns the holder, if any, and the number of waiters.
+   *
+   * @example
+   * ```ts
+   * await using lock = await store.lock('report', { value: 'worker-1' });
+   * const { holder, waiters } = await store.locks.get('report');
+   * console.log(holder?.value, waiters); // => worker-1 0
+   * ```
+   */
   async get(name: string, options: CallOptions = {}): Promise<LockInfo> {
     optionCheckers.getLock.check(options);
     const { path, prefix } = lockNameOf(name, this.#keys);
@@ -35,7 +44,16 @@ export class LockCalls {
     return infoOf(name, await read<LockBody>(this.#connection.caller, path, routed));
   }
 
-  /** Lists the locks that are held. `timeoutMs` applies to each page. */
+  /**
+   * Lists the locks that are held. `timeoutMs` applies to each page.
+   *
+   * @example
+   * ```ts
+   * await using lock = await store.lock('shard/1', { value: 'worker-1' });
+   * const locks = await store.locks.list({ prefix: 'shard/' });
+   * for (const { name, holder } of locks) console.log(name, holder?.value); // => shard/1 worker-1
+   * ```
+   */
   async list(options: ListLocksOptions = {}): Promise<LockInfo[]> {
     optionCheckers.listLocks.check(options);
     const namespace = lockNamespaceOf(this.#keys);

@@ -71,7 +71,17 @@ export class Lock implements AsyncDisposable {
     if (ended !== undefined) this.#leaseEnded(ended);
   }
 
-  /** Like `store.set`, but fails with `lock_lost` unless the lock is held when the write is applied. */
+  /**
+   * Like `store.set`, but fails with `lock_lost` unless the lock is held when the write is applied.
+   *
+   * @example
+   * ```ts
+   * await store.withLock('report', async (lock) => {
+   *   await lock.set(`${lock.tag}/status`, 'done'); // The tag puts the key in the lock's partition.
+   * });
+   * console.log((await store.get('{report}/status'))?.text()); // => done
+   * ```
+   */
   async set(key: Key, value: Value, options: FencedSetOptions = {}): Promise<SetResult> {
     optionCheckers.fencedSet.check(options);
     const { ttl, contentType } = options;
@@ -81,7 +91,20 @@ export class Lock implements AsyncDisposable {
     return { revision, etag, created, expiresAt };
   }
 
-  /** Like `store.txn`, but fails with `lock_lost` unless the lock is held when it is applied. `else` may only read. */
+  /**
+   * Like `store.txn`, but fails with `lock_lost` unless the lock is held when it is applied. `else` may only read.
+   *
+   * @example
+   * ```ts
+   * await using lock = await store.lock('report');
+   * const { succeeded } = await lock.txn({
+   *   compare: [{ key: '{report}/status', exists: false }],
+   *   then: [{ op: 'put', key: '{report}/status', value: 'started' }],
+   * });
+   * // A failed comparison makes this false, whereas a lost lock makes the call reject.
+   * console.log(succeeded); // => true
+   * ```
+   */
   txn<const Then extends OperationNames, Result extends TxnResult = BranchResultOf<Then>>(
     transaction: UnconditionalOf<Then>,
     options?: BatchOptions,
@@ -98,7 +121,19 @@ export class Lock implements AsyncDisposable {
     return this.#fenced(transaction, options);
   }
 
-  /** Like `store.transaction`, but fails with `lock_lost` unless the lock is held when its writes are applied. */
+  /**
+   * Like `store.transaction`, but fails with `lock_lost` unless the lock is held when its writes are applied.
+   *
+   * @example
+   * ```ts
+   * await using lock = await store.lock('report');
+   * await lock.transaction(async (tx) => {
+   *   if (await tx.has('{report}/status')) return;
+   *   tx.set('{report}/status', 'started');
+   *   tx.increment('{report}/runs');
+   * });
+   * ```
+   */
   async transaction<Result>(run: TransactionFunction<Result>, options: CallOptions = {}): Promise<Result> {
     return runOptimistic(
       { connection: this.#connection, keys: this.#keys, commit: inCurrentTrace(this.txn.bind(this)) },
@@ -110,6 +145,16 @@ export class Lock implements AsyncDisposable {
   /**
    * Passes the lock to the next waiter. Does nothing more when called again, and succeeds if the lock was lost. If it
    * fails, the store repeats it in the background and at `close`.
+   *
+   * @example
+   * ```ts
+   * const lock = await store.lock('report');
+   * try {
+   *   await lock.set('{report}/status', 'done');
+   * } finally {
+   *   await lock.release(); // Otherwise the store keeps renewing the lock.
+   * }
+   * ```
    */
   async release(options: CallOptions = {}): Promise<void> {
     optionCheckers.release.check(options);
@@ -120,7 +165,18 @@ export class Lock implements AsyncDisposable {
     return this.#released;
   }
 
-  /** Releases the lock at the end of an `await using` scope. Never rejects. */
+  /**
+   * Releases the lock at the end of an `await using` scope. Never rejects.
+   *
+   * @example
+   * ```ts
+   * {
+   *   await using lock = await store.lock('report');
+   *   await lock.set('{report}/status', 'done');
+   * }
+   * console.log((await store.locks.get('report')).holder); // => undefined
+   * ```
+   */
   [Symbol.asyncDispose](): Promise<void> {
     return this.release().catch(() => undefined);
   }

@@ -41,7 +41,18 @@ const ttlMsDefault = 10_000;
 const jobsPerPageDefault = 100;
 const anyJson: Schema<unknown, never> = { '~standard': { validate: (value) => ({ value: value as never }) } };
 
-/** Declares a queue, whose keys begin with `name/`. It sends no request. */
+/**
+ * Declares a queue, whose keys begin with `name/`. It sends no request.
+ *
+ * @example
+ * ```ts
+ * import { queue } from 'flotilla/queue';
+ *
+ * const emails = queue<{ to: string }>(store, 'emails', { attempts: 5, keepFor: '1h' });
+ * await emails.add({ to: 'ada' });
+ * console.log((await emails.counts()).waiting); // => 1
+ * ```
+ */
 export function queue<Input = unknown, Data = Input>(
   store: Store,
   name: string,
@@ -67,7 +78,17 @@ export function queue<Input = unknown, Data = Input>(
   };
 }
 
-/** Like `metrics()`, for several queues. Their texts cannot be joined, because a metric may be declared only once. */
+/**
+ * Like `metrics()`, for several queues. Their texts cannot be joined, because a metric may be declared only once.
+ *
+ * @example
+ * ```ts
+ * import { queue, queueMetrics } from 'flotilla/queue';
+ *
+ * const text = await queueMetrics([queue(store, 'emails'), queue(store, 'reports')]);
+ * console.log(text.includes('flotilla_queue_paused{queue="reports"} 0')); // => true
+ * ```
+ */
 export async function queueMetrics(
   queues: readonly Pick<Queue<never, unknown>, 'status'>[],
   options: CallOptions = {},

@@ -86,6 +86,17 @@ export interface Job<Data> {
   /**
    * Runs a transaction that also completes the job, so its writes happen exactly once. Fails with `claim_lost` if the
    * job has passed to another attempt. If it fails, the attempt has failed, even if the handler catches the error.
+   *
+   * @example
+   * ```ts
+   * await using worker = emails.work(async (job) => {
+   *   // A handler may run more than once for a job, but this increment is applied once.
+   *   await job.commit((tx) => tx.increment(`sent/${job.data.to}`));
+   * });
+   * const { id } = await emails.add({ to: 'ada' });
+   * await emails.result(id);
+   * console.log((await store.get('sent/ada'))?.text()); // => 1
+   * ```
    */
   readonly commit: <Result>(run: TransactionFunction<Result>, options?: CallOptions) => Promise<Result>;
 }
@@ -111,7 +122,17 @@ export interface FailedJob extends Pick<Job<unknown>, 'id' | 'attempt'> {
 
 /** It keeps the process alive and outlasts outages, until it is stopped or its store is closed. */
 export interface Worker extends AsyncDisposable {
-  /** Takes no more jobs, and waits for the running ones. After `timeoutMs`, it aborts them and puts them back. */
+  /**
+   * Takes no more jobs, and waits for the running ones. After `timeoutMs`, it aborts them and puts them back.
+   *
+   * @example
+   * ```ts
+   * const worker = emails.work((job) => console.log('Sending to', job.data.to));
+   * // Stop the workers before the store, so that their running jobs can complete.
+   * await worker.stop({ timeoutMs: 10_000 });
+   * await store.close();
+   * ```
+   */
   stop(options?: { readonly timeoutMs?: number }): Promise<void>;
 }
 
@@ -127,51 +148,266 @@ export interface DeadLetter<Data> {
 }
 
 export interface Queue<Input, Data = Input> {
-  /** Fails with `invalid_value` if the job does not fit the schema, or would not read back from JSON. */
+  /**
+   * Adds a job. Fails with `invalid_value` if the job does not fit the schema, or would not read back from JSON.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' }, { id: 'reminder-7', delay: '1h' });
+   * const again = await emails.add({ to: 'ada' }, { id: 'reminder-7' });
+   * console.log(again); // => { id: 'reminder-7', added: false }
+   * ```
+   */
   add(job: Input, options?: AddOptions): Promise<Added>;
-  /** Deletes a job in any state. A running one is aborted, and cannot commit. Returns false if there is none. */
+  /**
+   * Deletes a job in any state. A running one is aborted, and cannot commit. Returns false if there is none.
+   *
+   * @example
+   * ```ts
+   * const { id } = await emails.add({ to: 'ada' }, { delay: '1h' });
+   * console.log(await emails.cancel(id)); // => true
+   * console.log(await emails.cancel(id)); // => false
+   * ```
+   */
   cancel(id: string, options?: CallOptions): Promise<boolean>;
-  /** The queue within a transaction of the same store and namespace. */
+  /**
+   * The queue within a transaction of the same store and namespace.
+   *
+   * @example
+   * ```ts
+   * // The key and the job are stored together, or not at all.
+   * await store.transaction(async (tx) => {
+   *   tx.set('person/7', 'Ada');
+   *   await emails.in(tx).add({ to: 'ada' }); // Unlike `tx.set`, it must be awaited.
+   * });
+   * console.log((await emails.counts()).waiting); // => 1
+   * ```
+   */
   in(tx: Tx): Pick<Queue<Input, Data>, 'add' | 'cancel'>;
-  /** Starts a worker. A job is complete when the handler returns, and is retried if it throws or its worker dies. */
+  /**
+   * Starts a worker. A job is complete when the handler returns, and is retried if it throws or its worker dies.
+   *
+   * @example
+   * ```ts
+   * // A job may run more than once, so the handler must be safe to repeat.
+   * const worker = emails.work((job) => console.log('Sending to', job.data.to), { concurrency: 4 });
+   * const { id } = await emails.add({ to: 'ada' });
+   * await emails.result(id);
+   * await worker.stop();
+   * // => Sending to ada
+   * ```
+   */
   work(handler: (job: Job<Data>) => unknown, options?: WorkOptions): Worker;
-  /** Undefined if there is no job with this id, and no kept result of one. */
+  /**
+   * Undefined if there is no job with this id, and no kept result of one.
+   *
+   * @example
+   * ```ts
+   * const { id } = await emails.add({ to: 'ada' }, { delay: '1h' });
+   * const job = await emails.get(id);
+   * console.log(job?.state, job?.data); // => delayed { to: 'ada' }
+   * ```
+   */
   get(id: string, options?: CallOptions): Promise<JobInfo<Data> | undefined>;
-  /** Iterates over the jobs in one state. Waiting and delayed jobs come by due time, and dead letters newest first. */
+  /**
+   * Iterates over the jobs in one state. Waiting and delayed jobs come by due time, and dead letters newest first.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * await emails.add({ to: 'bob' }, { delay: '1h' });
+   * for await (const job of emails.list({ state: 'delayed' })) console.log(job.data); // => { to: 'bob' }
+   * ```
+   */
   list(options: ListOptions): AsyncIterable<JobInfo<Data>>;
-  /** Returns one page of `list`. If there are more than 10,000 dead letters, their pages are not sorted. */
+  /**
+   * Returns one page of `list`. If there are more than 10,000 dead letters, their pages are not sorted.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * let cursor: string | undefined;
+   * do {
+   *   const page = await emails.page({ state: 'waiting', limit: 20, cursor });
+   *   for (const job of page.jobs) console.log(job.data); // => { to: 'ada' }
+   *   cursor = page.cursor;
+   * } while (cursor !== undefined);
+   * ```
+   */
   page(options: JobPageOptions): Promise<JobPage<Data>>;
   /**
    * Waits for a job, by default without a time limit, and returns what its `commit` returned, or else its handler. It
    * needs workers with `keepFor`. Fails with `job_failed` for a dead letter, and otherwise with `job_not_found`.
+   *
+   * @example
+   * ```ts
+   * // The queue was declared with `keepFor`.
+   * await using worker = emails.work((job) => `sent to ${job.data.to}`);
+   * const { id } = await emails.add({ to: 'ada' });
+   * console.log(await emails.result(id, { timeoutMs: 60_000 })); // => sent to ada
+   * ```
    */
   result(id: string, options?: CallOptions): Promise<unknown>;
-  /** The same, with a type that is not checked, as in `getJson`. */
+  /**
+   * The same, with a type that is not checked, as in `getJson`.
+   *
+   * @example
+   * ```ts
+   * await using worker = emails.work(() => ({ accepted: true }));
+   * const { id } = await emails.add({ to: 'ada' });
+   * const { accepted } = await emails.result<{ accepted: boolean }>(id);
+   * console.log(accepted); // => true
+   * ```
+   */
   result<Result>(id: string, options?: CallOptions): Promise<Result>;
-  /** Not a snapshot. A job is `delayed` until its delay or backoff has passed, and then `waiting`. */
+  /**
+   * Not a snapshot. A job is `delayed` until its delay or backoff has passed, and then `waiting`.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * await emails.add({ to: 'bob' }, { delay: '1h' });
+   * console.log(await emails.counts()); // => { waiting: 1, delayed: 1, active: 0, dead: 0 }
+   * ```
+   */
   counts(options?: CallOptions): Promise<JobCounts>;
-  /** The counts, the wait of the oldest due job, and whether the queue is paused. */
+  /**
+   * The counts, the wait of the oldest due job, and whether the queue is paused.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * const { counts, paused } = await emails.status();
+   * console.log(counts.waiting, paused); // => 1 false
+   * ```
+   */
   status(options?: CallOptions): Promise<QueueStatus>;
-  /** The status in the Prometheus text format. */
+  /**
+   * The status in the Prometheus text format.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * const text = await emails.metrics(); // For several queues, use `queueMetrics`.
+   * console.log(text.includes('flotilla_queue_jobs{queue="emails",state="waiting"} 1')); // => true
+   * ```
+   */
   metrics(options?: CallOptions): Promise<string>;
-  /** The workers that hold a lease, in all processes. */
+  /**
+   * The workers that hold a lease, in all processes.
+   *
+   * @example
+   * ```ts
+   * await using worker = emails.work(() => 'sent', { concurrency: 4 });
+   * await emails.result((await emails.add({ to: 'ada' })).id); // A worker is listed only once it has its lease.
+   * for (const { concurrency } of await emails.workers()) console.log(concurrency); // => 4
+   * ```
+   */
   workers(options?: CallOptions): Promise<WorkerInfo[]>;
-  /** Iterates over the jobs that have used up their attempts, oldest first. */
+  /**
+   * Iterates over the jobs that have used up their attempts, oldest first.
+   *
+   * @example
+   * ```ts
+   * // The job `welcome-7` has used up its attempts.
+   * for await (const { id, error } of emails.deadLetters()) console.log(id, error); // => welcome-7 mailbox full
+   * ```
+   */
   deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>>;
-  /** Gives a dead letter all its attempts again. Returns false if there is none with this id. */
+  /**
+   * Gives a dead letter all its attempts again. Returns false if there is none with this id.
+   *
+   * @example
+   * ```ts
+   * // The job `welcome-7` has used up its attempts.
+   * console.log(await emails.retry('welcome-7')); // => true
+   * console.log((await emails.get('welcome-7'))?.state); // => waiting
+   * ```
+   */
   retry(id: string, options?: CallOptions): Promise<boolean>;
-  /** Retries every dead letter, and returns their number. The jobs of one key keep their order. */
+  /**
+   * Retries every dead letter, and returns their number. The jobs of one key keep their order.
+   *
+   * @example
+   * ```ts
+   * // One job has used up its attempts.
+   * console.log(await emails.retryAll()); // => 1
+   * console.log((await emails.counts()).dead); // => 0
+   * ```
+   */
   retryAll(options?: CallOptions): Promise<number>;
-  /** Deletes a dead letter. Returns false if there is none with this id. */
+  /**
+   * Deletes a dead letter. Returns false if there is none with this id.
+   *
+   * @example
+   * ```ts
+   * // The job `welcome-7` has used up its attempts.
+   * console.log(await emails.discard('welcome-7')); // => true
+   * console.log(await emails.get('welcome-7')); // => undefined
+   * ```
+   */
   discard(id: string, options?: CallOptions): Promise<boolean>;
-  /** Deletes the jobs in one state, except those of schedules, and returns their number. It is not atomic. */
+  /**
+   * Deletes the jobs in one state, except those of schedules, and returns their number. It is not atomic.
+   *
+   * @example
+   * ```ts
+   * await emails.add({ to: 'ada' });
+   * await emails.add({ to: 'bob' }, { delay: '1h' }); // This job is not waiting yet, so it stays.
+   * console.log(await emails.clear({ state: 'waiting' })); // => 1
+   * ```
+   */
   clear(options: ClearOptions): Promise<number>;
-  /** Once it has returned, no worker claims a job until `resume`. Running jobs continue, and jobs can be added. */
+  /**
+   * Once it has returned, no worker claims a job until `resume`. Running jobs continue, and jobs can be added.
+   *
+   * @example
+   * ```ts
+   * await emails.pause(); // The pause is stored, so it applies to the workers of every process.
+   * console.log((await emails.status()).paused); // => true
+   * ```
+   */
   pause(options?: CallOptions): Promise<void>;
+  /**
+   * Lets the workers claim jobs again after `pause`.
+   *
+   * @example
+   * ```ts
+   * await emails.pause();
+   * await emails.resume();
+   * console.log((await emails.status()).paused); // => false
+   * ```
+   */
   resume(options?: CallOptions): Promise<void>;
-  /** Stores a repeating job under a name. Storing the same schedule again changes nothing. */
+  /**
+   * Stores a repeating job under a name. Storing the same schedule again changes nothing.
+   *
+   * @example
+   * ```ts
+   * // Every process can do this when it starts. Without `timeZone`, the time is in UTC.
+   * await emails.schedule('digest', { cron: '30 7 * * *', timeZone: 'Europe/Berlin', data: { to: 'ada' } });
+   * ```
+   */
   schedule(name: string, options: ScheduleOptions<Input>): Promise<void>;
-  /** Deletes a schedule and its job. A running job first ends its attempt. Returns false if there is no such schedule. */
+  /**
+   * Deletes a schedule and its job. A running job first ends its attempt. Returns false if there is no such schedule.
+   *
+   * @example
+   * ```ts
+   * await emails.schedule('digest', { every: '1h', data: { to: 'ada' } });
+   * // A schedule is stored, so removing the call of `schedule` from a program does not end it.
+   * console.log(await emails.unschedule('digest')); // => true
+   * ```
+   */
   unschedule(name: string, options?: CallOptions): Promise<boolean>;
+  /**
+   * Lists the schedules, each with the time of its current occurrence.
+   *
+   * @example
+   * ```ts
+   * await emails.schedule('digest', { cron: '30 7 * * *', data: { to: 'ada' } });
+   * for (const { name, cron } of await emails.schedules()) console.log(name, cron); // => digest 30 7 * * *
+   * ```
+   */
   schedules(options?: CallOptions): Promise<ScheduleInfo<Data>[]>;
 }

@@ -78,37 +78,115 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     return this.#error;
   }
 
-  /** `key` is what the store's `get` takes, so it includes the mirror's prefix. */
+  /**
+   * `key` is what the store's `get` takes, so it includes the mirror's prefix.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * console.log(flags.get('flags/beta')?.text()); // => on
+   * console.log(flags.get('beta')); // => undefined
+   * ```
+   */
   get(key: Key): MirrorEntry | undefined {
     return this.#entries.get(nameOf(key));
   }
 
+  /**
+   * Whether the mirror holds a key. As in `get`, the key includes the mirror's prefix.
+   *
+   * @example
+   * ```ts
+   * await store.set('blocked/bob', '');
+   * await using blocked = await store.mirror('blocked/');
+   * console.log(blocked.has('blocked/bob')); // => true
+   * ```
+   */
   has(key: Key): boolean {
     return this.#entries.has(nameOf(key));
   }
 
-  /** The order is unspecified. */
+  /**
+   * Iterates over the pairs of key and entry. The order is unspecified.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * for (const [key, entry] of flags.entries()) console.log(key, entry.text()); // => flags/beta on
+   * ```
+   */
   *entries(): MapIterator<[MirrorKey, MirrorEntry]> {
     for (const entry of this.#entries.values()) yield [entry.key, entry];
   }
 
+  /**
+   * Iterates over the keys, which include the mirror's prefix. The order is unspecified.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * console.log([...flags.keys()]); // => [ 'flags/beta' ]
+   * ```
+   */
   *keys(): MapIterator<MirrorKey> {
     for (const { key } of this.#entries.values()) yield key;
   }
 
+  /**
+   * Iterates over the entries. The order is unspecified.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * for (const entry of flags.values()) console.log(entry.text()); // => on
+   * ```
+   */
   values(): MapIterator<MirrorEntry> {
     return this.#entries.values();
   }
 
+  /**
+   * Iterates like `entries`.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * for (const [key, entry] of flags) console.log(key, entry.text()); // => flags/beta on
+   * ```
+   */
   [Symbol.iterator](): MapIterator<[MirrorKey, MirrorEntry]> {
     return this.entries();
   }
 
+  /**
+   * Calls `callback` for each entry, as a `Map` does. The order is unspecified.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * flags.forEach((entry, key) => console.log(key, entry.text())); // => flags/beta on
+   * ```
+   */
   forEach(callback: (entry: MirrorEntry, key: MirrorKey, mirror: this) => void, thisArg?: unknown): void {
     for (const entry of this.#entries.values()) callback.call(thisArg, entry, entry.key, this);
   }
 
-  /** Adds a listener. Without one for `error`, a failure is reported as a process warning. */
+  /**
+   * Adds a listener. Without one for `error`, a failure is reported as a process warning.
+   *
+   * @example
+   * ```ts
+   * await using flags = await store.mirror('flags/');
+   * flags.on('change', ({ type, key }) => console.log(type, key));
+   * flags.on('error', (error) => console.log('The mirror has stopped:', error.message));
+   * ```
+   */
   override on<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
     if (!['change', 'error'].includes(event) || typeof listener !== 'function') {
       throw invalidArgument('Call mirror.on("change", listener) or mirror.on("error", listener).');
@@ -116,30 +194,93 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     return super.on(event, listener);
   }
 
+  /**
+   * Like `on`, but the listener receives only the next event.
+   *
+   * @example
+   * ```ts
+   * import type { MirrorChange } from 'flotilla';
+   *
+   * await using flags = await store.mirror('flags/');
+   * // Listen before the write, because the change can arrive before the write's response.
+   * const changed = new Promise<MirrorChange>((resolve) => flags.once('change', resolve));
+   * await store.set('flags/beta', 'on');
+   * console.log((await changed).entry?.text()); // => on
+   * ```
+   */
   override once<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
     return super.once(event, listener);
   }
 
+  /**
+   * Removes a listener that `on` or `once` has added.
+   *
+   * @example
+   * ```ts
+   * await using flags = await store.mirror('flags/');
+   * const listener = () => console.log('The flags have changed.');
+   * flags.on('change', listener);
+   * flags.off('change', listener);
+   * console.log(flags.listenerCount('change')); // => 0
+   * ```
+   */
   override off<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
     return super.off(event, listener);
   }
 
-  /** Stops updating and closes the watch. The store stays open. */
+  /**
+   * Stops updating and closes the watch. The store stays open.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * const flags = await store.mirror('flags/');
+   * await flags.close();
+   * // The last entries stay readable.
+   * console.log(flags.closed, flags.size); // => true 1
+   * ```
+   */
   close(): Promise<void> {
     this.#stop.abort();
     return this.#finished;
   }
 
+  /**
+   * Closes the mirror at the end of an `await using` scope.
+   *
+   * @example
+   * ```ts
+   * await using flags = await store.mirror('flags/');
+   * console.log(flags.has('flags/beta')); // => false
+   * ```
+   */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Makes `JSON.stringify` write the entries, as an array. */
+  /**
+   * Makes `JSON.stringify` write the entries, as an array.
+   *
+   * @example
+   * ```ts
+   * await store.set('flags/beta', 'on');
+   * await using flags = await store.mirror('flags/');
+   * console.log(JSON.stringify(flags)); // => [{"key":"flags/beta",…"value":"on"…}]
+   * ```
+   */
   toJSON(): MirrorEntry[] {
     return [...this.values()];
   }
 
-  /** Makes `console.log` show the entries. */
+  /**
+   * Makes `console.log` show the entries.
+   *
+   * @example
+   * ```ts
+   * await using flags = await store.mirror('flags/');
+   * console.log(flags); // => Map(0) {}
+   * ```
+   */
   [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> {
     return new Map(this);
   }
