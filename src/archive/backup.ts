@@ -174,11 +174,12 @@ export async function describeBackup(source: BackupSource): Promise<BackupDescri
  *
  * @example
  * ```ts
- * import { createReadStream } from 'node:fs';
+ * import { open, readFile } from 'node:fs/promises';
  * import { applyIncrements } from 'flotilla/backup';
  *
- * const increments = ['./monday.ndjson.gz', './tuesday.ndjson.gz'].map((path) => createReadStream(path));
- * const { keys } = await store.restore(applyIncrements(createReadStream('./backup.ndjson.gz'), increments));
+ * const increments = [await readFile('./monday.ndjson.gz'), await readFile('./tuesday.ndjson.gz')];
+ * const base = await open('./backup.ndjson.gz');
+ * const { keys } = await store.restore(applyIncrements(base.createReadStream(), increments));
  * console.log(keys); // => 3
  * ```
  */

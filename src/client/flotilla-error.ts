@@ -1,4 +1,4 @@
-/** The client's only error type. Match on `code`, `outcome` and `retryable`; messages may change. */
+/** The client's error type and its codes. */
 import type { ErrorCode, Outcome } from '../api/errors.ts';
 
 /** Codes of errors raised by the client rather than returned by a node. */
@@ -68,6 +68,7 @@ export interface FlotillaErrorDetails {
 /** Shared by all copies of the client: those of `flotilla` and `flotilla-client`, as ES modules and as CommonJS. */
 const brand = Symbol.for('flotilla.FlotillaError');
 
+/** The client's only error type. Match on `code`, `outcome` and `retryable`; messages may change. */
 export class FlotillaError extends Error {
   static {
     Object.defineProperty(this.prototype, brand, { value: true });

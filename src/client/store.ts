@@ -764,7 +764,7 @@ export class Store {
    * import { rename, writeFile } from 'node:fs/promises';
    *
    * // The file gets its name only when it is complete, because a download can fail midway.
-   * await writeFile('./backup.partial', store.backup(), { flush: true });
+   * await writeFile('./backup.partial', store.backup(), { flush: true, mode: 0o600 });
    * await rename('./backup.partial', './backup.ndjson.gz');
    * ```
    */
@@ -778,9 +778,10 @@ export class Store {
    *
    * @example
    * ```ts
-   * import { writeFile } from 'node:fs/promises';
+   * import { rename, writeFile } from 'node:fs/promises';
    *
-   * await writeFile('./backup.ndjson.gz', store.backup({ confirm: true }), { flush: true });
+   * await writeFile('./backup.partial', store.backup({ confirm: true }), { flush: true, mode: 0o600 });
+   * await rename('./backup.partial', './backup.ndjson.gz');
    * await store.confirmBackup();
    * ```
    */
@@ -796,10 +797,11 @@ export class Store {
    *
    * @example
    * ```ts
-   * import { createReadStream } from 'node:fs';
+   * import { open } from 'node:fs/promises';
    *
    * // The cluster must be empty.
-   * const { keys } = await store.restore(createReadStream('./backup.ndjson.gz'));
+   * const file = await open('./backup.ndjson.gz');
+   * const { keys } = await store.restore(file.createReadStream());
    * console.log(keys); // => 1
    * ```
    */

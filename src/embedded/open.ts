@@ -47,7 +47,7 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  * ```ts
  * import { open } from 'flotilla/embedded';
  *
- * const store = await open('./data');
+ * const store = await open('./app-data');
  * await store.set('greeting', 'hello');
  * console.log((await store.get('greeting'))?.text()); // => hello
  * await store.close();

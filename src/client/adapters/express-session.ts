@@ -66,6 +66,7 @@ export class FlotillaSessionStore extends expressSession.Store {
    *
    * const app = express();
    * const sessions = new FlotillaSessionStore(store, { ttl: '2h' });
+   * // In production, read the secret from your configuration.
    * app.use(session({ store: sessions, secret: 'change me', resave: false, saveUninitialized: false }));
    * ```
    */

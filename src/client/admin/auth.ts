@@ -179,10 +179,14 @@ export class AuthCalls {
    *
    * @example
    * ```ts
-   * // The store must have been connected with a token.
-   * const { id } = await store.auth.whoami();
-   * if (id !== undefined) store.auth.useToken((await store.auth.rotateToken(id)).token);
-   * console.log((await store.auth.whoami()).id === id); // => true
+   * import { connect } from 'flotilla';
+   *
+   * const old = await store.auth.createToken({ name: 'dashboard', roles: ['monitor'] });
+   * const dashboard = connect('localhost:7001', { token: old.token });
+   * const { token } = await store.auth.rotateToken(old.id); // Save it, because the old secret expires in an hour.
+   * dashboard.auth.useToken(token);
+   * console.log((await dashboard.auth.whoami()).id === old.id); // => true
+   * await dashboard.close();
    * ```
    */
   useToken(token: string): void {
@@ -275,7 +279,7 @@ export class AuthCalls {
    *
    * @example
    * ```ts
-   * // Give every application a token first, because this cannot be undone.
+   * // Give every application a token first, because this cannot be undone. The nodes must use TLS among themselves.
    * const { state } = await store.auth.enable();
    * console.log(state); // => enabled
    * ```

@@ -149,7 +149,8 @@ export class ClusterCalls {
    * const { nodes } = await store.cluster.certificates();
    * const serial = nodes.find((node) => node.nodeId === 'n3')?.serial;
    * if (typeof serial !== 'string') throw new Error('n3 is unreachable, or has no certificate');
-   * await store.cluster.revokeCertificate(serial); // This cuts n3 off until it gets a new certificate.
+   * // This cannot be undone. It cuts n3 off until n3 gets a new certificate.
+   * await store.cluster.revokeCertificate(serial);
    * ```
    */
   async revokeCertificate(serial: string, options: RevokeCertificateOptions = {}): Promise<Plan> {
@@ -443,7 +444,7 @@ export class ClusterCalls {
    * await store.set('person/7', 'Ada');
    * await store.set('person/8', 'Grace');
    * const { entries } = await store.cluster.sizes();
-   * for (const { prefix, keys } of entries) console.log(prefix, keys); // => person/ 2
+   * for (const { prefix, key, keys } of entries) console.log(prefix ?? key, keys); // => person/ 2
    * ```
    */
   async sizes(options: Diagnosis.SizesOptions = {}): Promise<Diagnosis.SizesReport> {

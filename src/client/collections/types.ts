@@ -224,7 +224,9 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    *
    * @example
    * ```ts
-   * const ada = await users.upsert('ada', (user) => ({ name: user?.name ?? 'Ada', age: 36 }));
+   * const ada = await users.upsert('ada', (user) => {
+   *   return user === undefined ? { name: 'Ada', age: 36 } : { ...user, age: user.age + 1 };
+   * });
    * console.log(ada); // => { name: 'Ada', age: 36 }
    * ```
    */
@@ -289,6 +291,7 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    *
    * @example
    * ```ts
+   * // The example of `collection` declares `users` and its indexes.
    * await users.insert('ada', { name: 'Ada', age: 36 });
    * const found = await users.by('name').get('Ada');
    * console.log(found?.id); // => ada

@@ -107,10 +107,11 @@ export class Election implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * await using election = store.election('scheduler');
+   * const election = store.election('scheduler');
    * console.log(await election.leader()); // => undefined
    * await election.campaign('worker-1');
    * console.log((await election.leader())?.value); // => worker-1
+   * await election.resign();
    * ```
    */
   async leader(options: CallOptions = {}): Promise<LockHolder | undefined> {
@@ -123,12 +124,13 @@ export class Election implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * await using election = store.election('scheduler');
+   * const election = store.election('scheduler');
    * await election.campaign('worker-1');
    * for await (const leader of election.observe()) {
    *   console.log(leader?.value ?? 'no leader'); // => worker-1
    *   break; // A real program keeps observing.
    * }
+   * await election.resign();
    * ```
    */
   observe(options: CallOptions = {}): AsyncIterable<LockHolder | undefined> {

@@ -84,10 +84,11 @@ export class LeaseCalls {
    *
    * @example
    * ```ts
-   * await using lease = await store.lease();
+   * const lease = await store.lease();
    * await store.set('workers/1', 'idle', { lease });
    * const info = await store.leases.get(lease.id, { keys: true });
    * console.log(info?.keys); // => [ 'workers/1' ]
+   * await lease.revoke();
    * ```
    */
   async get(id: string, options: GetLeaseOptions = {}): Promise<LeaseInfo | undefined> {
@@ -141,6 +142,7 @@ export class LeaseCalls {
    * ```ts
    * await store.leases.grant({ ttl: '1m' });
    * const { id } = await store.auth.whoami(); // The token's id, not its secret.
+   * // This also releases the locks of every other process that uses the token.
    * if (id !== undefined) console.log(await store.leases.revokeAll(id)); // => { revoked: 1 }
    * ```
    */

@@ -32,9 +32,10 @@ export class LockCalls {
    *
    * @example
    * ```ts
-   * await using lock = await store.lock('report', { value: 'worker-1' });
+   * const lock = await store.lock('report', { value: 'worker-1' });
    * const { holder, waiters } = await store.locks.get('report');
    * console.log(holder?.value, waiters); // => worker-1 0
+   * await lock.release();
    * ```
    */
   async get(name: string, options: CallOptions = {}): Promise<LockInfo> {
@@ -49,9 +50,10 @@ export class LockCalls {
    *
    * @example
    * ```ts
-   * await using lock = await store.lock('shard/1', { value: 'worker-1' });
+   * const lock = await store.lock('shard/1', { value: 'worker-1' });
    * const locks = await store.locks.list({ prefix: 'shard/' });
    * for (const { name, holder } of locks) console.log(name, holder?.value); // => shard/1 worker-1
+   * await lock.release();
    * ```
    */
   async list(options: ListLocksOptions = {}): Promise<LockInfo[]> {

@@ -96,13 +96,14 @@ export class Lock implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * await using lock = await store.lock('report');
-   * const { succeeded } = await lock.txn({
-   *   compare: [{ key: '{report}/status', exists: false }],
-   *   then: [{ op: 'put', key: '{report}/status', value: 'started' }],
+   * await store.withLock('report', async (lock) => {
+   *   const { succeeded } = await lock.txn({
+   *     compare: [{ key: '{report}/status', exists: false }],
+   *     then: [{ op: 'put', key: '{report}/status', value: 'started' }],
+   *   });
+   *   // A failed comparison makes this false, whereas a lost lock makes the call reject.
+   *   console.log(succeeded); // => true
    * });
-   * // A failed comparison makes this false, whereas a lost lock makes the call reject.
-   * console.log(succeeded); // => true
    * ```
    */
   txn<const Then extends OperationNames, Result extends TxnResult = BranchResultOf<Then>>(
@@ -126,11 +127,12 @@ export class Lock implements AsyncDisposable {
    *
    * @example
    * ```ts
-   * await using lock = await store.lock('report');
-   * await lock.transaction(async (tx) => {
-   *   if (await tx.has('{report}/status')) return;
-   *   tx.set('{report}/status', 'started');
-   *   tx.increment('{report}/runs');
+   * await store.withLock('report', async (lock) => {
+   *   await lock.transaction(async (tx) => {
+   *     if (await tx.has('{report}/status')) return;
+   *     tx.set('{report}/status', 'started');
+   *     tx.increment('{report}/runs');
+   *   });
    * });
    * ```
    */

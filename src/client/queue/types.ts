@@ -89,13 +89,14 @@ export interface Job<Data> {
    *
    * @example
    * ```ts
-   * await using worker = emails.work(async (job) => {
+   * const worker = emails.work(async (job) => {
    *   // A handler may run more than once for a job, but this increment is applied once.
    *   await job.commit((tx) => tx.increment(`sent/${job.data.to}`));
    * });
    * const { id } = await emails.add({ to: 'ada' });
-   * await emails.result(id);
+   * await emails.result(id); // Waiting for a job needs a queue with `keepFor`.
    * console.log((await store.get('sent/ada'))?.text()); // => 1
+   * await worker.stop();
    * ```
    */
   readonly commit: <Result>(run: TransactionFunction<Result>, options?: CallOptions) => Promise<Result>;
@@ -153,6 +154,7 @@ export interface Queue<Input, Data = Input> {
    *
    * @example
    * ```ts
+   * // The example of `queue` declares `emails`.
    * await emails.add({ to: 'ada' }, { id: 'reminder-7', delay: '1h' });
    * const again = await emails.add({ to: 'ada' }, { id: 'reminder-7' });
    * console.log(again); // => { id: 'reminder-7', added: false }
@@ -192,7 +194,7 @@ export interface Queue<Input, Data = Input> {
    * // A job may run more than once, so the handler must be safe to repeat.
    * const worker = emails.work((job) => console.log('Sending to', job.data.to), { concurrency: 4 });
    * const { id } = await emails.add({ to: 'ada' });
-   * await emails.result(id);
+   * await emails.result(id); // Waiting for a job needs a queue with `keepFor`.
    * await worker.stop();
    * // => Sending to ada
    * ```
@@ -242,21 +244,24 @@ export interface Queue<Input, Data = Input> {
    * @example
    * ```ts
    * // The queue was declared with `keepFor`.
-   * await using worker = emails.work((job) => `sent to ${job.data.to}`);
+   * const worker = emails.work((job) => `sent to ${job.data.to}`);
    * const { id } = await emails.add({ to: 'ada' });
    * console.log(await emails.result(id, { timeoutMs: 60_000 })); // => sent to ada
+   * await worker.stop();
    * ```
    */
   result(id: string, options?: CallOptions): Promise<unknown>;
   /**
-   * The same, with a type that is not checked, as in `getJson`.
+   * Waits for a job and returns its result, which is not checked against `Result`. It needs workers with `keepFor`.
    *
    * @example
    * ```ts
-   * await using worker = emails.work(() => ({ accepted: true }));
+   * // The queue was declared with `keepFor`.
+   * const worker = emails.work(() => ({ accepted: true }));
    * const { id } = await emails.add({ to: 'ada' });
    * const { accepted } = await emails.result<{ accepted: boolean }>(id);
    * console.log(accepted); // => true
+   * await worker.stop();
    * ```
    */
   result<Result>(id: string, options?: CallOptions): Promise<Result>;
@@ -298,9 +303,11 @@ export interface Queue<Input, Data = Input> {
    *
    * @example
    * ```ts
-   * await using worker = emails.work(() => 'sent', { concurrency: 4 });
+   * // The queue was declared with `keepFor`.
+   * const worker = emails.work(() => 'sent', { concurrency: 4 });
    * await emails.result((await emails.add({ to: 'ada' })).id); // A worker is listed only once it has its lease.
    * for (const { concurrency } of await emails.workers()) console.log(concurrency); // => 4
+   * await worker.stop();
    * ```
    */
   workers(options?: CallOptions): Promise<WorkerInfo[]>;

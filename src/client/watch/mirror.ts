@@ -84,9 +84,10 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * console.log(flags.get('flags/beta')?.text()); // => on
    * console.log(flags.get('beta')); // => undefined
+   * await flags.close();
    * ```
    */
   get(key: Key): MirrorEntry | undefined {
@@ -99,8 +100,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('blocked/bob', '');
-   * await using blocked = await store.mirror('blocked/');
+   * const blocked = await store.mirror('blocked/');
    * console.log(blocked.has('blocked/bob')); // => true
+   * await blocked.close();
    * ```
    */
   has(key: Key): boolean {
@@ -113,8 +115,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * for (const [key, entry] of flags.entries()) console.log(key, entry.text()); // => flags/beta on
+   * await flags.close();
    * ```
    */
   *entries(): MapIterator<[MirrorKey, MirrorEntry]> {
@@ -127,8 +130,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * console.log([...flags.keys()]); // => [ 'flags/beta' ]
+   * await flags.close();
    * ```
    */
   *keys(): MapIterator<MirrorKey> {
@@ -141,8 +145,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * for (const entry of flags.values()) console.log(entry.text()); // => on
+   * await flags.close();
    * ```
    */
   values(): MapIterator<MirrorEntry> {
@@ -155,8 +160,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * for (const [key, entry] of flags) console.log(key, entry.text()); // => flags/beta on
+   * await flags.close();
    * ```
    */
   [Symbol.iterator](): MapIterator<[MirrorKey, MirrorEntry]> {
@@ -169,8 +175,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * flags.forEach((entry, key) => console.log(key, entry.text())); // => flags/beta on
+   * await flags.close();
    * ```
    */
   forEach(callback: (entry: MirrorEntry, key: MirrorKey, mirror: this) => void, thisArg?: unknown): void {
@@ -182,9 +189,10 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    *
    * @example
    * ```ts
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * flags.on('change', ({ type, key }) => console.log(type, key));
    * flags.on('error', (error) => console.log('The mirror has stopped:', error.message));
+   * await flags.close(); // The listeners run until then, so close a mirror only at shutdown.
    * ```
    */
   override on<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
@@ -201,11 +209,12 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * ```ts
    * import type { MirrorChange } from 'flotilla';
    *
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * // Listen before the write, because the change can arrive before the write's response.
    * const changed = new Promise<MirrorChange>((resolve) => flags.once('change', resolve));
    * await store.set('flags/beta', 'on');
    * console.log((await changed).entry?.text()); // => on
+   * await flags.close();
    * ```
    */
   override once<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
@@ -217,11 +226,12 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    *
    * @example
    * ```ts
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * const listener = () => console.log('The flags have changed.');
    * flags.on('change', listener);
    * flags.off('change', listener);
    * console.log(flags.listenerCount('change')); // => 0
+   * await flags.close();
    * ```
    */
   override off<Name extends keyof MirrorEvents>(event: Name, listener: (value: MirrorEvents[Name]) => void): this {
@@ -264,8 +274,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * @example
    * ```ts
    * await store.set('flags/beta', 'on');
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * console.log(JSON.stringify(flags)); // => [{"key":"flags/beta",…"value":"on"…}]
+   * await flags.close();
    * ```
    */
   toJSON(): MirrorEntry[] {
@@ -277,8 +288,9 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    *
    * @example
    * ```ts
-   * await using flags = await store.mirror('flags/');
+   * const flags = await store.mirror('flags/');
    * console.log(flags); // => Map(0) {}
+   * await flags.close();
    * ```
    */
   [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> {

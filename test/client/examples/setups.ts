@@ -24,6 +24,7 @@ export const setups: Readonly<Record<string, Setup>> = {
 
   AuthCalls: withAdminToken,
   'AuthCalls.enable': beforeTokensAreRequired,
+  'AuthCalls.useToken': onCluster({ nodes: 1 }),
 
   'ClusterCalls.addNode': withWaitingNode,
   'ClusterCalls.removeNode': onCluster({ nodes: 4 }),
