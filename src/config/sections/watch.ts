@@ -34,7 +34,7 @@ export const watch = section(description, {
   pollMs: milliseconds({
     default: 5000,
     range: [10, minuteMs],
-    description: 'Duration of a long poll of a partition without a local replica.',
+    description: 'Duration of a long poll of a partition, local or remote.',
   }),
   pollReturnMs: milliseconds({
     default: 1000,
