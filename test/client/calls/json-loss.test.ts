@@ -1,22 +1,11 @@
-/** The application is warned when JSON cannot hold a part of its value. */
+/** A value is refused if JSON cannot hold a part of it. */
 import { runInNewContext } from 'node:vm';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { jsonText } from '../../../src/client/keys/json-text.ts';
 import { ok, startStub, written } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
-let warnings: string[];
-beforeEach(() => {
-  warnings = [];
-  vi.spyOn(process, 'emitWarning').mockImplementation((message, options) => {
-    expect(options).toEqual({ type: 'FlotillaWarning', code: 'FLOTILLA_JSON_DATA_LOSS' });
-    warnings.push(String(message));
-  });
-});
-afterEach(async () => {
-  vi.restoreAllMocks();
-  await closeAll();
-});
+afterEach(closeAll);
 
 class Secret {
   readonly #text = 'hidden';
@@ -28,6 +17,13 @@ class Secret {
 class Point {
   x = 1;
 }
+
+class Filters {
+  declare readonly name?: string;
+}
+
+const refusalOf = (field: string): unknown =>
+  expect.objectContaining({ code: 'invalid_argument', message: expect.stringContaining(field) as string });
 
 it.each<[string, unknown]>([
   ['value.tags (Set)', { tags: new Set(['a']) }],
@@ -50,46 +46,57 @@ it.each<[string, unknown]>([
   ['value.own.ids (Set)', { own: { toJSON: () => ({ ids: new Set([1]) }) } }],
   ['value.point.y (NaN)', { point: Object.assign(new Point(), { y: NaN }) }],
   ['value.foreign (Set)', runInNewContext('({ foreign: new Set([1]) })')],
-  ['value.one (Set), value.other (Map)', { one: new Set(), other: new Map() }],
-])('warns once about %s, and writes what JSON.stringify does', (field, value) => {
-  for (let n = 0; n < 2; n += 1) expect(jsonText(value)).toBe(JSON.stringify(value));
-  expect(warnings).toEqual([expect.stringContaining(`: ${field}.`)]);
+  ['value.ids (Map Iterator)', { ids: new Map([['a', 1]]).keys() }],
+  ['value.boxed (NaN)', { boxed: Object(NaN) as unknown }],
+  ['value.id (bigint)', { id: 1n }],
+  ['value.inherited (Object)', { inherited: Object.create({ a: 1 }) as unknown }],
+])('refuses %s, every time', (field, value) => {
+  for (let n = 0; n < 2; n += 1) expect(() => jsonText(value)).toThrow(refusalOf(field));
 });
 
-it('counts the items of an array as one field', () => {
-  jsonText({ rows: Array.from({ length: 1000 }, () => ({ ratio: NaN })) });
-  jsonText({ rows: [{}, { ratio: NaN }] });
-  expect(warnings).toEqual([expect.stringContaining(': value.rows[0].ratio (NaN).')]);
+it.each<[unknown, string]>([
+  [new Set(), '[...set]'],
+  [new Map(), 'Object.fromEntries(map)'],
+  [Buffer.from('a'), 'base64'],
+  [[NaN], 'null'],
+  [[Promise.resolve()], 'Await'],
+])('names the remedy for %o', (value, remedy) => {
+  expect(() => jsonText(value)).toThrow(refusalOf(remedy));
 });
 
-it('is silent about values that lose nothing, and calls toJSON once', () => {
+it('accepts values that lose nothing, and calls toJSON once', () => {
   const toJSON = vi.fn(() => 'text');
   const shared = { absent: undefined, list: [null, -0, '', {}, []] };
   const deep = Array.from({ length: 200 }).reduce((inner: object) => ({ inner }), {});
-  const others: unknown[] = [new Date(), new URL('http://a/'), new Point(), Object.create(null), Object(1), deep];
+  const others: unknown[] = [
+    new Date(),
+    new URL('http://a/'),
+    new Point(),
+    new Filters(),
+    Object.create(null),
+    Object(1),
+    deep,
+  ];
   for (const value of [shared, ...others, runInNewContext('({ a: {}, b: [], c: new Date() })')]) {
     expect(jsonText([value, value])).toBe(JSON.stringify([value, value]));
     expect(jsonText([value, Object.assign(new Set([1]), { toJSON })])).toBe(JSON.stringify([value, 'text']));
   }
-  expect([warnings, toJSON.mock.calls.length]).toEqual([[], others.length + 2]);
+  expect(toJSON).toHaveBeenCalledTimes(others.length + 2);
 });
 
-it('refuses a cycle without a warning', () => {
-  const cycle: Record<string, unknown> = { lost: NaN };
+it('refuses a cycle', () => {
+  const cycle: Record<string, unknown> = {};
   cycle['left'] = cycle['right'] = cycle;
-  expect(() => jsonText(cycle)).toThrow('circular');
-  delete cycle['lost'];
-  expect(() => jsonText(cycle)).toThrow('circular');
-  expect(warnings).toEqual([]);
+  expect(() => jsonText(cycle)).toThrow(refusalOf('circular'));
 });
 
-it('warns in setJson and tx.setJson, which still write', async () => {
+it('sends nothing for setJson and tx.setJson', async () => {
   const committed = ok({ succeeded: true, results: [{ status: 200, revision: 7, etag: '"1-7"' }] });
   const node = await startStub(({ method }) => (method === 'PUT' ? written : committed));
   toClose.push(node);
   const store = storeOf(node.url);
-  await store.setJson('k', { direct: new Set(['a']) });
-  await store.transaction((tx) => tx.setJson('k', { buffered: new Map([['a', 1]]) }));
-  expect(warnings).toEqual([expect.stringContaining('value.direct'), expect.stringContaining('value.buffered')]);
-  expect(node.requests[0]!.body).toBe('{"direct":{}}');
+  await expect(store.setJson('k', { direct: new Set(['a']) })).rejects.toEqual(refusalOf('value.direct'));
+  const committing = store.transaction((tx) => tx.setJson('k', { buffered: new Map([['a', 1]]) }));
+  await expect(committing).rejects.toEqual(refusalOf('value.buffered'));
+  expect(node.requests).toEqual([]);
 });

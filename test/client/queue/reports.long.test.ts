@@ -216,9 +216,10 @@ it.each<[string, (job: Job<number>) => unknown]>([
   ['result.ids (Set)', () => ({ ids: new Set([1]) })],
   ['result (NaN)', () => NaN],
   ['result (Map)', ({ commit }) => commit(() => new Map([[1, 2]]))],
-])('warns that JSON loses %s', async (part, handler) => {
-  const { calls } = spyOnWarnings();
-  workThrough({}, handler);
-  await through().result('x');
-  expect(calls).toMatchObject([[expect.stringContaining(part), { code: 'FLOTILLA_JSON_DATA_LOSS' }]]);
+])('completes a job although JSON cannot hold %s, and rejects its result', async (part, handler) => {
+  const { runs, errors, worker } = work(through(), handler);
+  const refusal = { code: 'invalid_value', message: expect.stringContaining(`job.${part}`) as string };
+  await expect(through().result('x')).rejects.toMatchObject(refusal);
+  await worker.stop();
+  expect([runs.length, errors, await through().get('x')]).toMatchObject([1, [refusal], { state: 'completed' }]);
 });

@@ -103,7 +103,7 @@ export function completion({ keepMs }: Work, { shard, id, state }: Claim, result
     kept: put(shard.key('results', id), value, keepMs),
   });
   try {
-    const text = jsonText({ ...stored, result });
+    const text = jsonText({ ...stored, result }, 'job');
     if (Buffer.byteLength(text) > resultBytesMax) throw new Error(`It has more than ${resultBytesMax} bytes as JSON.`);
     return keeping(text);
   } catch (cause) {
