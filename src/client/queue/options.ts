@@ -11,7 +11,8 @@ import type { ScheduleOptions } from './types.ts';
 const timeoutMsMax = 24 * 86_400_000;
 const jobsPerPageMax = 1000;
 
-const abbreviationsSeen = new Set<string>();
+/** `Intl` accepts some thirty abbreviations, which all end in T. These are the ones with a single meaning. */
+const clearAbbreviations = /^(?:GMT|UCT|CET|EET|MET|WET|CAT|EAT|HST|JST)$/i;
 
 const timeout = durationRule('a duration from 1 ms to 24 days', 1, timeoutMsMax);
 const listed = stateRule('waiting', 'delayed', 'active', 'dead', 'completed');
@@ -74,19 +75,17 @@ export function timingOf({ cron, every, timeZone }: ScheduleOptions<unknown>): T
   }
   const timing = { cron, timeZone: timeZone ?? 'UTC' };
   nextTime(timing, Date.now(), 0);
-  warnOfAbbreviation(timing.timeZone);
+  checkNotAmbiguous(timing.timeZone);
   return timing;
 }
 
-/** `Intl` takes BST for Bangladesh, and EST for a zone without daylight saving. All that it accepts end in T. */
-function warnOfAbbreviation(timeZone: string): void {
-  if (!/^(?!GMT|UCT)[A-Z]{2}T$/i.test(timeZone) || abbreviationsSeen.has(timeZone)) return;
-  abbreviationsSeen.add(timeZone);
+/** `Intl` takes BST for Bangladesh, and EST for a zone without daylight saving. Stored schedules are not checked. */
+function checkNotAmbiguous(timeZone: string): void {
+  if (!/^[A-Z]{2}T$/i.test(timeZone) || clearAbbreviations.test(timeZone)) return;
   const meaning = Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
-  process.emitWarning(
-    `The time zone "${timeZone}" is an abbreviation, and is read as ${meaning}. That may be another place than you ` +
-      'mean, or have no daylight saving. Use an IANA name, such as "Europe/London".',
-    { type: 'FlotillaWarning', code: 'FLOTILLA_TIME_ZONE' },
+  throw invalidArgument(
+    `The time zone "${timeZone}" is ambiguous. It would be read as ${meaning}, which may be another place than you ` +
+      'mean, or have no daylight saving. Use the IANA name of the place, such as "Europe/London" or "America/New_York".',
   );
 }
 

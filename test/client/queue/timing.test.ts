@@ -1,5 +1,5 @@
 /** The times of a cron schedule around changes of the clocks. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { nextTime } from '../../../src/client/queue/jobs/timing.ts';
 import { timingOf } from '../../../src/client/queue/options.ts';
 
@@ -87,14 +87,21 @@ it('a weekly time that is skipped just before midnight runs at midnight', () => 
   expect(iso(nextTime(timing, Date.parse('2024-03-25'), 0))).toBe('2024-03-31T01:00:00.000Z');
 });
 
-it('an abbreviated time zone works, and causes one warning that says what it means', () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  for (const timeZone of ['UTC', 'GMT', 'Europe/London', 'Japan', 'BST', 'BST', 'est']) {
-    expect(timingOf({ cron: '@daily', timeZone })).toEqual({ cron: '@daily', timeZone });
-  }
-  expect(warn.mock.calls).toMatchObject([
-    [expect.stringMatching(/"BST".*Asia\/Dhaka/), { code: 'FLOTILLA_TIME_ZONE' }],
-    [expect.stringContaining('"est"'), { code: 'FLOTILLA_TIME_ZONE' }],
-  ]);
+it.each([
+  ['BST', 'Asia/Dhaka'],
+  ['IST', 'Asia/'],
+  ['CST', 'America/Chicago'],
+  ['ART', 'Africa/Cairo'],
+  ['est', 'daylight saving'],
+])('the ambiguous time zone %s is refused', (timeZone, meaning) => {
+  expect(() => timingOf({ cron: '0 9 * * *', timeZone })).toThrow(new RegExp(`"${timeZone}".*${meaning}`));
+});
+
+it.each(['UTC', 'GMT', 'Europe/London', 'Japan', 'CET', 'JST'])('the time zone %s has one meaning', (timeZone) => {
+  expect(timingOf({ cron: '@daily', timeZone })).toEqual({ cron: '@daily', timeZone });
+});
+
+it('a stored schedule with an ambiguous time zone keeps its times', () => {
+  const timing = { cron: '0 9 * * *', timeZone: 'BST' };
+  expect(iso(nextTime(timing, Date.parse('2031-07-01'), 0))).toBe('2031-07-01T03:00:00.000Z');
 });
