@@ -14,7 +14,7 @@ import { setSchedule } from './jobs/schedules.ts';
 import { metricsText } from './metrics.ts';
 import * as check from './options.ts';
 import { Producer } from './producer.ts';
-import { waitForResult } from './results.ts';
+import { readSettledResult, waitForResult } from './results.ts';
 import { portOf } from './store-port.ts';
 import type { DeadLetter, JobInfo, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
 import { defaultBackoff } from './worker/endings.ts';
@@ -100,10 +100,14 @@ export async function queueMetrics(
 
 function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   const { store, keys } = declaration;
-  const admin = (given: CallOptions = {}): QueueAdmin<Data> => adminOf(declaration, plainCall(given));
+  const admin = (given: CallOptions = {}): QueueAdmin<Data> => adminOf(declaration, new Deadline(plainCall(given)));
 
   return {
-    get: async (id, given) => admin(given).get(checkedId(id)),
+    async get(id, given = {}) {
+      const deadline = new Deadline(plainCall(given));
+      const job = await adminOf(declaration, deadline).getUnfinished(checkedId(id));
+      return job ?? readSettledResult(portOf(store, deadline), keys, id, deadline);
+    },
     async *list(given) {
       for await (const job of bulkAdminOf(declaration, check.list(given)).list(given.state)) {
         if (isTurnOver()) await waitForTurn();
@@ -111,7 +115,7 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
       }
     },
     async page(given) {
-      const own = adminOf(declaration, check.page(given));
+      const own = adminOf(declaration, new Deadline(check.page(given)));
       const { state, limit = jobsPerPageDefault } = given;
       const cursor = given.cursor ?? '';
       return own.page({ state, limit, cursor: cursor === '' ? undefined : cursor });
@@ -135,7 +139,7 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
 
 function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
   const { store, keys, schema } = declaration;
-  const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, plainCall(given));
+  const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, new Deadline(plainCall(given)));
   return {
     add: (input, given = {}) => producer.add(input, given),
     cancel: async (id, given) => admin(given).cancel(checkedId(id)),
@@ -156,8 +160,7 @@ function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer):
   };
 }
 
-function adminOf<Data>({ store, keys, schema }: Declaration<Data>, call: CallOptions): QueueAdmin<Data> {
-  const deadline = new Deadline(call);
+function adminOf<Data>({ store, keys, schema }: Declaration<Data>, deadline: Deadline): QueueAdmin<Data> {
   return new QueueAdmin(portOf(store, deadline), keys, (text) => deadline.wait(maybeDecode(schema, text)));
 }
 

@@ -238,7 +238,7 @@ export interface Queue<Input, Data = Input> {
    */
   page(options: JobPageOptions): Promise<JobPage<Data>>;
   /**
-   * Waits for a job, by default without a time limit, and returns what its `commit` returned, or else its handler. It
+   * Waits for a job, by default without a time limit, and returns what its handler returned, or else its `commit`. It
    * needs workers with `keepFor`. Fails with `job_failed` for a dead letter, and otherwise with `job_not_found`.
    *
    * @example

@@ -143,22 +143,108 @@ describe('a result that cannot be kept', () => {
     await worker.stop();
     expect(errors).toMatchObject([{ code: 'invalid_value' }]);
   });
+});
+
+describe('the result of a handler that commits', () => {
+  const committed = () => expect.poll(() => store.count('q/jobs/')).toBe(0);
+  const completed = () => all(through().list({ state: 'completed' }));
 
   it.each([
-    [undefined, 42, 1],
-    [1, 2, 1],
-    [{ sum: 3 }, { sum: 3 }, 0],
-    [42, undefined, 0],
-  ])('because commit returned %j before the handler returned %j causes %i warnings', async (kept, returned, count) => {
+    [undefined, 42, 42],
+    [1, 2, 2],
+    [42, undefined, 42],
+    [1, null, null],
+    [new Set(), 42, 42],
+  ])('after commit returned %o and the handler %j is %j', async (first, returned, result) => {
     const warnings = spyOnWarnings();
-    await through().add(2);
-    const { started, worker } = work(through(), ({ commit }) => commit(() => kept).then(() => returned));
-    await started(2);
+    const { errors, worker } = work(through(), ({ commit }) => commit(() => first).then(() => returned));
+    expect(await through().result('x')).toEqual(result);
     await worker.stop();
-    const warning: unknown[] = [expect.stringContaining('from the function'), { code: 'FLOTILLA_RESULT_NOT_KEPT' }];
-    expect(warnings.calls).toMatchObject(Array.from({ length: count }, () => warning));
-    expect(await through().result('x')).toEqual(kept);
+    expect([warnings.calls, errors, await completed()]).toMatchObject([[], [], [{ result }]]);
   });
+
+  it('is shown by no call until the handler has returned', async () => {
+    const returning = gate();
+    work(through(), ({ commit }) => commit(() => 1).then(() => returning.opened.then(() => 42)));
+    await committed();
+    await expect(through().result('x', { timeoutMs: 0 })).rejects.toMatchObject({ code: 'deadline_exceeded' });
+    expect([await through().get('x'), await completed()]).toMatchObject([{ state: 'active' }, []]);
+    const get = (send: () => Promise<unknown>, key: string) =>
+      key.includes('/workers/') ? send().finally(returning.open) : send();
+    expect(await through({ get }).get('x')).toMatchObject({ state: 'completed', result: 42 });
+  });
+
+  it('stays that of commit once the lease has ended', async () => {
+    const returning = gate();
+    const { worker } = work(through(), ({ commit }) => commit(() => 1).then(() => returning.opened.then(() => 42)));
+    await committed();
+    await store.leases.revoke((await through().workers())[0]!.id);
+    expect(await through().result('x')).toBe(1);
+    returning.open();
+    await worker.stop();
+    expect(await through().result('x')).toBe(1);
+  });
+
+  it('is not missed by a caller that finds the worker gone', async () => {
+    const returning = gate();
+    const { worker } = work(through(), ({ commit }) => commit(() => 1).then(() => returning.opened.then(() => 42)));
+    await committed();
+    async function get(send: () => unknown, key: string) {
+      if (!key.includes('/workers/')) return send();
+      returning.open();
+      await worker.stop();
+      return send();
+    }
+    expect(await through({ get }).result('x')).toBe(42);
+  });
+
+  it('is that of commit if its response is lost', async () => {
+    let sent = 0;
+    const transaction = (send: () => Promise<unknown>) =>
+      (sent += 1) === 1 ? send().then(() => Promise.reject(failed('outcome_unknown'))) : send();
+    work(through({ transaction }), ({ commit }) => commit(() => 1).then(() => 42));
+    expect(await through().result('x')).toBe(1);
+  });
+
+  it('does not become that of a later job with the same id', async () => {
+    const returning = gate();
+    const { worker } = work(through(), ({ commit }) => commit(() => 1).then(() => returning.opened.then(() => 42)));
+    await committed();
+    await through().add(2, { id: 'x' });
+    work(through(), () => 'later');
+    expect(await through().result('x')).toBe('later');
+    returning.open();
+    await worker.stop();
+    expect(await through().result('x')).toBe('later');
+  });
+
+  it('is kept for keepFor from the return of the handler', async () => {
+    const returning = gate();
+    const brief = queue(store, 'q', { keepFor: '1m' });
+    const minutesLeft = async () =>
+      Math.round((Number((await all(store.scan('q/results/')))[0]!.expiresAt) - Date.now()) / 60_000);
+    work(brief, ({ commit }) => commit(() => 1).then(() => returning.opened));
+    await committed();
+    expect(await minutesLeft()).toBe(60);
+    returning.open();
+    await expect.poll(minutesLeft).toBe(1);
+  });
+
+  it('takes no second write if the handler returns the promise of commit', async () => {
+    const transaction = vi.fn((send: () => unknown) => send());
+    const { worker } = work(through({ transaction }), ({ commit }) => commit(() => 1));
+    expect(await through().result('x')).toBe(1);
+    await worker.stop();
+    expect(transaction).toHaveBeenCalledOnce();
+  });
+});
+
+it('reports a commit that is called after its handler has returned', async () => {
+  const { runs, errors } = work(through());
+  await through().result('x');
+  void runs[0]!.commit((tx) => tx.set('k', ''));
+  const refusal = { code: 'invalid_argument', message: expect.stringContaining('Await') as string };
+  await expect.poll(() => errors).toMatchObject([refusal]);
 });
 
 describe('a handler that hangs', () => {
@@ -216,6 +302,8 @@ it.each<[string, (job: Job<number>) => unknown]>([
   ['result.ids (Set)', () => ({ ids: new Set([1]) })],
   ['result (NaN)', () => NaN],
   ['result (Map)', ({ commit }) => commit(() => new Map([[1, 2]]))],
+  ['result[0] (NaN)', ({ commit }) => commit(() => [NaN]).then(() => undefined)],
+  ['result (Set)', ({ commit }) => commit(() => 1).then(() => new Set())],
 ])('completes a job although JSON cannot hold %s, and rejects its result', async (part, handler) => {
   const { runs, errors, worker } = work(through(), handler);
   const refusal = { code: 'invalid_value', message: expect.stringContaining(`job.${part}`) as string };

@@ -6,12 +6,13 @@ import { hasCode } from '../../flotilla-error.ts';
 import { maybeJson } from '../../library/json.ts';
 import { clearJobs, jobIds, retryDeadLetters, type BulkScope, type ClearedState, type ClearScope } from './bulk.ts';
 import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';
-import { infoOf, infoOfResult } from './job-info.ts';
+import { infoOf } from './job-info.ts';
+import { readResult } from './kept-results.ts';
 import { dueAtOfKey, idOfKey, put, remove, type QueueKeys, type ShardKeys } from './layout.ts';
 import { listEntries, sectionsOf, type ListRequest } from './listing.ts';
 import { jobsIn, locate, readJobs, type Located, type StoredJob } from './locate.ts';
 import type { StoredSchedule } from './occurrences.ts';
-import { pagesOf, write, type QueueStore } from './port.ts';
+import { pagesOf, write, type QueueStore, type StoredEntry } from './port.ts';
 import type { JobCounts, JobInfo, JobPage, JobState, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
 import { removeSchedule } from './schedules.ts';
 import { cancelJob, findDeadLetter, removeJob, retryJob } from './transitions.ts';
@@ -35,19 +36,20 @@ export class QueueAdmin<Data> {
   }
 
   async get(id: string): Promise<JobInfo<Data> | undefined> {
+    return (await this.getUnfinished(id)) ?? readResult(this.#store, this.#keys.shardOf(id), id);
+  }
+
+  /** Like `get`, but undefined for a job that is complete. */
+  async getUnfinished(id: string): Promise<JobInfo<Data> | undefined> {
     const job = await this.#locate(id);
-    if (job !== undefined) return job.located && infoOf(job.located, await this.#decode(job.text));
-    const result = await this.#store.get(this.#keys.shardOf(id).key('results', id));
-    return result && infoOfResult(id, result.text());
+    return job?.located && infoOf(job.located, await this.#decode(job.text));
   }
 
   async page(request: ListRequest): Promise<JobPage<Data>> {
     const sorted = request.state === 'dead' ? await maybeSortedPage(this.#store, this.#keys, request) : undefined;
     if (sorted !== undefined) return { jobs: await this.#withData(sorted.jobs), cursor: sorted.cursor };
     const { entries, cursor } = await listEntries(this.#store, this.#keys, request);
-    if (request.state === 'completed') {
-      return { jobs: entries.map(({ keyText, text }) => infoOfResult(idOfKey(keyText), text())), cursor };
-    }
+    if (request.state === 'completed') return { jobs: await this.#completedIn(entries), cursor };
     return { jobs: await this.#withData(jobsIn(this.#keys, entries)), cursor };
   }
 
@@ -176,6 +178,14 @@ export class QueueAdmin<Data> {
       return infoOf(job, data && (await this.#decode(data.text())));
     });
     return Promise.all(reads);
+  }
+
+  async #completedIn(entries: readonly StoredEntry[]): Promise<JobInfo<Data>[]> {
+    const reads = entries.map(({ keyText, text }) => {
+      const id = idOfKey(keyText);
+      return readResult(this.#store, this.#keys.shardOf(id), id, text());
+    });
+    return (await Promise.all(reads)).flatMap((job) => (job?.state === 'completed' ? job : []));
   }
 
   async #oldestWaitMs(): Promise<number | undefined> {

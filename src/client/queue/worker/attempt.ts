@@ -1,6 +1,5 @@
 /** One call of the handler, with its signal, its timeout and its `commit`. */
 import { performance } from 'node:perf_hooks';
-import { isDeepStrictEqual } from 'node:util';
 import { clearTimeout, setTimeout } from '../../../base/real-timers.ts';
 import type { CallOptions, Lease, TransactionFunction, Tx } from '../../connect.ts';
 import { invalidArgument } from '../../flotilla-error.ts';
@@ -8,9 +7,11 @@ import { clockedController } from '../../leases/lease-signal.ts';
 import { decode } from '../../library/codec.ts';
 import { refusal } from '../../library/errors.ts';
 import { write } from '../jobs/port.ts';
-import { completion, endWithin, failure, startNext, type Claim, type Ending, type EndingOutcome } from './endings.ts';
+import { completion, endWithin, failure, settleResult, startNext } from './endings.ts';
+import type { Claim, Completion, Ending, EndingOutcome } from './endings.ts';
 import { workerLimits } from './limits.ts';
-import { warnOfAbandonedHandler, warnOfLateResult } from './reporter.ts';
+import type { Persist } from './persist.ts';
+import { warnOfAbandonedHandler } from './reporter.ts';
 import type { Work } from './work.ts';
 
 export class JobAttempt {
@@ -20,6 +21,8 @@ export class JobAttempt {
   readonly returned: Promise<void>;
   /** The attempt has ended without its handler, after a timeout or a cancellation. */
   isAbandoned = false;
+  /** A commit may have stored a pending result. */
+  hasPendingResult = false;
   readonly #work: Work;
   readonly #claim: Claim;
   readonly #lease: Lease;
@@ -37,10 +40,15 @@ export class JobAttempt {
   /** The watch has shown that it was cancelled. */
   #isCancelled = false;
   #data: unknown;
+  /** What the call of the handler gave, which is usually a promise. */
+  #handling: unknown;
+  #hasReturned = false;
   #lastCommit: Promise<unknown> = Promise.resolve();
   #commitState: 'none' | 'sent' | 'applied' = 'none';
   /** Why the result of the commit's last run cannot be kept. */
   #commitProblem: Error | undefined;
+  /** Keeps the value that the handler returned after its commit. */
+  #lateCompletion: Completion | undefined;
 
   constructor(work: Work, claim: Claim, lease: Lease, text: string) {
     const { timeoutMs } = work;
@@ -90,6 +98,13 @@ export class JobAttempt {
     this.#report(this.#failure.error, isStored && ending.type === 'dead');
   }
 
+  /** Call it after the claim has ended, because no commit can apply then. */
+  async settleResult(persist: Persist): Promise<void> {
+    const { kept, problem } = this.#lateCompletion ?? { problem: this.#commitProblem };
+    await persist(() => settleResult(this.#work, this.#claim, kept));
+    if (problem !== undefined && this.#commitState === 'applied') this.#work.report(problem);
+  }
+
   /** The handler keeps its slot, because it may still have effects that the next job must come after. */
   #lose(): Error {
     this.#isLost = true;
@@ -132,18 +147,20 @@ export class JobAttempt {
   }
 
   async #handle(text: string): Promise<void> {
-    const { schema, handler, keepMs, keys } = this.#work;
+    const { schema, handler } = this.#work;
     const { shard, id, state } = this.#claim;
     try {
       this.#data = await decode(schema, shard.key('jobs', id), text);
       const job = { id, data: this.#data as never, attempt: state.attempts, signal: this.#controller.signal };
-      const result = await handler({ ...job, commit: this.#commit });
+      this.#handling = handler({ ...job, commit: this.#commit });
+      const result = await this.#handling;
+      this.#hasReturned = true;
       // Completing the job after a commit that has failed, or is still running, would lose the commit's writes.
-      const committed = await this.#lastCommit;
+      await this.#lastCommit;
       if (this.#commitState !== 'applied') return this.#end(completion(this.#work, this.#claim, result));
+      const isLate = this.hasPendingResult && result !== undefined && !this.#hasEnded;
+      if (isLate) this.#lateCompletion = completion(this.#work, this.#claim, result);
       this.#end(undefined);
-      const hasResult = keepMs !== undefined && result !== undefined;
-      if (hasResult && !isDeepStrictEqual(result, committed)) warnOfLateResult(keys);
     } catch (error) {
       // The timeout is the attempt's error.
       if (!this.#hasTimedOut) this.#fail(error);
@@ -168,12 +185,24 @@ export class JobAttempt {
 
   /** If its outcome is unknown, the attempt fails. The failure compares the claim too, so only one of the two applies. */
   readonly #commit = <Result>(run: TransactionFunction<Result>, options?: CallOptions): Promise<Result> => {
+    if (this.#hasReturned) return this.#refuseLateCommit();
     const committing = Promise.allSettled([this.#lastCommit]).then(() => this.#complete(run, options));
     this.#lastCommit = committing;
     // The error fails the attempt, so the handler need not catch it.
     committing.catch(() => undefined);
     return committing;
   };
+
+  /** The job's completion may have been sent already. The error is reported, because nothing may await this call. */
+  #refuseLateCommit(): Promise<never> {
+    const error = invalidArgument(
+      `The handler of job ${this.#claim.id} called commit after it had returned. Await the work that calls commit.`,
+    );
+    this.#report(error, false);
+    const refusing = Promise.reject(error);
+    refusing.catch(() => undefined);
+    return refusing;
+  }
 
   async #complete<Result>(run: TransactionFunction<Result>, options: CallOptions | undefined): Promise<Result> {
     if (this.#commitState === 'applied') {
@@ -182,7 +211,7 @@ export class JobAttempt {
     try {
       const result = await this.#work.store.transaction((tx) => this.#completeWithin(tx, run), options);
       this.#commitState = 'applied';
-      if (this.#commitProblem !== undefined) this.#work.report(this.#commitProblem);
+      if (this.#commitProblem !== undefined && !this.hasPendingResult) this.#work.report(this.#commitProblem);
       return result;
     } catch (error) {
       this.#commitState = 'none';
@@ -202,7 +231,9 @@ export class JobAttempt {
     const result = await run(tx);
     await startNext(tx, work, this.#claim);
     this.#checkInTime();
-    const { kept, problem } = completion(work, this.#claim, result);
+    // A handler that has returned the promise of this commit can have no other result.
+    this.hasPendingResult ||= work.keepMs !== undefined && this.#handling !== this.#lastCommit;
+    const { kept, problem } = completion(work, this.#claim, result, this.hasPendingResult);
     if (kept !== undefined) write(tx, [kept]);
     this.#commitProblem = problem;
     this.#commitState = 'sent';

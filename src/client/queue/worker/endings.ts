@@ -11,7 +11,7 @@ import { durationMs } from '../../library/arguments.ts';
 import { refusal } from '../../library/errors.ts';
 import { inOrder } from '../../library/in-order.ts';
 import { enterWaiting } from '../jobs/due-hints.ts';
-import type { StoredResult } from '../jobs/job-info.ts';
+import { storedResultOf, type StoredResult } from '../jobs/kept-results.ts';
 import { put, remove, type ShardKeys, type StoredState, type Write } from '../jobs/layout.ts';
 import { isUnscheduled } from '../jobs/occurrences.ts';
 import { write } from '../jobs/port.ts';
@@ -36,7 +36,7 @@ export type Ending =
   | { readonly type: 'wait'; readonly dueAtMs: number; readonly state: StoredState }
   | { readonly type: 'dead'; readonly state: StoredState };
 
-interface Completion {
+export interface Completion {
   readonly type: 'complete';
   /** Stores the job's result. */
   readonly kept?: Write;
@@ -49,6 +49,8 @@ export type EndingOutcome = 'stored' | 'preempted' | 'unknown';
 
 const backoffSecondsMax = 3600;
 const resultBytesMax = 256 * 1024;
+/** However short `keepFor` is, a pending result outlasts its worker's lease and a handler that runs on for this long. */
+const pendingMsMin = 3_600_000;
 
 /** Repeats `endClaim` until the claim has ended or the worker stops. */
 export async function storeEnding(work: Work, persist: Persist, claim: Claim, ending: Ending): Promise<EndingOutcome> {
@@ -95,12 +97,17 @@ export async function startNext(tx: Tx, { store, keys }: Work, { id, state: { ch
 }
 
 /** A result that cannot be stored does not fail a job whose work is done. */
-export function completion({ keepMs }: Work, { shard, id, state }: Claim, result: unknown): Completion {
+export function completion(work: Work, { shard, id, state }: Claim, result: unknown, isPending = false): Completion {
+  const { keepMs, ttlMs } = work;
   if (keepMs === undefined) return { type: 'complete' };
-  const stored: StoredResult = { attempts: state.attempts, completedAt: new Date().toISOString() };
+  const stored: StoredResult = {
+    attempts: state.attempts,
+    completedAt: new Date().toISOString(),
+    ...(isPending && { worker: state.worker, claim: state.claim }),
+  };
   const keeping = (value: object | string): Completion => ({
     type: 'complete',
-    kept: put(shard.key('results', id), value, keepMs),
+    kept: put(shard.key('results', id), value, isPending ? Math.max(keepMs, ttlMs + pendingMsMin) : keepMs),
   });
   try {
     const text = jsonText({ ...stored, result }, 'job');
@@ -110,6 +117,16 @@ export function completion({ keepMs }: Work, { shard, id, state }: Claim, result
     const error = `Job ${id} is complete, but its result could not be kept. ${summaryOf(detailsOf(cause))}`;
     return { ...keeping({ ...stored, error }), problem: refusal('invalid_value', error, { cause }) };
   }
+}
+
+/** Makes the claim's pending result final, or stores `replacement` in its place. See `kept-results.ts` for the rules. */
+export function settleResult(work: Work, { shard, id, state }: Claim, replacement: Write | undefined): Promise<void> {
+  const key = shard.key('results', id);
+  return work.store.transaction(async (tx) => {
+    const [pending, registration] = await tx.getMany([key, shard.key('workers', String(state.worker))]);
+    const { worker: _worker, claim, ...final } = storedResultOf(pending?.text());
+    if (claim === state.claim && registration !== undefined) write(tx, [replacement ?? put(key, final, work.keepMs)]);
+  });
 }
 
 /** Schedules the next attempt, or makes the job a dead letter. `lostClaim` is set if the worker has disappeared. */

@@ -10,7 +10,6 @@ import type { FailedJob, WorkOptions } from '../types.ts';
 export type Report = (error: unknown, job?: FailedJob) => void;
 
 const warningIntervalMs = 10_000;
-const warnedOfLateResult = new WeakSet<QueueKeys>();
 
 export function reporter(queue: string, onError: WorkOptions['onError']): Report {
   // Each error code of the worker's requests has its own interval, so that frequent errors cannot hide a permanent one.
@@ -31,17 +30,6 @@ export function reporter(queue: string, onError: WorkOptions['onError']): Report
     // An `onError` that throws or rejects must not stop the worker, so its own error becomes a warning.
     new Promise((resolve) => resolve(onError(error, job))).catch(warn);
   };
-}
-
-/** The result is stored with the completion. Replacing it later would give two callers of `result` different values. */
-export function warnOfLateResult(keys: QueueKeys): void {
-  if (warnedOfLateResult.has(keys)) return;
-  warnedOfLateResult.add(keys);
-  process.emitWarning(
-    `A handler of the queue ${keys.name} returned a value after its commit had completed the job, so the value was ` +
-      'not kept. Return it from the function that you pass to commit, as in commit(async (tx) => { …; return value; }).',
-    { type: 'FlotillaWarning', code: 'FLOTILLA_RESULT_NOT_KEPT' },
-  );
 }
 
 export function warnOfAbandonedHandler(keys: QueueKeys, id: string): void {

@@ -198,7 +198,8 @@ export class Shard {
     const { work, persist, tasks } = this.#owner;
     const workers = new Set(claims.map(({ state }) => String(state.worker)));
     if (this.#isRegistered) workers.add(this.#lease.id);
-    const entries = await work.store.getMany([...workers].map((worker) => this.keys.key('workers', worker)));
+    const workerKeys = [...workers].map((worker) => this.keys.key('workers', worker));
+    const entries = await work.store.getMany(workerKeys, { atomic: false });
     const gone = new Set([...workers].filter((_, at) => entries[at] === undefined));
     // This worker's lease was revoked, or its key was deleted. It continues under a new lease.
     if (gone.has(this.#lease.id)) return this.#lease.abandon();

@@ -89,10 +89,12 @@ export class Task implements ClaimHolder {
     const ending = await attempt.ending;
     if (attempt.isAbandoned) void slots.abandon(attempt.returned);
     slots.finish(this.#slot);
-    if (ending === undefined) return;
-    await this.#timed(
-      storeEnding(work, persist, claim, ending).then((outcome) => attempt.reportEnding(ending, outcome)),
-    );
+    if (ending !== undefined) {
+      await this.#timed(
+        storeEnding(work, persist, claim, ending).then((outcome) => attempt.reportEnding(ending, outcome)),
+      );
+    }
+    if (attempt.hasPendingResult) await this.#timed(attempt.settleResult(persist));
   }
 
   /** Undefined if the job has been cancelled or replaced since its claim. A replacement's data may not be due yet. */
