@@ -71,10 +71,15 @@ it("reads a job's data in UTF-16", async () => {
   expect((await queue(shell.store, 'wide').get('a'))?.data).toBe('café');
 });
 
-it("warns of a number in a job's data that is rounded", async () => {
-  const exact = String.raw`1.10, 1e3, 0.0, -0.00000012, 100, "\"9007199254740995"`;
-  const { stderr } = await shell.run(`flotilla queue add numbers '[${exact}, 9007199254740993]'`);
-  expect(stderr).toContain('the number 9007199254740993 was stored as 9007199254740992');
+it.each(['1234567890123456789', '9007199254740993', '12345678901234567.89', '1e400', '1e-400'])(
+  "refuses the number %s in a job's data, which would be rounded",
+  (number) => expectRefusal(() => flotilla(`queue add numbers {"id":[1,${number}]}`), `${number} as a string`),
+);
+
+it("keeps the numbers in a job's data that JavaScript can hold", async () => {
+  const exact = String.raw`[1.10,1e3,0.0,-0.00000012,0.10000000000000001,"\"9007199254740995"]`;
+  expect(await flotilla(`queue add numbers ${exact} --id exact`)).toEqual({ code: 0, stdout: 'exact\n', stderr: '' });
+  expect((await queue(shell.store, 'numbers').get('exact'))?.data).toEqual(JSON.parse(exact));
 });
 
 it.each(['-Xmx1g', '-verbose:gc', '-v', '--color=never'])('says how to pass the value %s', async (value) => {

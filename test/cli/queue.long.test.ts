@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
+import { QueueKeys } from '../../src/client/queue/jobs/layout.ts';
 import { queue, type Queue } from '../../src/client/queue/queue.ts';
 import { open } from '../../src/embedded/open.ts';
 import { startCluster, type SecureTestCluster } from '../start-cluster.ts';
@@ -146,6 +147,7 @@ it.each([
   [['add', 'mail/', '1'], "A queue's name"],
   [['retry', 'mail'], 'either the ids'],
   [['clear', 'mail', '--state', 'active'], 'Allowed choices'],
+  [['clear', 'mail', '--state', 'waiting', '--no-retries'], 'only to --state delayed'],
 ])('queue %j is a usage error', async (words, message) => {
   const { code, stdout, stderr } = await flotilla(['queue', ...words]);
   expect([code, stdout, stderr]).toEqual([2, '', expect.stringContaining(message)]);
@@ -179,6 +181,33 @@ it('doctor names dead letters and due jobs without a worker, but no queue that i
     { level: 'warn', message: expect.stringContaining("doctor's/stuck: 1 due job and no worker") as string },
   ]);
   expect(monitor).toMatchObject([{ level: 'ok' }]);
+});
+
+it('shows a large number that another program has stored as it is', async () => {
+  const shard = new QueueKeys('foreign').shardOf('a');
+  await store.set(shard.key('jobs', 'a'), '{"id": 1234567890123456789,\n "to": "a b"}');
+  await store.set(shard.waiting('a', 1), '{}');
+  for (const words of ['show foreign a', 'show foreign a --json', 'jobs foreign', 'jobs foreign --json']) {
+    expect((await flotilla(['queue', ...words.split(' ')])).stdout, words).toContain('{"id":1234567890123456789,"to"');
+  }
+  expect(await json(['queue', 'jobs', 'foreign'])).toMatchObject([{ id: 'a', data: { to: 'a b' } }]);
+});
+
+it('clears the delayed jobs only once it knows what to do with those that wait for a retry', async () => {
+  const jobs = queue(store, 'retrying', { backoff: '1h' });
+  await jobs.add(1, { id: 'failed' });
+  await jobs.add(2, { delay: '1h' });
+  await using _worker = jobs.work(() => Promise.reject(new Error('no')), { onError: () => undefined });
+  await expect.poll(() => jobs.counts()).toMatchObject({ delayed: 2 });
+  const clear = ['queue', 'clear', 'retrying', '--state', 'delayed'];
+  expect(await flotilla(clear)).toEqual({
+    code: 2,
+    stdout: '',
+    stderr: expect.stringContaining('--no-retries') as string,
+  });
+  expect(await json([...clear, '--no-retries'])).toMatchObject([{ cleared: 1 }]);
+  expect(await jobs.get('failed')).toMatchObject({ state: 'delayed' });
+  expect(await json([...clear, '--retries'])).toMatchObject([{ cleared: 1 }]);
 });
 
 it('removes schedules, and continues after a missing one', async () => {

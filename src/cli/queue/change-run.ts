@@ -1,4 +1,5 @@
 /** Runs the `flotilla queue` commands that change jobs. Each is one call of the queue library. */
+import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkedId } from '../../client/library/arguments.ts';
 import type { ClearOptions } from '../../client/queue/queue.ts';
 import { definedOnly } from '../keys/run.ts';
@@ -22,6 +23,7 @@ export interface RetryFlags extends ClientFlags {
 
 export interface ClearFlags extends ClientFlags {
   readonly state: ClearOptions['state'];
+  readonly retries?: boolean;
   readonly yes?: boolean;
 }
 
@@ -32,14 +34,10 @@ const jobsAtOnce = 32;
 export function runAdd(path: string, json: string, flags: AddFlags): Promise<void> {
   return withStore(flags, async (store) => {
     const { found } = await resolveQueue(store, path);
-    const { data, rounded } = await readJobData(json);
+    const data = await readJobData(json);
     const { id, replace, delay, key } = flags;
     const result = await queueOf(store, found).add(data, definedOnly({ id, replace, delay, key }));
     if (result.added || flags.json === true) await printLines(flags, result, [escapeField(result.id)]);
-    if (result.added && rounded !== undefined) {
-      const stored = JSON.stringify(Number(rounded));
-      printNotice(`warning: the number ${rounded} was stored as ${stored}. Write it as a string to keep it exact.`);
-    }
     if (result.added) return;
     process.exitCode = exitCodes.conflict;
     printNotice(`there is already a job ${JSON.stringify(result.id)}; pass --replace to replace it`);
@@ -72,7 +70,14 @@ export function runUnschedule(path: string, names: readonly string[], flags: Cli
 
 export function runClear(path: string, flags: ClearFlags): Promise<void> {
   return withQueue(path, flags, async (queue, admin) => {
-    const { state, dryRun } = flags;
+    const { state, retries, dryRun } = flags;
+    if (state === 'delayed' && retries === undefined && (await admin.hasDelayedRetries())) {
+      throw invalidArgument(
+        'Some delayed jobs have failed, and wait for a retry. Pass --retries to delete them too, or --no-retries ' +
+          'to leave them.',
+      );
+    }
+    const leavesRetries = state === 'delayed' && retries !== true;
     const jobs = (count: number): string => jobCount(count, `${state} job`);
     if (dryRun === true) {
       const count = (await queue.counts())[state];
@@ -81,14 +86,14 @@ export function runClear(path: string, flags: ClearFlags): Promise<void> {
     const asked = flags.yes === true ? undefined : whoIsAsked();
     let shown: ReadonlySet<string> | undefined;
     if (asked !== undefined) {
-      shown = await admin.ids(state);
+      shown = await admin.ids(state, { leavesRetries });
       const question = `Delete ${jobs(shown.size)} of the queue ${JSON.stringify(path)}?`;
       if (!(await isConfirmed(asked, { question, action: 'Deleting' }))) {
         process.exitCode = exitCodes.other;
         return printNotice('nothing was deleted');
       }
     }
-    const cleared = await admin.clear(state, { only: shown });
+    const cleared = await admin.clear(state, { only: shown, leavesRetries });
     return printLines(flags, { queue: path, state, cleared }, [`deleted ${jobs(cleared)}`]);
   });
 }

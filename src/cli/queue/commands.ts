@@ -70,9 +70,16 @@ function addQueueChanges(queue: Command): void {
   queueCommand(queue, 'clear')
     .description('delete all jobs in one state, except those of schedules')
     .addOption(stateOption('the state of the jobs', ['waiting', 'delayed', 'dead']).makeOptionMandatory())
+    .option('--retries', 'with --state delayed, also delete the failed jobs that wait for a retry')
+    .option('--no-retries', 'leave them; one of the two is required if there are such jobs')
     .option('--dry-run', 'only count them')
     .option('-y, --yes', 'do not ask on a terminal')
-    .action(async (path: string, flags: ClearFlags) => (await changes()).runClear(path, flags));
+    .action(async (path: string, flags: ClearFlags) => {
+      if (flags.retries !== undefined && flags.state !== 'delayed') {
+        queue.error('flotilla: --retries and --no-retries apply only to --state delayed');
+      }
+      await (await changes()).runClear(path, flags);
+    });
   queueCommand(queue, 'unschedule')
     .description('remove schedules and their next jobs; a running job finishes')
     .argument('<names...>', 'as listed by "flotilla queue show"')

@@ -1,8 +1,17 @@
 /** Runs the `flotilla queue` commands that change nothing. */
+import { checkedId } from '../../client/library/arguments.ts';
 import type { JobInfo, JobState, Queue } from '../../client/queue/queue.ts';
-import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, withQueue } from './find.ts';
-import { jobLines, jobListLines, queueLines, scheduleLines, workerLines, type QueueSummary } from './lines.ts';
+import {
+  jobJsonLine,
+  jobLines,
+  jobListLines,
+  queueLines,
+  scheduleLines,
+  workerLines,
+  type QueueSummary,
+} from './lines.ts';
 
 export interface ListFlags extends ClientFlags {
   readonly everywhere?: boolean;
@@ -29,16 +38,16 @@ export function runList(prefix: string | undefined, flags: ListFlags): Promise<v
 
 /** With `--json` it prints a line for each job as it reads them, so a listing of any length takes little memory. */
 export function runJobs(path: string, flags: JobsFlags): Promise<void> {
-  return withQueue(path, flags, async (queue) => {
-    const jobs: JobInfo[] = [];
+  return withQueue(path, flags, async (_, admin) => {
+    const jobs: JobInfo<string>[] = [];
     const cut: JobState[] = [];
     for (const state of flags.state === undefined ? unfinishedStates : [flags.state]) {
       let count = 0;
-      for await (const job of queue.list({ state })) {
+      for await (const job of admin.list(state)) {
         count += 1;
         if (count > flags.limit) break;
         if (flags.json !== true) jobs.push(job);
-        else if (!(await print(line(job)))) return;
+        else if (!(await print(`${jobJsonLine(job)}\n`))) return;
       }
       if (count > flags.limit) cut.push(state);
     }
@@ -56,9 +65,9 @@ export function runShowQueue(path: string, flags: ClientFlags): Promise<void> {
 }
 
 export function runShowJob(path: string, id: string, flags: ClientFlags): Promise<void> {
-  return withQueue(path, flags, async (queue) => {
-    const job = await queue.get(id);
-    if (job !== undefined) return printLines(flags, job, jobLines(job));
+  return withQueue(path, flags, async (_, admin) => {
+    const job = await admin.get(checkedId(id));
+    if (job !== undefined) return print(`${flags.json === true ? jobJsonLine(job) : jobLines(job).join('\n')}\n`);
     process.exitCode = exitCodes.notFound;
     return printNotice(`there is no job ${JSON.stringify(id)}; it may have completed`);
   });

@@ -3,6 +3,7 @@ import { asText, errorTextOf } from '../../client/queue/jobs/job-text.ts';
 import type { JobInfo, QueueStatus, ScheduleInfo, WorkerInfo } from '../../client/queue/queue.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';
+import { compactJson } from './job-data.ts';
 
 export interface QueueSummary extends QueueStatus {
   /** The namespace and the name together. */
@@ -44,21 +45,21 @@ export function scheduleLines(schedules: readonly ScheduleInfo[]): string[] {
 }
 
 /** The key comes last, so that scripts find the other columns in the same places with or without it. */
-export function jobListLines(jobs: readonly JobInfo[]): string[] {
+export function jobListLines(jobs: readonly JobInfo<string>[]): string[] {
   const hasKeys = jobs.some(({ key }) => key !== undefined);
   const rows = jobs.map((job) => [
     job.id,
     job.state,
     asText(job.attempts),
     timeText(job.dueAt ?? job.failedAt ?? job.completedAt) ?? '-',
-    shortened(JSON.stringify(job.state === 'completed' ? job.result : job.data)),
+    shortened(job.state === 'completed' ? JSON.stringify(job.result) : compactJson(job.data)),
     ...(hasKeys ? [joinWords(shortened(job.error)), shortened(job.key)] : [shortened(job.error)]),
   ]);
   return table([['ID', 'STATE', 'ATTEMPTS', 'TIME', 'DATA', 'ERROR', ...(hasKeys ? ['KEY'] : [])], ...rows]);
 }
 
 /** The lines of an error are indented, so none can pass for a field. */
-export function jobLines(job: JobInfo): string[] {
+export function jobLines(job: JobInfo<string>): string[] {
   const fields: Record<string, unknown> = {
     id: job.id,
     state: job.blocked ? 'waiting for an earlier job of its key' : job.state,
@@ -69,13 +70,22 @@ export function jobLines(job: JobInfo): string[] {
     key: job.key,
     schedule: job.schedule,
     worker: job.worker,
-    data: JSON.stringify(job.data),
+    data: compactJson(job.data),
     result: JSON.stringify(job.result),
   };
   const given = Object.entries(fields).filter(([, value]) => value !== undefined);
   const lines = table(given.map(([name, value]) => [`${name}:`, asText(value)]));
   const error = errorTextOf(job)?.split('\n');
   return error === undefined ? lines : [...lines, 'error:', ...error.map((line) => `  ${escapeField(line)}`)];
+}
+
+/** The line for `--json`. It embeds the job's data as text, which keeps its numbers exact. */
+export function jobJsonLine(job: JobInfo<string>): string {
+  const fields = Object.entries(job).flatMap(([name, value]) => {
+    const json = name === 'data' ? compactJson(job.data) : (JSON.stringify(value) as string | undefined);
+    return json === undefined ? [] : `"${name}":${json}`;
+  });
+  return `{${fields.join(',')}}`;
 }
 
 export function jobCount(count: number, noun = 'job'): string {

@@ -51,7 +51,11 @@ export const page = optionsOf('page', {
   ...is.call,
 });
 
-export const clear = optionsOf('clear', { state: stateRule('waiting', 'delayed', 'dead'), ...is.call });
+export const clear = optionsOf('clear', {
+  state: stateRule('waiting', 'delayed', 'dead'),
+  retries: is.type('boolean'),
+  ...is.call,
+});
 
 export const result = optionsOf('result', { ...is.call, timeoutMs: is.whole(0, 'timeout') });
 

@@ -16,7 +16,7 @@ import * as check from './options.ts';
 import { Producer } from './producer.ts';
 import { readSettledResult, waitForResult } from './results.ts';
 import { portOf } from './store-port.ts';
-import type { DeadLetter, JobInfo, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
+import type { ClearOptions, DeadLetter, JobInfo, Queue, QueueOptions, Worker, WorkOptions } from './types.ts';
 import { defaultBackoff } from './worker/endings.ts';
 import { reporter } from './worker/reporter.ts';
 import type { Work } from './worker/work.ts';
@@ -146,7 +146,7 @@ function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer):
     retry: async (id, given) => admin(given).retry(checkedId(id)),
     retryAll: async (given = {}) => bulkAdminOf(declaration, plainCall(given)).retryAll(),
     discard: async (id, given) => admin(given).discard(checkedId(id)),
-    clear: async (given) => bulkAdminOf(declaration, check.clear(given)).clear(given.state),
+    clear: async (given) => clearState(bulkAdminOf(declaration, check.clear(given)), given),
     pause: async (given) => admin(given).pause(),
     resume: async (given) => admin(given).resume(),
     async schedule(name, given) {
@@ -158,6 +158,21 @@ function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer):
     },
     unschedule: async (name, given) => admin(given).unschedule(checkedId(name)),
   };
+}
+
+/** A caller who means the jobs that were added with a delay must not lose those that are between two attempts. */
+async function clearState(admin: QueueAdmin<unknown>, { state, retries }: ClearOptions): Promise<number> {
+  if (state !== 'delayed') {
+    if (retries !== undefined) throw invalidArgument('retries applies only to delayed jobs. Omit it.');
+    return admin.clear(state);
+  }
+  if (retries === undefined && (await admin.hasDelayedRetries())) {
+    throw invalidArgument(
+      'Some delayed jobs have failed, and wait for a retry. Pass retries: true to delete them too, or ' +
+        'retries: false to leave them.',
+    );
+  }
+  return admin.clear(state, { leavesRetries: retries !== true });
 }
 
 function adminOf<Data>({ store, keys, schema }: Declaration<Data>, deadline: Deadline): QueueAdmin<Data> {

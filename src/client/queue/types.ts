@@ -59,6 +59,8 @@ export interface JobPageOptions extends ListOptions {
 
 export interface ClearOptions extends CallOptions {
   readonly state: 'waiting' | 'delayed' | 'dead';
+  /** Whether `delayed` includes the failed jobs that wait for a retry. It is required if there are any. */
+  readonly retries?: boolean;
 }
 
 /** It needs either `cron` or `every`. */

@@ -49,6 +49,7 @@ export function BulkDialog({ queue, state, change, onDone, onClose }: BulkDialog
     >
       <ErrorNote error={listing.error} />
       <p role="status">{listing.error === undefined && status}</p>
+      {state === 'delayed' && <p>This includes the failed jobs that wait for a retry.</p>}
       <p>
         {isRetry
           ? 'Each gets all its attempts again.'

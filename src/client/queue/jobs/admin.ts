@@ -4,7 +4,8 @@
  */
 import { hasCode } from '../../flotilla-error.ts';
 import { maybeJson } from '../../library/json.ts';
-import { clearJobs, jobIds, retryDeadLetters, type BulkScope, type ClearedState, type ClearScope } from './bulk.ts';
+import { clearJobs, hasDelayedRetries, jobIds, retryDeadLetters } from './bulk.ts';
+import type { BulkScope, ClearedState, ClearScope } from './bulk.ts';
 import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';
 import { infoOf } from './job-info.ts';
 import { readResult } from './kept-results.ts';
@@ -139,8 +140,12 @@ export class QueueAdmin<Data> {
     return this.#changeDeadLetter(id, removeJob);
   }
 
-  ids(state: ClearedState): Promise<ReadonlySet<string>> {
-    return jobIds(this.#store, this.#keys, state);
+  ids(state: ClearedState, scope: Pick<ClearScope, 'leavesRetries'> = {}): Promise<ReadonlySet<string>> {
+    return jobIds(this.#store, this.#keys, state, scope);
+  }
+
+  hasDelayedRetries(): Promise<boolean> {
+    return hasDelayedRetries(this.#store, this.#keys);
   }
 
   retryAll(scope: BulkScope = {}): Promise<number> {

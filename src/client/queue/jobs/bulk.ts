@@ -25,6 +25,8 @@ export interface BulkScope {
 export interface ClearScope extends BulkScope {
   /** Leaves the delayed jobs that are due within this time, for a caller whose clock may be that slow. */
   readonly clockLagMs?: number;
+  /** Leaves the jobs that have failed an attempt. */
+  readonly leavesRetries?: boolean;
 }
 
 interface ListedJob {
@@ -40,14 +42,39 @@ interface BulkChange {
   readonly apply: (tx: QueueTx, job: Located) => Promise<void>;
 }
 
-export async function jobIds(store: QueueStore, keys: QueueKeys, state: ClearedState): Promise<ReadonlySet<string>> {
+export async function jobIds(
+  store: QueueStore,
+  keys: QueueKeys,
+  state: ClearedState,
+  { leavesRetries = false }: ClearScope,
+): Promise<ReadonlySet<string>> {
   const ids = new Set<string>();
-  for (const range of sectionsOf(keys, state, Date.now()).flat()) {
-    for await (const page of pagesOf(store, range)) {
-      for (const { id } of jobsIn(keys, page)) ids.add(id);
-    }
+  for await (const jobs of pagesIn(store, keys, state)) {
+    for (const job of jobs) if (!leavesRetries || !isRetry(job)) ids.add(job.id);
   }
   return ids;
+}
+
+/** Whether clearing the delayed jobs would delete one that has failed, and waits for its next attempt. */
+export async function hasDelayedRetries(store: QueueStore, keys: QueueKeys): Promise<boolean> {
+  for await (const jobs of pagesIn(store, keys, 'delayed')) {
+    if (jobs.some((job) => isRetry(job) && !isOccurrence(job))) return true;
+  }
+  return false;
+}
+
+async function* pagesIn(store: QueueStore, keys: QueueKeys, state: ClearedState): AsyncGenerator<Located[]> {
+  for (const range of sectionsOf(keys, state, Date.now()).flat()) {
+    for await (const page of pagesOf(store, range)) yield jobsIn(keys, page);
+  }
+}
+
+function isRetry({ state }: Located): boolean {
+  return state.attempts > 0;
+}
+
+function isOccurrence({ state: { chain } }: Located): boolean {
+  return chain !== undefined && !isPlace(chain);
 }
 
 /** It leaves the occurrences of schedules, because removing one would add the next. */
@@ -55,15 +82,14 @@ export function clearJobs(
   store: QueueStore,
   keys: QueueKeys,
   state: ClearedState,
-  { only, clockLagMs = 0 }: ClearScope,
+  { only, clockLagMs = 0, leavesRetries = false }: ClearScope,
 ): Promise<number> {
   function selects(job: Located): boolean {
     if (only?.has(job.id) === false) return false;
-    const { chain, wasDue } = job.state;
-    if (chain !== undefined && !isPlace(chain)) return false;
+    if (isOccurrence(job) || (leavesRetries && isRetry(job))) return false;
     if (state !== 'delayed') return stateAt(job, Date.now()) === state;
     // Safety: every new job looks delayed to a clock that is slower than its producer's.
-    return wasDue !== true && stateAt(job, Date.now() + clockLagMs) === state;
+    return job.state.wasDue !== true && stateAt(job, Date.now() + clockLagMs) === state;
   }
 
   // A line has one delayed job at most. The next counted as waiting until this call unblocked it, so it stays.

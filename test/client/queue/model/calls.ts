@@ -130,7 +130,7 @@ export async function clear(
       cleared += 1;
     }
   });
-  assert.equal(await jobs.clear({ state }), cleared);
+  assert.equal(await jobs.clear(state === 'delayed' ? { state, retries: true } : { state }), cleared);
   assertNoneMissed(world, start, state);
 }
 
