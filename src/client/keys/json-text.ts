@@ -60,7 +60,7 @@ function isPlain(value: unknown, depth: number): boolean {
 }
 
 /** Whether an object, other than an array, has content outside its enumerable properties, or loses its type. */
-function isLossy(value: object): boolean {
+export function isLossy(value: object): boolean {
   if (isMap(value) || isSet(value) || isNativeError(value) || ArrayBuffer.isView(value)) return true;
   if (isBoxedPrimitive(value)) return isNumberObject(value) && !Number.isFinite(Number(value));
   // An instance that is written as `{}`, such as a RegExp or one with only private fields.
