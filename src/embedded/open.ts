@@ -11,24 +11,22 @@
  * or through a Unix socket if another store is the directory's host.
  * The store therefore behaves like one from `connect`, and `flotilla start` can serve its directory.
  */
-import { existsSync } from 'node:fs';
-import { realpath } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { optionCheckers } from '../client/arguments/arguments.ts';
 import { FlotillaError, invalidArgument } from '../client/flotilla-error.ts';
 import type { ConnectOptions } from '../client/options.ts';
 import type { Store } from '../client/store.ts';
-import { buildFolderAround } from './build-folders.ts';
 import { EmbeddedLink } from './link.ts';
 import { openLink, temporaryOpening } from './open-link.ts';
+import { checkNames, checkOutsideBuild } from './place.ts';
 
 export { FlotillaError, type Store };
 
 export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'token'> & {
   /**
-   * Whether an undefined directory may select a temporary store. If it is omitted, that causes a warning. A directory
-   * that is given is never deleted.
+   * The data may be lost. An undefined directory then selects a temporary store, and a new store may be inside a build
+   * folder. A directory that is given is never deleted.
    */
   readonly temporary?: boolean;
   /**
@@ -39,8 +37,8 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
 };
 
 /**
- * Opens the store in `directory`, which is created if it is missing. Without one, the store is temporary, and `close`
- * deletes it. Rejects with a FlotillaError: `directory_in_use`, `cluster_member`, `storage_failed` or
+ * Opens the store in `directory`, which is created if it is missing. Without arguments, the store is temporary, and
+ * `close` deletes it. Rejects with a FlotillaError: `directory_in_use`, `cluster_member`, `storage_failed` or
  * `invalid_argument`.
  *
  * @example
@@ -53,61 +51,37 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  * await store.close();
  * ```
  */
+export function open(directory: string | URL, options?: OpenOptions): Promise<Store>;
+/** Opens a temporary store, which `close` deletes. */
+export function open(): Promise<Store>;
+/** If `directory` is undefined, opens a temporary store with `temporary: true`, and rejects otherwise. */
+export function open(
+  directory: string | URL | undefined,
+  options: OpenOptions & { readonly temporary: boolean },
+): Promise<Store>;
 export async function open(directory?: string | URL, options: OpenOptions = {}): Promise<Store> {
   optionCheckers.open.check(options);
-  const isTemporary = directory === undefined;
-  // `open()` asks for a temporary store. `open(process.env.DATA_DIR)` may not mean to.
-  if (isTemporary && arguments.length > 0) checkTemporary(options);
-  if (isTemporary) return openLink(new EmbeddedLink(await temporaryOpening()), options);
-  const role = options.shared === true ? 'shared' : 'exclusive';
-  const path = pathOf(directory);
-  const isNew = !existsSync(join(path, 'identity.json'));
-  const store = await openLink(new EmbeddedLink({ directory: path, role }), options);
-  if (isNew) checkPlace(await realpath(path).catch(() => path));
-  return store;
-}
-
-function checkPlace(directory: string): void {
-  const folder = buildFolderAround(directory);
-  if (folder === undefined) return;
-  warnOnce(
-    'FLOTILLA_BUILD_DIRECTORY',
-    `open() has created a store in ${JSON.stringify(directory)}. The next build or install may delete ` +
-      `${JSON.stringify(folder)}, and the data with it. Pass an absolute path outside that folder.`,
-  );
-}
-
-function checkTemporary({ temporary }: OpenOptions): void {
-  if (temporary === true) return;
-  if (temporary === false) throw invalidArgument("The directory is undefined. Pass a path, as in open('./data').");
-  warnOnce(
-    'FLOTILLA_TEMPORARY_STORE',
-    'The directory passed to open() is undefined, so the store is temporary, and close() deletes its data. ' +
-      'Pass a path, or { temporary: true } if that is intended.',
-  );
-}
-
-/** Blank, or the result of joining a missing value into a path. */
-const suspectPath = /^\s+$|^(undefined|null)([/\\]|$)/;
-
-/** Resolved now, because the application may change its working directory later. */
-function pathOf(directory: unknown): string {
-  const path = directory instanceof URL && directory.protocol === 'file:' ? fileURLToPath(directory) : directory;
-  if (typeof path !== 'string' || path === '' || path.includes('\0')) {
+  // `open()` asks for a temporary store, but `open(process.env.DATA_DIR)` does not.
+  const mayLoseData = arguments.length === 0 || options.temporary === true;
+  if (directory === undefined) {
+    if (mayLoseData) return openLink(new EmbeddedLink(await temporaryOpening()), options);
     throw invalidArgument(
-      "The directory must be a path or a file URL, as in open('./data'). Omit it for a temporary store.",
+      "The directory is undefined. Pass a path, as in open('./data'), or { temporary: true } for a store that " +
+        'close() deletes.',
     );
   }
-  if (suspectPath.test(path)) {
-    const message = `The directory passed to open() is ${JSON.stringify(path)}, which suggests a missing setting.`;
-    warnOnce('FLOTILLA_SUSPECT_DIRECTORY', `${message} The data is in ${JSON.stringify(resolve(path))}.`);
-  }
-  return resolve(path);
+  const path = pathOf(directory);
+  checkNames(path);
+  if (!mayLoseData) checkOutsideBuild(path);
+  const role = options.shared === true ? 'shared' : 'exclusive';
+  // Resolved now, because the application may change its working directory later.
+  return openLink(new EmbeddedLink({ directory: resolve(path), role }), options);
 }
 
-const warned = new Set<string>();
-
-function warnOnce(code: string, message: string): void {
-  if (!warned.has(code)) process.emitWarning(message, { type: 'FlotillaWarning', code });
-  warned.add(code);
+function pathOf(directory: unknown): string {
+  const path = directory instanceof URL && directory.protocol === 'file:' ? fileURLToPath(directory) : directory;
+  if (typeof path === 'string' && path !== '' && !path.includes('\0')) return path;
+  throw invalidArgument(
+    "The directory must be a path or a file URL, as in open('./data'). Omit it for a temporary store.",
+  );
 }

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { FlotillaError, open, type Store } from '../../src/embedded/open.ts';
+import { FlotillaError, open, type OpenOptions, type Store } from '../../src/embedded/open.ts';
 import { runModule, runNode, scratchDirectory } from './application.ts';
 
-async function opened(...args: Parameters<typeof open>): Promise<Store> {
-  const store = await open(...args);
+async function opened(directory?: string | URL, options?: OpenOptions): Promise<Store> {
+  const store = await (directory === undefined ? open() : open(directory, options));
   onTestFinished(() => store.close());
   return store;
 }
@@ -71,44 +71,17 @@ describe('a directory', () => {
     expect(readdirSync(directory)).toEqual(before);
   });
 
-  it.each([[''], [null], [{ directory: 'data' }], [new URL('http://localhost:7001')], [undefined, { timeoutMs: 0 }]])(
-    'or option of the wrong kind is refused: %j',
-    async (...args) => {
-      const error: unknown = await open(...(args as unknown as [])).catch((caught: unknown) => caught);
-      expect(error).toBeInstanceOf(FlotillaError);
-      expect(error).toMatchObject({ code: 'invalid_argument' });
-    },
-  );
-});
-
-it.each([
-  ['process.env.UNSET', 'FLOTILLA_TEMPORARY_STORE', 2],
-  ['undefined, { timeoutMs: 30000 }', 'FLOTILLA_TEMPORARY_STORE', 1],
-  ["' '", 'FLOTILLA_SUSPECT_DIRECTORY', 2],
-  ["process.env.UNSET + '/data'", 'FLOTILLA_SUSPECT_DIRECTORY', 1],
-  ['undefined, { temporary: true }', undefined, 1],
-])('open(%s) works, with the warning %s once in %i calls', async (words, code, calls) => {
-  const program = `process.chdir(directory); for (let n = 0; n < ${calls}; n += 1) await (await open(${words})).close();`;
-  const { stderr, ...rest } = await runModule(program, scratchDirectory()).exited;
-  expect(rest).toEqual({ code: 0, stdout: '' });
-  expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(code === undefined ? [] : [code]);
-});
-
-it.each([
-  ['.next/standalone/data', true],
-  ['dist/data', true],
-  ['storage/dist', false],
-])('warns when it creates a store in %s of a package: %s', async (path, warns) => {
-  const directory = scratchDirectory();
-  writeFileSync(join(directory, 'package.json'), '{}');
-  const program = `process.chdir(directory); await (await open('./${path}')).close();`;
-  const { stderr } = await runModule(program, directory).exited;
-  expect(stderr.match(/FLOTILLA_\w+/g) ?? []).toEqual(warns ? ['FLOTILLA_BUILD_DIRECTORY'] : []);
-  if (warns) expect(await runModule(program, directory).exited).toEqual(quiet(''));
-});
-
-it('needs a directory with temporary: false', async () => {
-  await expect(open(undefined, { temporary: false })).rejects.toMatchObject({ code: 'invalid_argument' });
+  it.each([
+    [''],
+    [null],
+    [{ directory: 'data' }],
+    [new URL('http://localhost:7001')],
+    [undefined, { temporary: true, timeoutMs: 0 }],
+  ])('or option of the wrong kind is refused: %j', async (...args) => {
+    const error: unknown = await open(...(args as unknown as [])).catch((caught: unknown) => caught);
+    expect(error).toBeInstanceOf(FlotillaError);
+    expect(error).toMatchObject({ code: 'invalid_argument' });
+  });
 });
 
 it('carries a burst, large values, a mirror and a backup', async () => {
