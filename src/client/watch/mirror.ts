@@ -30,7 +30,8 @@ type Entries = Map<string, MirrorEntry>;
 
 /**
  * Created by `store.mirror`. Reads are local and may lag the cluster. The mirror outlasts node failures and
- * `cursor_expired`, and keeps the process alive until it is closed.
+ * `cursor_expired`, and keeps the process alive until it is closed. Once an error such as a revoked token has stopped
+ * it, every read throws that error.
  */
 export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, MirrorEntry>, AsyncDisposable {
   readonly #source: MirrorSource;
@@ -55,15 +56,18 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
   }
 
   get size(): number {
-    return this.#entries.size;
+    return this.#readable().size;
   }
 
-  /** When a node last confirmed that no change is missing. It advances every few seconds, except during an outage. */
+  /**
+   * When a node last confirmed that no change is missing. It advances every few seconds, except during an outage and
+   * until the mirror has caught up after one.
+   */
   get confirmedAt(): Date {
     return new Date(this.#confirmedAtMs);
   }
 
-  /** True once the mirror has stopped updating. Its last entries stay readable. */
+  /** True once the mirror has stopped updating. Its last entries stay readable, unless it has an `error`. */
   get closed(): boolean {
     return this.#stop.signal.aborted;
   }
@@ -73,7 +77,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     return this.#finished;
   }
 
-  /** The error that stopped the mirror, if any. */
+  /** The error that stopped the mirror, if any. Every read throws it. */
   get error(): Error | undefined {
     return this.#error;
   }
@@ -91,7 +95,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * ```
    */
   get(key: Key): MirrorEntry | undefined {
-    return this.#entries.get(nameOf(key));
+    return this.#readable().get(nameOf(key));
   }
 
   /**
@@ -106,7 +110,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * ```
    */
   has(key: Key): boolean {
-    return this.#entries.has(nameOf(key));
+    return this.#readable().has(nameOf(key));
   }
 
   /**
@@ -120,8 +124,8 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * await flags.close();
    * ```
    */
-  *entries(): MapIterator<[MirrorKey, MirrorEntry]> {
-    for (const entry of this.#entries.values()) yield [entry.key, entry];
+  entries(): MapIterator<[MirrorKey, MirrorEntry]> {
+    return mapped(this.values(), (entry) => [entry.key, entry]);
   }
 
   /**
@@ -135,8 +139,8 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * await flags.close();
    * ```
    */
-  *keys(): MapIterator<MirrorKey> {
-    for (const { key } of this.#entries.values()) yield key;
+  keys(): MapIterator<MirrorKey> {
+    return mapped(this.values(), ({ key }) => key);
   }
 
   /**
@@ -151,7 +155,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * ```
    */
   values(): MapIterator<MirrorEntry> {
-    return this.#entries.values();
+    return this.#readable().values();
   }
 
   /**
@@ -181,11 +185,11 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * ```
    */
   forEach(callback: (entry: MirrorEntry, key: MirrorKey, mirror: this) => void, thisArg?: unknown): void {
-    for (const entry of this.#entries.values()) callback.call(thisArg, entry, entry.key, this);
+    for (const entry of this.values()) callback.call(thisArg, entry, entry.key, this);
   }
 
   /**
-   * Adds a listener. Without one for `error`, a failure is reported as a process warning.
+   * Adds a listener. If there is one for `change` and none for `error`, a failure causes a process warning.
    *
    * @example
    * ```ts
@@ -284,7 +288,7 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
   }
 
   /**
-   * Makes `console.log` show the entries.
+   * Makes `console.log` show the entries, or the error that stopped the mirror.
    *
    * @example
    * ```ts
@@ -293,8 +297,14 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
    * await flags.close();
    * ```
    */
-  [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> {
-    return new Map(this);
+  [inspect.custom](): ReadonlyMap<MirrorKey, MirrorEntry> | Error {
+    return this.#error ?? new Map(this);
+  }
+
+  /** Safety: after an error the entries fall behind for ever, and the program has not asked for that. */
+  #readable(): Entries {
+    if (this.#error !== undefined) throw this.#error;
+    return this.#entries;
   }
 
   async #run(): Promise<void> {
@@ -406,8 +416,10 @@ export class Mirror extends EventEmitter implements ReadonlyMap<MirrorKey, Mirro
     this.#error = error;
     // Deferred, so that a listener added right after `await store.mirror()` is in time.
     setImmediate(() => {
-      if (this.listenerCount('error') > 0) this.emit('error', error);
-      else process.emitWarning(`A mirror stopped updating: ${error.message}`, 'FlotillaWarning');
+      if (this.listenerCount('error') > 0) return void this.emit('error', error);
+      // A program that reads gets the error. One that only listens for changes makes no call that could fail.
+      if (this.listenerCount('change') === 0) return;
+      process.emitWarning(`A mirror stopped updating: ${error.message}`, 'FlotillaWarning');
     });
   }
 
@@ -440,6 +452,10 @@ function apply(entries: Entries, event: WatchChange): MirrorChange | undefined {
   const entry = entryOf(event);
   entries.set(name, entry);
   return { type: 'put', key: entry.key, entry, previous };
+}
+
+function* mapped<Item>(entries: Iterable<MirrorEntry>, itemOf: (entry: MirrorEntry) => Item): MapIterator<Item> {
+  for (const entry of entries) yield itemOf(entry);
 }
 
 function nameOf(key: Key): string {

@@ -123,7 +123,10 @@ export class ResumableStream {
     this.#deadlineAtMs = performance.now() + request.timeoutMs;
   }
 
-  /** Yields every line except `end`. Throws a FlotillaError for a failure that is not retried. */
+  /**
+   * Yields every line except `end` and the opening bookmark of a resumed stream. Throws a FlotillaError for a failure
+   * that is not retried.
+   */
   async *all(): AsyncGenerator<WatchLine, void, undefined> {
     while (!this.#stopped()) {
       const release = await this.#takeSlot();
@@ -236,6 +239,7 @@ export class ResumableStream {
     const staysUntilMs = performance.now() + stayMsMin;
     this.#quieter = undefined;
     let count = 0;
+    const resumes = this.#cursor !== undefined;
     const lists = this.#isListing();
     if (!lists) onStarted();
     for await (const text of lines) {
@@ -257,7 +261,10 @@ export class ResumableStream {
         this.#last = undefined;
       }
       if (line.cursor !== undefined) this.#cursor = line.cursor;
-      yield line;
+      // Safety: a resumed stream opens by repeating its cursor, however many changes lie after that. Unlike every other
+      // bookmark, this one does not show that the watch is current.
+      const repeatsCursor = resumes && count === 1 && line.event === 'bookmark';
+      if (!repeatsCursor) yield line;
       if (line.event !== 'bookmark' || line.cursor === undefined || this.#isListing()) continue;
       // Asking early gets the address probed in time.
       const choice = this.#destination(node, line);

@@ -66,7 +66,7 @@ it.each([
   for (const iterator of iterators) await expect(iterator.next()).rejects.toMatchObject(replaced);
   await mirror.finished;
   expect(mirror.error).toMatchObject(replaced);
-  await expect.poll(() => warnings.join()).toContain('A mirror stopped updating');
+  expect(() => mirror.size).toThrow(mirror.error);
   await expect(store.watchCursor()).rejects.toMatchObject({ code: 'unreachable', cause: replaced });
 });
 

@@ -177,14 +177,57 @@ describe('a mirror', () => {
     await until(() => mirror.confirmedAt.getTime()).toBe(later);
   });
 
-  it.each([true, false])('stops at an error that a retry cannot fix (listener: %s)', async (listens) => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  it('is not confirmed by a resumed stream until that has caught up', async () => {
+    const streams: ServerResponse[] = [];
+    const node = await watchStub((_, count) =>
+      watched(count === 1 ? [started, synced] : [bookmark('c1'), entry('a', 1, 'c2')], (one) => streams.push(one)),
+    );
+    const mirror = await storeOf(node.url).mirror('');
+    const { confirmedAt } = mirror;
+    const later = Date.now() + 60_000;
+    vi.spyOn(Date, 'now').mockReturnValue(later);
+    streams[0]!.destroy();
+    await until(() => mirror.size).toBe(1);
+    expect(mirror.confirmedAt).toEqual(confirmedAt);
+    send(streams[1], entry('b', 2, 'c3'), bookmark('c3'));
+    await until(() => mirror.confirmedAt.getTime()).toBe(later);
+  });
+
+  it('throws the error that has stopped it from every read', async () => {
     const { mirror, responses, errors, onError } = await open();
-    if (listens) mirror.on('error', onError);
+    mirror.on('error', onError);
+    send(responses[0], ended('unauthenticated'));
+    await until(() => errors).toMatchObject([{ code: 'unauthenticated' }]);
+    expect([mirror.closed, mirror.error]).toEqual([true, errors[0]]);
+    await mirror.close();
+    const reads = [
+      () => mirror.size,
+      () => mirror.get('a'),
+      () => mirror.has('a'),
+      () => mirror.keys(),
+      () => mirror.values(),
+      () => mirror.entries(),
+      () => new Map(mirror),
+      () => mirror.forEach(() => undefined),
+      () => JSON.stringify(mirror),
+    ];
+    for (const read of reads) expect(read).toThrow(errors[0]);
+    expect(inspect(mirror)).toContain('The stub says unauthenticated.');
+  });
+
+  it.each([
+    { listeners: [], warnings: 0 },
+    { listeners: ['change'], warnings: 1 },
+    { listeners: ['change', 'error'], warnings: 0 },
+  ] as const)('warns $warnings times of an error with listeners for $listeners', async ({ listeners, warnings }) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+    const { mirror, responses } = await open();
+    mirror.removeAllListeners();
+    for (const name of listeners) mirror.on(name, () => undefined);
     send(responses[0], ended('invalid_request'));
-    await until(() => errors.length + warn.mock.calls.length).toBe(1);
-    expect(errors).toEqual(listens ? [mirror.error] : []);
-    expect(mirror).toMatchObject({ closed: true, size: 3, error: { code: 'invalid_request' } });
+    await mirror.finished;
+    await new Promise((resolve) => setImmediate(resolve));
+    expect(warn).toHaveBeenCalledTimes(warnings);
   });
 
   it.each(['close', 'dispose', 'signal', 'store'])('closes without an error by %s', async (how) => {

@@ -62,7 +62,7 @@ it('stays at first, and then continues at the leader from the bookmark, without 
   expect([await next(), await next(), moves()]).toEqual(['c1', 'c2', []]);
   pass(2500);
   send(old, hint('c3'), put('k', 'v', 'old'));
-  expect([await next(), await next(), await next(), moves()]).toEqual(['c3', 'c3', 'new', ['c3']]);
+  expect([await next(), await next(), moves()]).toEqual(['c3', 'new', ['c3']]);
   await expect.poll(() => old.closed).toBe(true);
 });
 
@@ -88,7 +88,7 @@ it('continues at a quieter node from the bookmark, even if that one is crowded t
   fixDistances();
   pass(2500);
   send(old, quieter('c1'), put('k', 'v', 'old'));
-  expect([await next(), await next(), await next(), moves()]).toEqual(['c1', 'c1', 'new', ['c1']]);
+  expect([await next(), await next(), moves()]).toEqual(['c1', 'new', ['c1']]);
   await expect.poll(() => old.closed).toBe(true);
 });
 

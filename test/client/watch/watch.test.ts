@@ -56,10 +56,10 @@ describe('the events of a watch', () => {
     expect(headers['last-event-id']).toBeUndefined();
   });
 
-  it('include bookmarks on request, and start at the given cursor', async () => {
+  it('start at the given cursor, and include a bookmark only after the changes since then', async () => {
     const node = await watchStub(() => watched([bookmark('c7'), put('k', 'v', 'c8'), bookmark('c9')]));
-    const events = await take(storeOf(node.url).watch({ key: Buffer.of(0xff), from: 'c7', bookmarks: true }), 3);
-    expect(events.map(({ type, cursor }) => `${type} ${cursor}`)).toEqual(['bookmark c7', 'put c8', 'bookmark c9']);
+    const events = await take(storeOf(node.url).watch({ key: Buffer.of(0xff), from: 'c7', bookmarks: true }), 2);
+    expect(events.map(({ type, cursor }) => `${type} ${cursor}`)).toEqual(['put c8', 'bookmark c9']);
     expect(node.cursors()).toEqual(['c7']);
     expect(node.watches()[0]?.url.search).toBe('?keyBase64=%2Fw%3D%3D');
   });
@@ -100,6 +100,14 @@ describe('a watch resumes on another node', () => {
     const { store, asked } = await pair(first, watched([bookmark('c1'), put('k', '2', 'c2'), put('k', '3', 'c3')]));
     expect(cursorsOf(await take(store.watch(), 3))).toEqual(['c1', 'c2', 'c3']);
     expect(asked()).toEqual([undefined, 'c1', '2 nodes']);
+  });
+
+  it('without the opening bookmark of the new stream, which confirms nothing', async () => {
+    const { store } = await pair(
+      watched([bookmark('c0'), put('k', '1', 'c1')], breaks),
+      watched([bookmark('c1'), put('k', '2', 'c2'), bookmark('c3')]),
+    );
+    expect(cursorsOf(await take(store.watch({ bookmarks: true }), 4))).toEqual(['c0', 'c1', 'c2', 'c3']);
   });
 
   it('from a bookmark, even if bookmarks were not requested', async () => {

@@ -179,4 +179,5 @@ test('a mirror needs a grant for its whole prefix, and stops with an error when 
   const failed = new Promise((resolve) => mirror.on('error', resolve));
   await admin.auth.revokeToken(id);
   expect(await failed).toMatchObject({ code: 'unauthenticated' });
+  expect(() => mirror.get('app/a')).toThrow(mirror.error);
 });
