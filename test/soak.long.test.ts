@@ -111,6 +111,6 @@ test('the soak covers each kind of random test, also where only a support file d
   for (const name of [...kinds, ...others]) {
     expect(files).toContain(`test/${name}.test.ts`);
   }
-  expect(files).toContain('test/release/stuck-splits.soak.test.ts');
+  expect(files).toContain('test/release/splits.soak.test.ts');
   expect(files).not.toContain('test/docs.test.ts');
 });

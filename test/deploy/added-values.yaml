@@ -1,4 +1,4 @@
-# The values that came after 0.7. They go on top of all-values.yaml.
+# Further values, which go on top of all-values.yaml.
 commonLabels: { team: shop, cost-center: 20270104 }
 commonAnnotations: { owner: 'a: "b"' }
 storage: { labels: { tier: data }, annotations: { snapshots: true } }

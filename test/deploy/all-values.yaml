@@ -1,4 +1,4 @@
-# Takes the branches of the chart of 0.7 that its defaults do not. added-values.yaml has the later values.
+# Takes the main branches of the chart that its defaults do not. added-values.yaml has the other values.
 nodes: 5
 image: { repository: 'localhost:5000/db/flotilla', tag: '7', pullPolicy: Always, pullSecrets: [registry] }
 storage: { size: 1.5Ti, className: fast }

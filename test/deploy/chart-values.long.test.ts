@@ -1,7 +1,8 @@
 /** What the chart makes of its values, without a cluster. */
+import { cpSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { version } from '../../src/base/version.ts';
-import { releasesFrom } from '../release/support/builds.js';
 import {
   addedValues,
   allValues,
@@ -19,12 +20,15 @@ const nodePod = (words: string[], values = '') => ofKind(render(words, values), 
 const idOf = ({ kind, metadata }: Rendered) => `${kind}/${metadata.name}`;
 
 describe.skipIf(!hasHelm)('with Helm', () => {
-  describe.each(releasesFrom('b23f8b3b'))('the values of the chart of %s', (commit) => {
+  describe('the values of the released chart', () => {
+    /** The version of a chart is in its labels, and in the hash that names a Job. */
+    function releasedAtThisVersion(): string {
+      const directory = releasedChart();
+      cpSync(join(chart, 'Chart.yaml'), join(directory, 'Chart.yaml'));
+      return directory;
+    }
+
     function expectOnlyAdditions(before: Rendered[], after: Rendered[]): void {
-      // How a node stops is no matter of the values.
-      const [node] = ofKind(before, 'StatefulSet').spec.template!.spec.containers;
-      delete node.command;
-      delete node.lifecycle;
       // The alerts have a test of their own.
       for (const old of before.filter(({ kind }) => kind !== 'PrometheusRule')) {
         const current = after.find((object) => idOf(object) === idOf(old))!;
@@ -34,14 +38,17 @@ describe.skipIf(!hasHelm)('with Helm', () => {
       }
     }
 
-    test.each(['--set=image.tag=same', allValues])('give the same objects with %s', (flag) => {
-      expectOnlyAdditions(render(['db', releasedChart(commit), flag]), render(['db', chart, flag]));
-    });
+    test.each([[['--set=image.tag=same']], [[allValues]], [[allValues, addedValues]]])(
+      'give the same objects with %s',
+      (flags) => {
+        expectOnlyAdditions(render(['db', releasedAtThisVersion(), ...flags]), render(['db', chart, ...flags]));
+      },
+    );
 
     test('give the same objects in a dependency', () => {
       const renderWith = (dependency: string) =>
         render(['live', shopChart(dependency, { names: ['db'] }), '--set=db.image.tag=same,db.backup.enabled=true']);
-      expectOnlyAdditions(renderWith(releasedChart(commit)), renderWith(chart));
+      expectOnlyAdditions(renderWith(releasedAtThisVersion()), renderWith(chart));
     });
   });
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
-import { releases, workingTree } from './support/builds.js';
-import { changesSince } from './support/type-changes.ts';
+import { workingTree } from './support/builds.js';
+import { changesSinceRelease } from './support/type-changes.ts';
 
 const installTimeoutMs = 600_000;
 const tools = ['jest@30.5.2', 'esbuild@0.28.2', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
@@ -145,9 +145,8 @@ describe.each(['flotilla-client', 'flotilla'])('%s', (name) => {
     );
   });
 
-  test('has types that are compatible with those of every release', () => {
-    // The first two releases had no client package.
-    expect(changesSince(releases.slice(isClient ? 2 : 0), name, join(project, 'node_modules', name))).toEqual([]);
+  test('has types that are compatible with those of the newest release', () => {
+    expect(changesSinceRelease(name, join(project, 'node_modules', name))).toEqual([]);
   });
 
   test('has a Level adapter that runs in an ESM bundle with the documented setting', async () => {

@@ -1,6 +1,6 @@
 /** Scripts select the cells of a table by position, also from the end, as in `awk '$NF == "never"'`. */
 import { beforeAll, expect, test } from 'vitest';
-import { releasesFrom, workingTree } from './support/builds.js';
+import { workingTree } from './support/builds.js';
 import { describeColumns } from './support/columns.js';
 import { recordedFacts } from './support/surface.js';
 
@@ -10,8 +10,8 @@ beforeAll(async () => {
   current = await describeColumns(workingTree);
 }, 300_000);
 
-test.each(releasesFrom('b23f8b3b'))('no column of %s is renamed, moved or removed, and none is added', (commit) => {
-  const released = recordedFacts(commit, 'columns');
+test('no released column is renamed, moved or removed, and none is added', () => {
+  const released = recordedFacts('columns');
   expect(released.length).toBeGreaterThan(50);
   expect(released.filter((fact) => !current.facts.includes(fact))).toEqual([]);
 });

@@ -5,13 +5,13 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { freePorts } from '../../src/testing/ports.ts';
 import { run } from '../cli/program.ts';
-import { buildOnce, cachedBuild, launch, newestRelease, workingTree } from './support/builds.js';
+import { launch, workingTree } from './support/builds.js';
+import { useRelease } from './support/upgrade.ts';
 
-const release = newestRelease!;
+const release = useRelease();
 const patience = { timeout: 60_000, interval: 250 };
 
 test('the wiped node waits, and rejoins through the older one after a forced recovery', async () => {
-  await buildOnce(release);
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
   const started: Awaited<ReturnType<typeof launch>>[] = [];
   onTestFinished(async () => {
@@ -31,8 +31,7 @@ test('the wiped node waits, and rejoins through the older one after a forced rec
   const nodes = [{ nodeId: 'n1', http: first, peer: `127.0.0.1:${ports[2]}` }];
   const initial = { nodeId: 'n1', ...listeners(0), bootstrap: { partitions: 1, replicationFactor: 1, nodes } };
   const later = { nodeId: 'n2', ...listeners(1), join: [first] };
-  const old = cachedBuild(release);
-  const [n1, n2] = [await start(old, initial), await start(old, later)];
+  const [n1, n2] = [await start(release, initial), await start(release, later)];
   await Promise.all([n1.ready, n2.ready]);
 
   await n1.node.kill();

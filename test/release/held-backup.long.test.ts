@@ -1,4 +1,4 @@
-/** A backup script written for 2c9f3268 has the same effect on the alerts today. */
+/** A backup script has the same effect on the alerts as in the newest release (see `programs.soak.test.ts`). */
 import { expect, onTestFinished, test } from 'vitest';
 import { workingTree } from './support/builds.js';
 import { takeHeldBackup } from './support/held-backup.js';

@@ -1,24 +1,25 @@
-/** A cluster from the manifests of bb443d0b is upgraded by the current ones, and then adopted by Helm. */
+/** A cluster from the manifests of the newest release is upgraded by the current ones, and then adopted by Helm. */
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/base/version.ts';
 import { hasKubernetes } from '../process/kubernetes/support/control-plane.ts';
 import { Site } from '../process/kubernetes/support/site.ts';
+import { newestRelease, newestVersion } from './support/builds.js';
 import { useRelease } from './support/upgrade.ts';
 
 const manifest = 'config/deploy/kubernetes.yaml';
 const patience = { timeout: 180_000, interval: 1000 };
 
 describe.skipIf(!hasKubernetes)('on Kubernetes', () => {
-  const release = useRelease('bb443d0b');
+  const release = useRelease();
 
   test('the upgrade loses no write, and keeps the quorum', { timeout: 600_000 }, async () => {
-    const site = new Site({ 'flotilla:0.6.0': join(release, 'dist/flotilla.js') });
+    const site = new Site({ [`flotilla:${newestVersion}`]: join(release, 'dist/flotilla.js') });
     onTestFinished(() => site.close());
     await site.start();
     const { plane, shell, machines } = site;
     const awaitRollout = () => plane.run('kubectl rollout status statefulset/flotilla');
-    const released = await plane.run(`git show bb443d0b:${manifest}`);
+    const released = await plane.run(`git show ${newestRelease}:${manifest}`);
     await shell.run(released.match(/(?<=^# {3})(?!.* apply ).*/gm)!.join('\n'));
     await plane.run('kubectl apply -f -', released);
     await awaitRollout();

@@ -1,4 +1,4 @@
-/** Redirects between nodes of the working tree and of the last release that refuses `body_length`. */
+/** Redirects between nodes of the working tree and of the newest release. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
@@ -6,9 +6,9 @@ import { send } from '../server/http/http-client.ts';
 import { workingTree } from './support/builds.js';
 import { replacer, startReleased, useRelease } from './support/upgrade.ts';
 
-const release = useRelease('b23f8b3b');
+const release = useRelease();
 
-test('redirects work in both directions through an upgrade and a rollback, and protect a body between upgraded nodes', async () => {
+test('redirects work in both directions through an upgrade and a rollback, and protect a body', async () => {
   // With one replica per partition, each node keeps leading its own.
   const { cluster, client, urls } = await startReleased(release, 3, { nodes: 3, replicationFactor: 1 });
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
@@ -19,28 +19,28 @@ test('redirects work in both directions through an upgrade and a rollback, and p
   for (let at = 0; at < 50; at += 1) keys.set((await store.cluster.locate(`k${at}`)).leader, `k${at}`);
 
   let serial = 0;
-  async function checkRedirect(from: TestNode, to: TestNode, isProtected: boolean) {
+  async function checkRedirect(from: TestNode, to: TestNode) {
     const key = keys.get(to.nodeId)!;
     for (const method of ['PUT', 'POST']) {
       const value = `value ${(serial += 1)}`;
       const path = method === 'PUT' ? `/v1/kv/${key}` : '/v1/txn';
       const body = method === 'PUT' ? value : JSON.stringify({ then: [{ op: 'put', key, value }] });
-      const target = isProtected ? `${path}?body_length=${body.length}` : path;
+      const target = `${path}?body_length=${body.length}`;
       // Until it has reconnected to a restarted leader, a node may give no redirect, but never a wrong one.
       const locate = async () => (await send(from.url, { method, path, body })).headers.location;
       let location: string | undefined;
       await expect.poll(async () => (location = await locate())).toBeDefined();
       expect(location, `${from.nodeId} to ${to.nodeId}`).toBe(to.url + target);
       expect((await send(to.url, { method, path: target, body })).status).toBeLessThan(300);
-      if (isProtected) expect((await send(to.url, { method, path: target, body: '' })).status).toBe(400);
+      expect((await send(to.url, { method, path: target, body: '' })).status).toBe(400);
       expect((await send(to.url, { path: `/v1/kv/${key}` })).body.toString()).toBe(value);
     }
   }
 
-  async function checkAll(upgraded: readonly TestNode[]) {
+  async function checkAll() {
     for (const from of cluster.nodes) {
       for (const to of cluster.nodes.filter((node) => node !== from)) {
-        await checkRedirect(from, to, upgraded.includes(from) && upgraded.includes(to));
+        await checkRedirect(from, to);
         for (const connectTo of [connect, client.connect]) {
           // The first call of a store has no map, so it goes to the given node.
           const fresh = connectTo(from.url, { timeoutMs: 60_000 });
@@ -52,11 +52,11 @@ test('redirects work in both directions through an upgrade and a rollback, and p
 
   const replace = replacer(cluster, () => Promise.resolve());
   for (const member of [second, third]) await replace(member, workingTree);
-  await checkAll([second, third]);
+  await checkAll();
   await replace(third, release);
-  await checkAll([second]);
+  await checkAll();
 
-  // A stopped leader may return with either release.
+  // Without a connection to the leader, a node redirects only a request that has no body.
   await first.kill('SIGTERM');
   const call = { path: `/v1/kv/${keys.get(first.nodeId)}`, headers: { 'Flotilla-Timeout-Ms': '300' } };
   await expect.poll(async () => (await send(second.url, { ...call, method: 'PUT', body: 'v' })).status).toBe(503);

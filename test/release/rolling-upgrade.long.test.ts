@@ -1,112 +1,147 @@
-/** A cluster of d795091 is upgraded one node at a time while the released client and the current one write to it. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+/** A cluster of the newest release is upgraded one node at a time, while its client and the current one use it. */
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { supportedLevel } from '../../src/base/feature-levels.ts';
-import { connect } from '../../src/client/connect.ts';
+import { version } from '../../src/base/version.ts';
+import { connect, type Content, type Store } from '../../src/client/connect.ts';
+import type { TestNode } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
-import { startCluster, type TestCluster, type TestNode } from '../start-cluster.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
-import { pauseLoad } from '../process/support/load-pause.ts';
-import { sharedRequests } from '../process/support/shared-requests.ts';
-import { readFiles } from '../storage/directories.ts';
-import { launch, workingTree } from './support/builds.js';
-import { replacer, splitAll, startReleased, startWriter, useRelease } from './support/upgrade.ts';
+import { loadResumed } from '../process/support/load-pause.ts';
+import { launch, newestVersion, workingTree } from './support/builds.js';
+import { replacer, splitAll, splitAt, startReleased, startWriter, useRelease } from './support/upgrade.ts';
 
-const release = useRelease('d795091');
+const release = useRelease();
+const userRestMs = 200;
+const accounts = ['bank/a', 'bank/b', 'bank/c', 'bank/d'];
+const numberIn = (entry: Content | undefined) => Number(entry?.text() ?? 0);
 
-function finalize(cluster: TestCluster) {
-  return cluster.request('POST', '/v1/cluster/upgrade/finalize', {
-    node: cluster.nodes[0]!,
-    headers: { 'Flotilla-Timeout-Ms': '30000' },
-    timeoutMs: 60_000,
+/** Adds a key for each that the range holds, so a range comparison that passes wrongly leaves a gap or a duplicate. */
+async function useRanges(store: Store, leasedKey: string) {
+  await store.set(leasedKey, 'still leased', { keepLease: true });
+  await store.transaction(async (tx) => {
+    let length = 0;
+    for await (const _ of tx.scan('queue/', { keysOnly: true, pageSize: 10_000 })) length += 1;
+    tx.set(`queue/${length}`, '');
   });
+  const { entries } = await store.page({ prefix: 'bank/', consistency: 'snapshot', metadata: true });
+  expect(entries.reduce((total, entry) => total + numberIn(entry), 0)).toBe(0);
 }
 
-test('a rolling upgrade, a rollback, finalizing and splits fail no write, lose none and repeat none', async () => {
-  const { cluster, client, urls } = await startReleased(release);
-  const writers = [
-    startWriter(client.connect(urls, { timeoutMs: 30_000 }), 'released'),
-    startWriter(connect(urls, { timeoutMs: 30_000 }), 'current'),
-  ];
-  for (const { store } of writers) onTestFinished(() => store.close());
-  const keepWriting = async () => {
-    const goals = writers.map(({ watched, errors }) => ({ watched, errors, goal: watched.length + 10 }));
-    for (const { watched, errors, goal } of goals) {
-      await expect.poll(() => watched.length >= goal || errors.length > 0, { timeout: 60_000 }).toBe(true);
-      expect(errors).toEqual([]);
+/** Each round makes a transfer, checks the total, counts under a lock, and lists and revokes a lease's keys. */
+function startUser(store: Store, name: string) {
+  const user = { rounds: 0, stopped: false, errors: [] as unknown[] };
+  const transfer = async () => {
+    const [from, to] = [accounts[user.rounds % 4]!, accounts[(user.rounds + 1) % 4]!];
+    await store.transaction(async (tx) => {
+      tx.set(from, String(numberIn(await tx.get(from)) - user.rounds));
+      tx.set(to, String(numberIn(await tx.get(to)) + user.rounds));
+    });
+    const balances = await store.getMany(accounts, { atomic: true });
+    expect(balances.reduce((total, entry) => total + numberIn(entry), 0)).toBe(0);
+  };
+  const countUnderLock = () =>
+    store.withLock('count', async (lock) => lock.set('count', String(numberIn(await store.get('count')) + 1)), {
+      ttl: '1m',
+    });
+  const useLease = async () => {
+    const lease = await store.lease({ ttl: '1m' });
+    const keys = [0, 1, 2].map((index) => `leased/${name}/${user.rounds}/${index}`);
+    await Promise.all(keys.map((key) => store.set(key, name, { lease })));
+    const listed = [];
+    for await (const { key } of store.scan(`leased/${name}/${user.rounds}/`)) listed.push(key);
+    expect(listed).toEqual(keys);
+    expect(await store.count(`leased/${name}/${user.rounds}/`)).toBe(keys.length);
+    await useRanges(store, keys[0]!);
+    await lease.revoke();
+  };
+  const run = async () => {
+    for (; !user.stopped; user.rounds += 1) {
+      await sleep(userRestMs);
+      await loadResumed();
+      await Promise.all([transfer(), countUnderLock(), useLease()]);
     }
   };
+  return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
+}
 
-  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
+test('a rolling upgrade, a rollback and splits disturb no write, watch, transaction, lease or lock', async () => {
+  const { cluster, client, urls } = await startReleased(release);
+  const stores = Object.entries({
+    released: client.connect(urls, { timeoutMs: 30_000 }),
+    current: connect(urls, { timeoutMs: 30_000 }),
+  });
+  for (const [, store] of stores) onTestFinished(() => store.close());
+  const writers = stores.map(([name, store]) => startWriter(store, name));
+  const users = stores.map(([name, store]) => startUser(store, name));
+  const mirrors = await Promise.all(stores.map(([, store]) => store.mirror('bank/')));
+  const leases = await Promise.all(stores.map(([, store]) => store.lease({ ttl: '30s' })));
+  for (const [index, [name, store]] of stores.entries()) await store.set(`kept/${name}`, '', { lease: leases[index]! });
+
+  // The second round from now is the first that has not begun.
+  const keepWriting = async () => {
+    const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 2 }));
+    for (const { worker, goal } of goals) {
+      await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
+      expect(worker.errors).toEqual([]);
+    }
+  };
   const replace = replacer(cluster, keepWriting);
-  const statusAt = async (node: TestNode) => (await cluster.request('GET', '/v1/cluster/upgrade', { node })).json();
+  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const { store } = writers[1]!;
+  const versions = async () => (await store.cluster.stats()).map((node) => node.version);
+  await store.set('leased-counter', '0', { lease: leases[1]! });
   const increment = async (node: TestNode) => {
-    const body = JSON.stringify({ ops: [{ op: 'increment', key: 'counter' }] });
+    const body = JSON.stringify({ ops: [{ op: 'increment', key: 'leased-counter', keepLease: true }] });
     const headers = { 'Content-Type': 'application/json', 'Flotilla-Timeout-Ms': '30000' };
     return (await cluster.request('POST', '/v1/batch', { node, body, headers, timeoutMs: 60_000 })).json();
   };
 
-  await keepWriting();
   await replace(first, workingTree);
   await replace(second, workingTree);
-  const tooOld = `${third.nodeId} supports feature level 1, but level ${supportedLevel} is required: upgrade that node`;
-  await expect.poll(() => statusAt(first)).toMatchObject({ state: 'pending', activeLevel: 1, blockers: [tooOld] });
-  expect((await finalize(cluster)).json()).toMatchObject({ code: 'change_refused' });
-  const statsAt = async (node: TestNode) => (await cluster.request('GET', '/v1/cluster/stats', { node })).json();
-  const measured = expect.objectContaining({ reachable: true, memoryBytes: expect.any(Number) as number }) as object;
-  await expect.poll(() => statsAt(first)).toEqual({ nodes: [measured, measured, { id: 'n3', reachable: true }] });
-  expect((await cluster.request('GET', '/v1/cluster/events', { node: first })).text()).toContain('"election"');
-
+  expect(version()).not.toBe(newestVersion);
+  await expect.poll(versions).toEqual([version(), version(), newestVersion]);
+  await expect.poll(() => store.cluster.history(), { timeout: 60_000 }).toMatchObject({ missing: [] });
+  // Each version leads one split, and follows in the other.
+  await splitAt(store, 1, first);
+  await splitAt(store, 2, third);
   await replace(third, workingTree);
-  expect(await increment(first)).toMatchObject({ code: 'feature_not_enabled' });
   await replace(second, release);
   await replace(second, workingTree);
-
-  await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
+  // A version that adds a feature level must finalize here, and then see the release refuse the directory.
+  expect(await store.cluster.upgradeStatus()).toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
   for (const [index, node] of cluster.nodes.entries()) {
     expect(await increment(node)).toMatchObject({ results: [{ value: String(index + 1) }] });
-    expect(await statusAt(node)).toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
-    expect((await cluster.request('GET', '/metrics', { node })).text()).toContain(
-      `\nflotilla_feature_level_active ${supportedLevel}\n`,
-    );
   }
-  await expect(replace(second, release)).rejects.toThrow();
-  expect(second.stderr()).toContain(`is at feature level ${supportedLevel}, and this program knows 1`);
-  await replace(second, workingTree);
+  expect((await store.leases.get(leases[1]!.id, { keys: true }))?.keys).toContain('leased-counter');
 
-  await splitAll(writers[1]!.store, keepWriting);
+  await splitAll(store, keepWriting);
 
-  for (const writer of writers) writer.stopped = true;
-  await Promise.all(writers.map(({ done }) => done));
-  for (const { store, name, rounds, watched, errors } of writers) {
-    expect(errors).toEqual([]);
-    expect((await store.get(name))?.text()).toBe(String(rounds));
-    const values = [];
-    for await (const { text } of store.scan({ prefix: `${name}/` })) values.push(text());
-    expect(values).toEqual(Array(3 * rounds).fill(name));
+  for (const worker of [...writers, ...users]) worker.stopped = true;
+  await Promise.all([...writers, ...users].map(({ done }) => done));
+  expect([...writers, ...users].flatMap(({ errors }) => errors)).toEqual([]);
+  for (const { name, rounds, watched } of writers) {
     await expect.poll(() => watched.at(-1)).toBe(rounds);
     expect(watched).toEqual(watched.map((_, index) => watched[0]! + index));
+    expect(await store.get(`kept/${name}`)).toBeDefined();
   }
+  expect(numberIn(await store.get('count'))).toBe(users[0]!.rounds + users[1]!.rounds);
+  expect(await store.count('queue/')).toBe(users[0]!.rounds + users[1]!.rounds);
+  expect(await store.scan('leased/')[Symbol.asyncIterator]().next()).toMatchObject({ done: true });
+  const etags = (await store.getMany(accounts)).map((entry) => entry?.etag);
+  for (const mirror of mirrors) await expect.poll(() => accounts.map((key) => mirror.get(key)?.etag)).toEqual(etags);
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
 }, 600_000);
 
-test('concurrent calls of both clients are linearizable on a released, mixed, upgraded and finalized cluster', async () => {
+test('concurrent calls of both clients are linearizable on a released, mixed and upgraded cluster', async () => {
   const { cluster, client, urls } = await startReleased(release);
   // Each client also retries the other's writes with their idempotency keys.
-  const [released, current] = [client.connect(urls), connect(urls)];
-  const shared = { callers: 24, increments: false };
   const workloads = [
-    new ClientWorkload({
-      ...shared,
-      prefix: 'old/',
-      store: client.connect(urls),
-      otherStore: current,
-      aborts: false,
-      mislabelsResentBatches: true,
-    }),
-    new ClientWorkload({ ...shared, prefix: 'new/', store: connect(urls), otherStore: released, aborts: true }),
+    new ClientWorkload({ callers: 24, prefix: 'old/', store: client.connect(urls), otherStore: connect(urls) }),
+    new ClientWorkload({ callers: 24, prefix: 'new/', store: connect(urls), otherStore: client.connect(urls) }),
   ];
   for (const workload of workloads) onTestFinished(() => workload.stop());
   const keepWriting = () => Promise.all(workloads.map((workload) => workload.progress(300)));
@@ -114,25 +149,16 @@ test('concurrent calls of both clients are linearizable on a released, mixed, up
 
   await keepWriting();
   for (const member of cluster.nodes) await replace(member, workingTree);
-  expect(await sharedRequests(cluster)).toBe(0);
-  await expect.poll(async () => (await finalize(cluster)).status, { timeout: 60_000 }).toBe(200);
-  // The running client finds out by itself that it may batch now, which takes up to half a minute.
-  const sharedAfterPause = () => pauseLoad(1000).then(() => sharedRequests(cluster));
-  await expect.poll(sharedAfterPause, { timeout: 120_000, interval: 100 }).toBeGreaterThan(0);
-  await keepWriting();
-  await replace(cluster.nodes[0]!, workingTree);
-
   for (const workload of workloads) {
     await workload.finish();
     expect(workload.seen.retriedElsewhere).toBeGreaterThan(0);
   }
-  expect(workloads[1]!.seen.unknownInSharedRequest).toBeGreaterThan(0);
 }, 600_000);
 
 test.each([
   ['coordinates', 'n1'],
   ['is another member', 'n3'],
-])('a bootstrap in which a released node %s stays at level 1', async (_role, old) => {
+])('a bootstrap in which a released node %s gives a cluster that serves', async (_role, old) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-mixed-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const ports = await freePorts(6);
@@ -154,35 +180,14 @@ test.each([
   );
   for (const { node } of launched) onTestFinished(() => node.kill());
   await Promise.all(launched.map(({ ready }) => ready));
-  const status = async () => (await fetch(`${nodes[1]!.http}/v1/cluster/upgrade`)).json();
-  await expect.poll(status).toMatchObject({
-    state: 'pending',
-    nodes: members.map(({ nodeId }) => ({
-      supportedLevel: nodeId === old ? 1 : supportedLevel,
-      promisedLevel: 1,
-      activeLevel: 1,
-    })),
-  });
 
-  // A mirror needs one current node, which can list the partitions that the released node leads.
   const store = connect(nodes.find(({ nodeId }) => nodeId === old)!.http, { timeoutMs: 30_000 });
   onTestFinished(() => store.close());
+  await expect
+    .poll(() => store.cluster.upgradeStatus())
+    .toMatchObject({ nodes: members.map(() => ({ activeLevel: supportedLevel })) });
   const keys = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];
   for (const key of keys) await store.set(key, key, { contentType: 'text/plain' });
   const mirror = await store.mirror('');
   expect([...mirror.values()]).toMatchObject(keys.map((key) => ({ key, contentType: 'text/plain' })));
-});
-
-test('the release refuses a directory with its log in LevelDB, and changes nothing', async () => {
-  const cluster = await startCluster({ nodes: 1, partitions: 1, settings: { storage: { logStore: 'leveldb' } } });
-  onTestFinished(() => cluster.close());
-  const stopped = cluster.nodes[0]!;
-  await stopped.kill();
-  const before = [readdirSync(cluster.dataRoot), readFiles(stopped.dataDir)];
-  const original = readFileSync(`${stopped.dataDir}.json`, 'utf8');
-  // The release rejects a setting that it does not know before it looks at the directory.
-  const { node, ready } = await launch(release, cluster.dataRoot, { ...JSON.parse(original), storage: undefined });
-  onTestFinished(() => node.kill());
-  await expect(ready).rejects.toThrow(/has format 5, and this program reads formats 2 to 4/);
-  expect([readdirSync(cluster.dataRoot), readFiles(stopped.dataDir)]).toEqual(before);
 });

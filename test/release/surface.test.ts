@@ -1,28 +1,20 @@
-/** Everything that a program written against a release can use is still there. */
+/** Everything that a program written against the newest release can use is still there. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { releases, workingTree } from './support/builds.js';
+import { workingTree } from './support/builds.js';
 import { recordedFacts, surfaces } from './support/surface.js';
 import { typeChanges } from './support/type-changes.ts';
 
-/** The first recording has no list of defaults, and the newest list of the HTTP API contains all earlier ones. */
-const recordedBy: Record<string, string[]> = { defaults: releases.slice(1), openapi: releases.slice(-1) };
-
 test.each(Object.entries(surfaces))('nothing released is missing: %s', async (name, describe) => {
   const current = new Set(await describe(workingTree));
-  for (const commit of recordedBy[name] ?? releases) {
-    const released = recordedFacts(commit, name);
-    expect(released.length).toBeGreaterThan(10);
-    expect(
-      released.filter((fact) => !current.has(fact)),
-      commit,
-    ).toEqual([]);
-  }
+  const released = recordedFacts(name);
+  expect(released.length).toBeGreaterThan(10);
+  expect(released.filter((fact) => !current.has(fact))).toEqual([]);
 });
 
-/** `client-package.long.test.ts` compares both packages with every release. */
+/** `client-package.long.test.ts` compares both packages with the newest release. */
 test('the comparison of types reports each kind of break, and no addition', () => {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
@@ -64,8 +56,6 @@ test('the comparison of types reports each kind of break, and no addition', () =
     writeFileSync(join(directory, 'index.d.ts'), [...classes, text].join('\n'));
     return directory;
   });
-  const reported = typeChanges({ released: released! }, current!).map(
-    (change) => /^released \. (\w+)/.exec(change)![1],
-  );
+  const reported = typeChanges(released!, current!).map((change) => /^\. (\w+)/.exec(change)![1]);
   expect(new Set(reported)).toEqual(new Set([...Object.keys(breaks), 'Removed', 'Value']));
 });

@@ -1,4 +1,4 @@
-/** The charts that tests install or render: ours, that of a release, and an application's chart that depends on one. */
+/** The charts that tests install or render: ours, that of the newest release, and an application's chart that depends on one. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { parseAllDocuments, stringify } from 'yaml';
 import type { Pod } from '../../process/kubernetes/support/objects.ts';
-import { workingTree } from '../../release/support/builds.js';
+import { newestRelease, workingTree } from '../../release/support/builds.js';
 
 export const chart = join(workingTree, 'config/deploy/helm');
 export const allValues = `--values=${join(workingTree, 'test/deploy/all-values.yaml')}`;
@@ -43,9 +43,9 @@ export const podsOf = (objects: Rendered[]) =>
   objects.flatMap(({ spec }) => spec.template ?? spec.jobTemplate?.spec.template ?? []);
 
 /** It lasts until the end of the test. */
-export function releasedChart(commit: string): string {
+export function releasedChart(): string {
   const directory = scratchDirectory();
-  const input = execFileSync('git', ['archive', `${commit}:config/deploy/helm`], { cwd: workingTree });
+  const input = execFileSync('git', ['archive', `${newestRelease}:config/deploy/helm`], { cwd: workingTree });
   execFileSync('tar', ['-xf', '-'], { cwd: directory, input });
   return directory;
 }

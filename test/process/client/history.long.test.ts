@@ -20,7 +20,7 @@ test('the history is linearizable, no write is lost or doubled, and not_applied 
   onTestFinished(() => cluster.close());
   const urls = cluster.nodes.map(({ url }) => url);
   const [store, otherStore] = [connect(urls), connect(urls)];
-  const workload = new ClientWorkload({ prefix: '', callers: 96, store, otherStore, increments: true, aborts: true });
+  const workload = new ClientWorkload({ prefix: '', callers: 96, store, otherStore });
   onTestFinished(() => workload.stop());
   const recover = async () => {
     await cluster.waitReady();

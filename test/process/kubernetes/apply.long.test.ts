@@ -1,7 +1,7 @@
 /** What a real control plane makes of the chart and the manifests. No pod runs: `routine-work.soak.test.ts` does that. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { addedValues, allValues, chart, releasedChart, shopChart } from '../../deploy/support/charts.ts';
-import { releasesFrom } from '../../release/support/builds.js';
+import { newestRelease } from '../../release/support/builds.js';
 import { ControlPlane, hasKubernetes } from './support/control-plane.ts';
 import { machine, storageClass, volumes, type Pod } from './support/objects.ts';
 
@@ -98,8 +98,8 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     }
   });
 
-  test('a dependency of 0.7 that has the name of the application upgrades, and is not renamed by mistake', async () => {
-    await plane.run(`helm -n same install shop ${shopChart(releasedChart('b23f8b3b'))} --create-namespace`);
+  test('a released dependency that has the name of the application upgrades, and is not renamed by mistake', async () => {
+    await plane.run(`helm -n same install shop ${shopChart(releasedChart())} --create-namespace`);
     const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
     expect(await plane.run(`${upgrade} --render-subchart-notes`)).toContain('WARNING: Flotilla and the chart shop');
     await plane.run('kubectl -n same wait statefulset/shop --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
@@ -134,9 +134,9 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     expect(await plane.run('kubectl -n backup get jobs -o name')).toBe('');
   });
 
-  test('an upgrade from 0.7 with --reuse-values, which lacks the new defaults, gives the same objects', async () => {
+  test('an upgrade from the released chart with --reuse-values, which lacks the new defaults, gives the same objects', async () => {
     const values = '--set backup.enabled=true,archive.enabled=true,archive.url=s3://backups';
-    await plane.run(`helm -n reuse install db ${releasedChart('b23f8b3b')} --create-namespace ${values}`);
+    await plane.run(`helm -n reuse install db ${releasedChart()} --create-namespace ${values}`);
     await plane.run('kubectl -n reuse create job now --from cronjob/db-backup');
     await plane.run('kubectl -n reuse wait pvc/db-backup --for jsonpath={.status.phase}=Bound --timeout 4m');
     const manifestAfter = async (flag: string) => {
@@ -146,12 +146,12 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     expect(await manifestAfter('--reuse-values')).toBe(await manifestAfter('--reset-then-reuse-values'));
   });
 
-  test.each(releasesFrom('bb443d0b'))('the manifests apply over those of %s, with the same objects', async (commit) => {
-    await createRestricted(commit);
+  test('the manifests apply over the released ones, with the same objects', async () => {
+    await createRestricted('released');
     const apply = async (file: string, input?: string) =>
-      (await plane.run(`kubectl -n ${commit} apply -o name -f ${file}`, input)).split('\n').sort();
+      (await plane.run(`kubectl -n released apply -o name -f ${file}`, input)).split('\n').sort();
     for (const file of manifests) {
-      const before = await apply('-', await plane.run(`git show ${commit}:${file}`));
+      const before = await apply('-', await plane.run(`git show ${newestRelease}:${file}`));
       expect(await apply(file)).toEqual(before);
     }
   });

@@ -27,15 +27,6 @@ export interface WorkloadOptions {
   readonly store: Store;
   /** Stands for another process, which knows nothing about a write but its arguments and idempotency key. */
   readonly otherStore: Store;
-  /** The client and the cluster support increments. */
-  readonly increments: boolean;
-  /** The client supports `signal`. */
-  readonly aborts: boolean;
-  /**
-   * `store` is the released client. When it resends a batch whose response was lost, it labels a failed operation
-   * `not_applied` although the first attempt may have applied it. Such a label is recorded as unknown.
-   */
-  readonly mislabelsResentBatches?: boolean;
 }
 
 type Planned = Exclude<BatchOperation, { op: 'touch' }> & { readonly key: string };
@@ -139,11 +130,10 @@ export class ClientWorkload {
       result.type === 'failed' && operations[i]!.op !== 'get' && !isDecided(result) ? [result.error] : [],
     );
     if (errors.some(({ code }) => code === 'aborted')) this.seen.aborted += 1;
-    const labelled = isBatch && this.#options.mislabelsResentBatches === true ? results.map(asUnknown) : results;
     const unknown = errors.find(({ outcome }) => outcome === 'unknown');
     if (unknown === undefined) {
       this.seen.notApplied += errors.length;
-      this.#record(call, labelled);
+      this.#record(call, results);
       // A call can fail without any I/O. Callers that only did so would starve the event loop.
       if (!results.every(isDecided)) await sleep(1);
       return;
@@ -154,7 +144,7 @@ export class ClientWorkload {
     const choice = random.whole(0, 3);
     if (choice === 0 && operations.every(({ op }) => op !== 'increment')) {
       this.seen.abandoned += 1;
-      this.#record(call, labelled);
+      this.#record(call, results);
     } else if (choice === 1 && operations.every(({ key }) => !key.includes('register/'))) {
       // By then the store has made thousands of later writes and is closed, and neither may have released this one.
       this.seen.retriedLate += 1;
@@ -169,7 +159,7 @@ export class ClientWorkload {
   }
 
   #plan(): Planned {
-    const { prefix, increments } = this.#options;
+    const { prefix } = this.#options;
     const value = `v${(this.#serial += 1)}`;
     const register = `${prefix}register/${random.whole(0, registers - 1)}`;
     const counter = `${prefix}counter/${random.whole(0, counters - 1)}`;
@@ -182,8 +172,9 @@ export class ClientWorkload {
       { op: 'delete', key: register },
       { op: 'put', key: `${prefix}unique/${this.#serial}`, value },
       { op: 'put', key: `${prefix}unique/${this.#serial}`, value },
+      { op: 'increment', key: counter },
+      { op: 'get', key: counter },
     ];
-    if (increments) choices.push({ op: 'increment', key: counter }, { op: 'get', key: counter });
     return random.pick(choices);
   }
 
@@ -192,7 +183,7 @@ export class ClientWorkload {
     const choice = random.whole(0, 23);
     if (choice === 0) return { timeoutMs: random.whole(1, 9) };
     if (choice === 1) return { timeoutMs: random.whole(10, 299) };
-    if (choice > 4 || !this.#options.aborts) return {};
+    if (choice > 4) return {};
     const controller = new AbortController();
     const abort = (): void => controller.abort();
     if (choice === 2) queueMicrotask(abort);
@@ -289,11 +280,6 @@ async function sendSingle(store: Store, planned: Planned, options: BatchOptions)
       return [{ type: 'put', ...(await store.set(key, value, { ...conditions, ...options })) }];
     }
   }
-}
-
-function asUnknown(result: BatchResult): BatchResult {
-  if (result.type !== 'failed' || isDecided(result)) return result;
-  return { type: 'failed', error: { code: result.error.code, outcome: 'unknown' } as FlotillaError };
 }
 
 function isDecided(result: BatchResult): boolean {

@@ -1,20 +1,19 @@
-/** A release that the chart of b23f8b3b has installed, with that version's nodes, under steady writes. */
+/** A Helm release that the chart of the newest release has installed, with that version's nodes, under steady writes. */
 import { join } from 'node:path';
 import { expect, onTestFinished, vi } from 'vitest';
 import { releasedChart } from '../../deploy/support/charts.ts';
 import { Site } from '../../process/kubernetes/support/site.ts';
 import { ManualPage } from '../../process/support/page-shell.ts';
+import { newestVersion } from './builds.js';
 
 const page = new ManualPage('docs/operations/kubernetes.md');
 
 /** `build` is the directory of that release. `values` are for `--set`. */
 export async function installReleasedChart(build: string, values: string): Promise<Site> {
-  const site = new Site({ 'flotilla:0.7.0': join(build, 'dist/flotilla.js') });
+  const site = new Site({ [`flotilla:${newestVersion}`]: join(build, 'dist/flotilla.js') });
   onTestFinished(() => site.close());
   await site.start();
-  await site.shell.run(
-    page.block('Install').replace('config/deploy/helm', `${releasedChart('b23f8b3b')} --set '${values}'`),
-  );
+  await site.shell.run(page.block('Install').replace('config/deploy/helm', `${releasedChart()} --set '${values}'`));
   await site.shell.run(page.block('Connect'));
   // The Service gets its endpoints after the pods are ready.
   await vi.waitFor(() => site.shell.run('flotilla status'), { timeout: 60_000, interval: 500 });

@@ -1,12 +1,12 @@
 /**
- * An application for `mixed-queue.ts`: `node queue-app.js BUILD SERVERS old|new SEED NAME`. It adds jobs and works on
- * them with the queue of that build; an old one has no keys, schedules or `cancel`. Each job commits a count of its
- * runs, and one with a key also commits its number. Every process needs its own NAME, because its ids depend on it.
+ * An application for `queue.long.test.ts`: `node queue-app.js BUILD SERVERS SEED NAME`. It adds jobs and works on them
+ * with the queue of that build. Each job commits a count of its runs, and one with a key also commits its number. Every
+ * process needs its own NAME, because its ids depend on it.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { load, workingTree } from './builds.js';
 
-const [build, servers, age, seed, name] = process.argv.slice(2);
+const [build, servers, seed, name] = process.argv.slice(2);
 const { Random } = await load(workingTree, 'testing/sim/random.js');
 const random = new Random(Number(seed), name);
 const { connect, FlotillaError } = await load(build, 'client/connect.js');
@@ -21,7 +21,6 @@ jobs.work(
     if (data.isFlaky && attempt === 1) throw new Error('flaky');
     await commit(async (tx) => {
       tx.increment(`done/${id}`);
-      if (age === 'old' && (data.key ?? data.isTick) !== undefined) tx.set(`mishandled/${id}`, '');
       if (data.key === undefined) return;
       const numbers = (await tx.getJson(`order/${data.key}`)) ?? [];
       tx.setJson(`order/${data.key}`, [...numbers, data.number]);
@@ -33,7 +32,7 @@ jobs.work(
 /** Returns undefined once the test has set the key `stop`. */
 function add() {
   const id = `${name}-${random.hex(16)}`;
-  const key = age === 'new' && random.chance(2 / 3) ? `k${random.whole(0, 2)}` : undefined;
+  const key = random.chance(2 / 3) ? `k${random.whole(0, 2)}` : undefined;
   const isFlaky = random.chance(0.2);
   return store.transaction(async (tx) => {
     if (await tx.has('stop')) return undefined;
@@ -61,11 +60,8 @@ function tolerate(error) {
 }
 
 // Like an application, each process declares the schedule when it starts.
-while (
-  age === 'new' &&
-  (await jobs.schedule('tick', { every: '300ms', data: { isTick: true } }).catch(tolerate)) === false
-);
+while ((await jobs.schedule('tick', { every: '300ms', data: {} }).catch(tolerate)) === false);
 while ((await add().catch(tolerate)) !== undefined) {
-  if (age === 'new' && random.chance(1 / 3)) await cancelOne().catch(tolerate);
+  if (random.chance(1 / 3)) await cancelOne().catch(tolerate);
   await sleep(600);
 }

@@ -173,7 +173,7 @@ export function splitSuites(commit: string) {
   }
 
   function rollback() {
-    const release = useRelease(commit);
+    const release = useRelease();
     useRecording();
 
     test('the release finishes the splits from the steps in which the working tree was killed', async () => {

@@ -1,4 +1,4 @@
-/** Uses the command line as shell scripts did with 2c9f3268. They must work with every later build. */
+/** Uses the command line as shell scripts do with the newest release. They must also work with the working tree. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

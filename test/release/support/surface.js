@@ -5,14 +5,17 @@
 import { readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import ts from 'typescript';
-import { load, recordedFile } from './builds.js';
+import { load, newestRelease, recordedFile } from './builds.js';
 
 /** @type {Record<string, (build: string) => Promise<string[]>>} */
 export const surfaces = { openapi, errors, exports: packageExports, commands, settings, defaults, metrics };
 
-/** @type {(commit: string, name: string) => string[]} */
-export const recordedFacts = (commit, name) =>
-  readFileSync(recordedFile(commit, `${name}.txt`), 'utf8')
+/**
+ * The facts of the newest release.
+ * @type {(name: string) => string[]}
+ */
+export const recordedFacts = (name) =>
+  readFileSync(recordedFile(newestRelease, `${name}.txt`), 'utf8')
     .trimEnd()
     .split('\n');
 

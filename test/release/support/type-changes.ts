@@ -11,25 +11,18 @@ import { tmpdir } from 'node:os';
 import { dirname, join, sep } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import ts from 'typescript';
-import { recordedFile, workingTree } from './builds.js';
+import { newestRelease, recordedFile, workingTree } from './builds.js';
 
 /** The program supplies an `input`, and receives an `output`. */
 type Role = 'input' | 'output';
 
-/**
- * 0.2 made these tuples, which refused the plain arrays of programs for 0.1. No type suits both, so they are arrays with
- * typed positions. `test/client/package/typed-results.ts` has the uses of each release that must compile.
- */
-const formerTuples = /^996b77d4 [^:]* (BatchResultsOf|BranchResultOf\.results|TxnResultOf): was /;
-
-/** Compares the package in `directory` with its recording in each release. */
-export function changesSince(commits: readonly string[], name: string, directory: string): string[] {
+/** Compares the package in `directory` with its recording in the newest release. */
+export function changesSinceRelease(name: string, directory: string): string[] {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
   try {
     symlinkSync(join(workingTree, 'node_modules'), join(root, 'node_modules'), 'junction');
-    for (const commit of commits) unpack(recordedFile(commit, 'types.tar.gz'), join(root, commit));
-    const released = Object.fromEntries(commits.map((commit) => [commit, join(root, commit, name)]));
-    return typeChanges(released, directory).filter((change) => !formerTuples.test(change));
+    unpack(recordedFile(newestRelease, 'types.tar.gz'), root);
+    return typeChanges(join(root, name), directory);
   } finally {
     rmSync(root, { recursive: true });
   }
@@ -51,9 +44,9 @@ function unpack(archive: string, directory: string): void {
   }
 }
 
-/** `released` has the directory of each earlier version of the package in `current`. */
-export function typeChanges(released: Readonly<Record<string, string>>, current: string): string[] {
-  const files = [current, ...Object.values(released)].flatMap((directory) => [...entryPoints(directory).values()]);
+/** `released` and `current` are the directories of two versions of a package. */
+export function typeChanges(released: string, current: string): string[] {
+  const files = [current, released].flatMap((directory) => [...entryPoints(directory).values()]);
   const program = ts.createProgram(files, {
     strict: true,
     exactOptionalPropertyTypes: true,
@@ -62,15 +55,12 @@ export function typeChanges(released: Readonly<Record<string, string>>, current:
     types: ['node'],
     typeRoots: [join(workingTree, 'node_modules/@types')],
   });
-  const comparison = new Comparison(program.getTypeChecker(), [current, ...Object.values(released)]);
+  const comparison = new Comparison(program.getTypeChecker(), [current, released]);
   const now = entryPoints(current);
-  return Object.entries(released).flatMap(([version, directory]) =>
-    [...entryPoints(directory)].flatMap(([entry, file]) => {
-      const [was, is] = [file, now.get(entry)].map((path) => path && program.getSourceFile(path));
-      const at = `${version} ${entry}`;
-      return was && is ? comparison.modules(at, was, is) : [`${at}: has no declarations`];
-    }),
-  );
+  return [...entryPoints(released)].flatMap(([entry, file]) => {
+    const [was, is] = [file, now.get(entry)].map((path) => path && program.getSourceFile(path));
+    return was && is ? comparison.modules(entry, was, is) : [`${entry}: has no declarations`];
+  });
 }
 
 function entryPoints(directory: string): Map<string, string> {

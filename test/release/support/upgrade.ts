@@ -1,4 +1,4 @@
-/** What the rolling upgrade tests of all releases share. */
+/** What the tests beside the newest release share. */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, onTestFinished } from 'vitest';
@@ -8,16 +8,22 @@ import type { ClusterOptions, startCluster, TestCluster, TestNode } from '../../
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
 import { loadResumed, pauseLoadUntilListening } from '../../process/support/load-pause.ts';
 import { startTimeoutMs } from '../../start-cluster.ts';
-import { buildOnce, cachedBuild, launch, load } from './builds.js';
+import { buildOnce, cachedBuild, launch, load, newestRelease, workingTree } from './builds.js';
 
 /** At full speed, the writers would take the CPU time of the restart or the split for which a test waits. */
 const writerRestMs = 100;
 
-/** Builds a release for the tests of the calling suite, and returns its directory, which they must not change. */
-export function useRelease(commit: string) {
-  beforeAll(() => buildOnce(commit), 600_000);
-  return cachedBuild(commit);
+/** Builds the newest release for the calling suite, and returns its directory, which the tests must not change. */
+export function useRelease() {
+  beforeAll(() => buildOnce(newestRelease), 600_000);
+  return cachedBuild(newestRelease);
 }
+
+/** The builds whose nodes must serve the clients of both, by their names in test titles. */
+export const bothBuilds = [
+  { name: 'released', build: cachedBuild(newestRelease) },
+  { name: 'current', build: workingTree },
+];
 
 /**
  * Every write is conditional, so one that is lost or applied twice fails. A watch collects the counter's values.
