@@ -1,8 +1,8 @@
 /**
  * Compares this build with a release under busy loads, in alternating turns.
  *
- *   npm run bench -- release [--release bb443d0b | --baseline DIR] [--loads NAME,NAME] [--seconds 1] [--turns 11]
- *       [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
+ *   npm run bench -- release [--costs] [--release COMMIT | --baseline DIR] [--loads NAME,NAME] [--seconds 1]
+ *       [--turns 11] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * Each side has three nodes with default settings and spread leaders, and its own client library in another process.
  * No light client runs beside the load. The loads are:
@@ -17,12 +17,18 @@
  * then take turns in alternating order. Its ratio is the median of the turns' ratios, so a host that changes its speed
  * affects both sides alike.
  *
+ * --costs compares the cost of single calls instead: the CPU time of the client and of the nodes, which together may
+ * exceed the release's by 3%. One client with 16 callers runs the loads get, set, transaction and insert. One caller
+ * then runs many-tagged and many-spread, a getMany of five keys in one partition and in any. These may take no more
+ * requests than in the release. The nodes count the requests, and also their peer messages, including heartbeats.
+ *
  * --release builds a commit of this repository in the temporary directory, and keeps it there for later runs. It needs
- * a full clone. The default is version 0.6, the last without a scheduler, so the ratios show what fairness costs.
- * --baseline takes a checkout that is built already. Exits with 1 if a call fails or a goal is missed.
+ * a full clone. The default is the newest release. --baseline takes a checkout that is built already. Exits with 1 if
+ * a call fails or a goal is missed.
  */
 import { resolve } from 'node:path';
-import { buildOnce, cachedBuild } from '../test/release/support/builds.js';
+import { buildOnce, cachedBuild, newestRelease } from '../test/release/support/builds.js';
+import { costLoads } from './lib/cost-loads.js';
 import { busyLoads, loads } from './lib/heavy-loads.js';
 import { Helper } from './lib/helper.js';
 import { cpuSeconds, waitBriefly } from './lib/processes.js';
@@ -31,13 +37,18 @@ import { startFlotilla } from './lib/targets.js';
 import { printUnsteady, warmUpSecondsMax } from './lib/warm-up.js';
 
 const ratioMin = 0.97;
-const allLoads = { ...loads, ...busyLoads };
-const usualLoads = ['sets', 'gets', 'small', 'hot', 'http'];
+const cpuRatioMax = 1.03;
+/** Allows for the few requests that are no calls, such as those for the metrics. */
+const requestRatioMax = 1.02;
+/** A count of requests hardly varies. */
+const countingTurnsMax = 3;
+const allLoads = { ...loads, ...busyLoads, ...costLoads };
 
 const defaults = {
-  release: 'bb443d0b',
+  costs: false,
+  release: newestRelease,
   baseline: '',
-  loads: usualLoads.join(),
+  loads: '',
   seconds: 1,
   turns: 11,
   'warm-up': warmUpSecondsMax,
@@ -45,20 +56,50 @@ const defaults = {
   partitions: 12,
 };
 
-const columns = [
-  ['load', 6],
-  ['calls/s'],
-  ["release's"],
-  ['ratio'],
-  ['lowest'],
-  ['highest'],
-  ['servers µs'],
-  ["release's"],
-];
+/** The two comparisons: their loads, their table, and the goal of a row. */
+const rates = {
+  usualLoads: ['sets', 'gets', 'small', 'hot', 'http'],
+  otherLoads: ['scan', 'count', 'large'],
+  columns: [['load', 6], ['calls/s'], ["release's"], ['ratio'], ['lowest'], ['highest'], ['servers µs'], ["release's"]],
+  cellsOf: (row) => [
+    row.load,
+    ...both(row, 'perSecond', 0),
+    ...spreadOf(row.ratios),
+    ...both(row, 'serverCpuMicros', 1),
+  ],
+  check: (summary, { load, ratio }) => summary.least(`${load}: rate relative to the release`, ratio, ratioMin),
+};
+
+const costs = {
+  usualLoads: Object.keys(costLoads),
+  otherLoads: [],
+  columns: [
+    ['load', 11],
+    ...['client µs', 'servers µs'].flatMap((title) => [[title], ["release's"]]),
+    ...['CPU ratio', 'lowest', 'highest'].map((title) => [title]),
+    ...['requests', 'peer messages'].flatMap((title) => [[title], ["release's"]]),
+  ],
+  cellsOf: (row) => [
+    row.load,
+    ...both(row, 'clientCpuMicros', 1),
+    ...both(row, 'serverCpuMicros', 1),
+    ...spreadOf(row.cpuRatios),
+    ...both(row, 'requests', 2),
+    ...both(row, 'peerMessages', 2),
+  ],
+  check(summary, { load, own, released, cpuRatios }) {
+    if (costLoads[load].countsRequests) {
+      summary.check(`${load}: requests relative to the release`, own.requests / released.requests, requestRatioMax);
+    } else {
+      summary.check(`${load}: CPU time relative to the release`, median(cpuRatios), cpuRatioMax);
+    }
+  },
+};
 
 export async function release(args) {
   const flags = parseFlags(args, defaults);
-  const names = namesIn(flags, 'loads', [...usualLoads, 'scan', 'count', 'large']);
+  const { usualLoads, otherLoads, columns, cellsOf, check } = flags.costs ? costs : rates;
+  const names = flags.loads === '' ? usualLoads : namesIn(flags, 'loads', [...usualLoads, ...otherLoads]);
   if (!(flags.seconds > 0 && Number.isInteger(flags.turns) && flags.turns > 0)) {
     throw new Error('--seconds and --turns must be positive');
   }
@@ -70,7 +111,9 @@ export async function release(args) {
     for (const side of sides) await side.start();
     for (const load of names) {
       for (const side of sides) warmUps.push({ row: load, target: side.name, ...(await side.begin(load)) });
-      const row = { load, title: allLoads[load].title, ...summaryOf(await takeTurns(sides, flags)) };
+      const { title, countsRequests } = allLoads[load];
+      const turns = countsRequests ? Math.min(flags.turns, countingTurnsMax) : flags.turns;
+      const row = { load, title, ...summaryOf(await takeTurns(sides, { ...flags, turns })) };
       rows.push(row);
       table.row(cellsOf(row));
     }
@@ -80,7 +123,7 @@ export async function release(args) {
   printUnsteady(warmUps);
   const summary = new Bars();
   console.log('');
-  for (const { load, ratio } of rows) summary.least(`${load}: rate relative to the release`, ratio, ratioMin);
+  for (const row of rows) check(summary, row);
   writeReport(flags, { rows, warmUps, summary: summary.results });
   if (!summary.kept) process.exitCode = 1;
 }
@@ -110,20 +153,22 @@ async function takeTurns(sides, { seconds, turns }) {
 
 function summaryOf(pairs) {
   const ratios = pairs.map(([own, released]) => own.perSecond / released.perSecond);
-  const [own, released] = [0, 1].map((at) => ({
-    perSecond: median(pairs.map((pair) => pair[at].perSecond)),
-    serverCpuMicros: median(pairs.map((pair) => pair[at].serverCpuMicros)),
-  }));
-  return { own, released, ratio: median(ratios), ratios };
+  const cpuOf = (run) => run.clientCpuMicros + run.serverCpuMicros;
+  const cpuRatios = pairs.map(([own, released]) => cpuOf(own) / cpuOf(released));
+  const [own, released] = [0, 1].map((at) => {
+    const figures = Object.keys(pairs[0][at]);
+    return Object.fromEntries(figures.map((figure) => [figure, median(pairs.map((pair) => pair[at][figure]))]));
+  });
+  return { own, released, ratio: median(ratios), ratios, cpuRatios };
 }
 
-function cellsOf({ load, own, released, ratio, ratios }) {
-  return [
-    load,
-    ...[own, released].map(({ perSecond }) => perSecond.toFixed(0)),
-    ...[ratio, Math.min(...ratios), Math.max(...ratios)].map((value) => value.toFixed(2)),
-    ...[own, released].map(({ serverCpuMicros }) => serverCpuMicros.toFixed(1)),
-  ];
+/** The cells of one figure: this build's, and the release's. */
+function both({ own, released }, figure, decimals) {
+  return [own, released].map((side) => side[figure].toFixed(decimals));
+}
+
+function spreadOf(ratios) {
+  return [median(ratios), Math.min(...ratios), Math.max(...ratios)].map((value) => value.toFixed(2));
 }
 
 /** The nodes of one build, and the process of its clients. */
@@ -157,11 +202,21 @@ class Side {
     return this.#clients.ask({ job: 'warmUp', secondsMax: this.#flags['warm-up'] });
   }
 
+  /** Except for the rate, each figure is per call. */
   async run(seconds) {
+    const before = await this.#target.traffic();
     const cpuBefore = cpuSeconds(this.pids());
-    const { calls, perSecond, failed, errors } = await this.#clients.ask({ job: 'run', seconds });
+    const { calls, perSecond, cpuMicros, failed, errors } = await this.#clients.ask({ job: 'run', seconds });
+    const serverCpuMicros = (cpuSeconds(this.pids()) - cpuBefore) * 1e6;
     if (failed > 0) throw new Error(`${failed} calls failed on ${this.name}: ${errors.join(', ')}`);
-    return { perSecond, serverCpuMicros: ((cpuSeconds(this.pids()) - cpuBefore) * 1e6) / calls };
+    const after = await this.#target.traffic();
+    return {
+      perSecond,
+      clientCpuMicros: cpuMicros / calls,
+      serverCpuMicros: serverCpuMicros / calls,
+      requests: (after.requests - before.requests) / calls,
+      peerMessages: (after.peerMessages - before.peerMessages) / calls,
+    };
   }
 
   async close() {

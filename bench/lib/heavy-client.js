@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { anyOf, keyOf, numbersBelow, values } from './application.js';
 import { closedLoop } from './closed-loop.js';
+import { costLoads } from './cost-loads.js';
 import { busyLoads, fill, loads } from './heavy-loads.js';
 import { libraries } from './libraries.js';
 import { warmUp } from './warm-up.js';
@@ -42,7 +43,8 @@ async function attempt(call) {
 
 async function runSteady({ callers, call }, seconds) {
   const result = await closedLoop({ callers, seconds, call: (caller) => attempt(() => call(caller)) });
-  return { calls: result.succeeded, seconds: result.seconds, perSecond: result.succeeded / result.seconds };
+  const { succeeded: calls, cpuMicros } = result;
+  return { calls, seconds: result.seconds, perSecond: calls / result.seconds, cpuMicros };
 }
 
 /** A call of a burst may consist of several, or wait without a deadline, so it has a time limit of its own. */
@@ -62,7 +64,7 @@ const jobs = {
   },
 
   async prepare({ name, ...target }) {
-    load = await (loads[name] ?? busyLoads[name]).prepare(contextOf(target));
+    load = await (loads[name] ?? busyLoads[name] ?? costLoads[name]).prepare(contextOf(target));
     return { isTimed: load.isTimed, isSteady: load.burst === undefined };
   },
 

@@ -22,6 +22,7 @@ export const libraries = {
     return {
       set: (key, value) => store.set(key, value),
       get: async (key) => (await store.get(key))?.value,
+      getMany: async (keys) => (await store.getMany(keys)).map((entry) => entry?.value),
       getAtomic: async (keys) => (await store.getMany(keys, { atomic: true })).map((entry) => entry?.value),
       list: (prefix) => scanValues(store, { prefix }),
       listFrom: (start, limit) => scanValues(store, { start, limit }),
@@ -68,6 +69,8 @@ export const libraries = {
       holdMirror: (prefix) => store.mirror(prefix),
       backUp: () => sumOf(store.backup(), (chunk) => chunk.length),
       dropHistory: () => undefined,
+      collection: async (name, options) =>
+        (await importBuilt('client/collections/collection.js', checkout)).collection(store, name, options),
       queue: async (name) => (await import('../../dist/client/queue/queue.js')).queue(store, name),
       /** `target` is `{ key }` or `{ prefix }`. */
       async watch(target, onValue) {

@@ -49,6 +49,11 @@ export async function startFlotilla({
     const response = await send(statusAgent, 'GET', `${urls[0]}/v1/cluster/partitions`);
     return JSON.parse(response.body).map(({ id, leader, term }) => ({ id, leader, term }));
   };
+  const metrics = async () => {
+    const pages = await Promise.all(urls.map((url) => send(statusAgent, 'GET', `${url}/metrics`)));
+    return pages.map(({ body }) => body).join('\n');
+  };
+  const sumOf = (text, series) => [...text.matchAll(series)].reduce((sum, [, count]) => sum + Number(count), 0);
   return {
     name: 'flotilla',
     pids: () => cluster.nodes.map((node) => node.pid),
@@ -64,11 +69,18 @@ export async function startFlotilla({
     anyServers: (keys) => urls.map((url) => ({ url, keys })),
     /** The number of redirects since the nodes started. wrk counts a redirect as a success. */
     async redirects() {
-      const pages = await Promise.all(urls.map((url) => send(statusAgent, 'GET', `${url}/metrics`)));
-      const counted = /^flotilla_http_request_duration_seconds_count\{[^}]*outcome="redirected"[^}]*\} (\d+)$/gm;
-      return pages
-        .flatMap(({ body }) => [...body.matchAll(counted)])
-        .reduce((sum, [, count]) => sum + Number(count), 0);
+      return sumOf(
+        await metrics(),
+        /^flotilla_http_request_duration_seconds_count\{[^}]*outcome="redirected"[^}]*\} (\d+)$/gm,
+      );
+    },
+    /** The HTTP requests that the nodes have served, and the messages that they have sent to each other. */
+    async traffic() {
+      const text = await metrics();
+      return {
+        requests: sumOf(text, /^flotilla_http_request_duration_seconds_count\{.*\} (\d+)$/gm),
+        peerMessages: sumOf(text, /^flotilla_peer_sent_messages_total\S* (\d+)$/gm),
+      };
     },
     async preload(servers, value) {
       await Promise.all(
