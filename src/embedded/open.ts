@@ -51,6 +51,7 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  * await store.close();
  * ```
  */
+// oxlint-disable-next-line typescript/unified-signatures -- An optional directory would accept undefined.
 export function open(directory: string | URL, options?: OpenOptions): Promise<Store>;
 /** Opens a temporary store, which `close` deletes. */
 export function open(): Promise<Store>;
