@@ -1,6 +1,6 @@
 /** An operation as the client sends it: with its stored key, and without shorthands or extra properties. */
 import { conflictingPutOptions, givenPutOptions } from '../../api/put-options.ts';
-import { checkOperation } from '../arguments/arguments.ts';
+import { checkOperation, isBytes } from '../arguments/arguments.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { KeySpace } from './key-space.ts';
 import type {
@@ -26,7 +26,7 @@ type Ttl = number | string;
 /** The options of `set` that say how the value is stored. */
 type Storing = { readonly [Name in Exclude<keyof SetOptions, keyof WriteOptions>]?: SetOptions[Name] | undefined };
 
-interface Put extends Write, Storing {
+export interface Put extends Write, Storing {
   readonly op: 'put';
   readonly value: Value;
   readonly lease?: string | undefined;
@@ -81,6 +81,11 @@ function keyOperationOf(operation: BatchOperation, keys: KeySpace): KeyOperation
 }
 
 export function putOf(key: Key, value: Value, options: SetOptions, contentType = options.contentType): Put {
+  if (!isBytes(value)) {
+    throw invalidArgument(
+      'The value must be a string or a Uint8Array. Store any other with setJson, or remove the key with delete.',
+    );
+  }
   const { ttl } = options;
   const ifMatch = match(options);
   const ifNoneMatch = noneMatch(options);
