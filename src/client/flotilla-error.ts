@@ -62,6 +62,7 @@ export interface FlotillaErrorDetails {
   readonly issues?: FlotillaError['issues'];
   readonly written?: readonly string[] | undefined;
   readonly undecided?: readonly string[] | undefined;
+  readonly results?: FlotillaError['results'];
   readonly cause?: unknown;
 }
 
@@ -129,6 +130,11 @@ export class FlotillaError extends Error {
   /** Only from a bulk write of a collection: the ids that were written, and those that may have been. */
   declare readonly written?: readonly string[];
   declare readonly undecided?: readonly string[];
+  /** Only from `batch`: the result of each operation, in order. Not enumerable, so that a log shows no values. */
+  declare readonly results?: readonly (
+    | { readonly type: 'get' | 'put' | 'delete' | 'increment' | 'touch' }
+    | { readonly type: 'failed'; readonly error: FlotillaError }
+  )[];
 
   constructor(details: FlotillaErrorDetails) {
     super(details.detail, details.cause === undefined ? undefined : { cause: details.cause });
@@ -149,6 +155,7 @@ export class FlotillaError extends Error {
     if (details.issues !== undefined) this.issues = details.issues;
     if (details.written !== undefined) this.written = details.written;
     if (details.undecided !== undefined) this.undecided = details.undecided;
+    if (details.results !== undefined) Object.defineProperty(this, 'results', { value: details.results });
   }
 }
 

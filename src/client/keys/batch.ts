@@ -1,14 +1,12 @@
-/** Operations sent as JSON: a batch of them, or a single one that has no route of its own. */
+/** Operations and their results in JSON, and the request for a single one that has no route of its own. */
 import type { Problem } from '../../api/errors.ts';
 import { givenPutOptions } from '../../api/put-options.ts';
 import type { Documented } from '../../api/schemas.ts';
 import { parseSessionKey } from '../../api/session-keys.ts';
-import { abortedRefusal } from '../abort.ts';
 import { explainOldNode } from '../calls/old-nodes.ts';
-import { closedRefusal, jsonOf, refusalOf } from '../calls/responses.ts';
-import { parseJson } from '../http/response-parts.ts';
+import { jsonOf, refusalOf } from '../calls/responses.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';
-import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
+import { invalidArgument } from '../flotilla-error.ts';
 import type { NodeResponse } from '../http/exchange.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult } from '../options.ts';
@@ -32,58 +30,6 @@ export interface JsonResult {
 type BatchBody = Documented<'batch', { results: JsonResult[] }, `results.${'key' | 'keyBase64' | 'deleted'}`>;
 
 const headers = { 'Content-Type': 'application/json' };
-/** The keys of a batch may be in any partition. */
-const batchCall = { method: 'POST', path: '/v1/batch', prefix: new Uint8Array(), headers } as const;
-
-/**
- * The server derives each operation's idempotency record from the batch's key and the operation's position. If a
- * stalled transaction holds a key, the batch is resent until the deadline, and the other writes are replayed.
- */
-export async function runBatch(
-  caller: Caller,
-  operations: readonly KeyOperation[],
-  writing: CallPolicy,
-): Promise<BatchResult[]> {
-  const body = Buffer.from(JSON.stringify({ ops: operations.map(operationInJson) }));
-  const partition = writtenPartition(caller, operations);
-  let results: readonly JsonResult[] = [];
-  const problemIn = (response: NodeResponse, node: string): Problem | undefined => {
-    if (response.headers['flotilla-node'] === undefined) return undefined;
-    const latest = (parseJson(response.body) as Partial<BatchBody> | undefined)?.results;
-    results = latest?.map((result, i) => combined(results[i], result)) ?? results;
-    const failed = latest?.find(({ error }) => error !== undefined && !isDecided(error.code))?.error;
-    if (failed !== undefined) caller.refusedPart(node, failed);
-    return latest?.find(({ error }) => error?.stalled === true)?.error;
-  };
-  let resent: boolean;
-  try {
-    const response = await caller.call({ body, problemIn, partition, ...batchCall, ...writing });
-    if (results.length === 0) jsonOf(response, 'unknown');
-    resent = response.resent === true;
-  } catch (error) {
-    if (results.length === 0 || !(error instanceof FlotillaError)) explainOldNode(error);
-    // Safety: an earlier response has applied writes, so the batch must not fail as `not_applied`.
-    if (error.code === 'aborted') throw labelledError(abortedRefusal(writing.signal as AbortSignal), writing, true);
-    if (error.code === 'closed') throw labelledError(closedRefusal, writing, true);
-    resent = error.outcome === 'unknown' && !error.retryable;
-  }
-  return operations.map((operation, i) => resultOf(operation, results[i] as JsonResult, writing, resent));
-}
-
-/** The partition of all writes, if they share one. Forwarding adds a round trip to a write, but none to a read. */
-function writtenPartition({ routing }: Caller, operations: readonly KeyOperation[]): number | undefined {
-  const partitionOf = ({ key }: KeyOperation): number | undefined => routing.leaders.partitionOf(keyBytes(key));
-  const [first, ...others] = operations.filter(({ op }) => op !== 'get');
-  const partition = first && partitionOf(first);
-  return partition !== undefined && others.every((other) => partitionOf(other) === partition) ? partition : undefined;
-}
-
-/** Safety: a later attempt that fails does not undo what an earlier one did, or may have done. */
-function combined(earlier: JsonResult | undefined, later: JsonResult): JsonResult {
-  const isOpen = ({ error }: JsonResult): boolean => error !== undefined && !isDecided(error.code);
-  if (earlier === undefined || !isOpen(later)) return later;
-  return isOpen(earlier) && earlier.error?.outcome === 'not_applied' ? later : earlier;
-}
 
 /**
  * Sends one operation as JSON, and retries it like `set`. A transaction goes straight to the key's leader and fails as
@@ -135,8 +81,8 @@ export function operationInJson(operation: KeyOperation): object {
     by: op === 'increment' ? amountText(operation.by) : undefined,
     value: typeof value === 'string' ? value : undefined,
     valueBase64: typeof value === 'string' ? undefined : value?.toString('base64'),
-    // Older nodes reject this field, even if it is false.
-    keepLease: op === 'increment' && operation.keepLease === true ? true : undefined,
+    // The node applies the default. Sending it would change the digest that a retry from another client must match.
+    keepLease: op === 'increment' ? operation.keepLease : undefined,
     contentType: put?.contentType,
   };
   const options = put && givenPutOptions(put);

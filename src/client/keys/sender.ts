@@ -1,10 +1,10 @@
 /** Sends a call in a request of its own, and gives a write its idempotency key. */
 import { randomUUID } from 'node:crypto';
-import { runBatch } from './batch.ts';
 import type { Caller, CallLimits, CallPolicy } from '../calls/caller.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { KeyOperation } from './key-operation.ts';
 import type { BatchResult, TxnResult } from '../options.ts';
+import { runBatch } from './run-batch.ts';
 import type { Sessions } from '../calls/sessions.ts';
 import { sendSingle, type Success } from './single.ts';
 import { sendTransaction, type PreparedTransaction } from './txn.ts';
@@ -38,11 +38,10 @@ export class Sender {
     return prepared.writes ? this.once(settings, send) : send(limitsOf(settings));
   }
 
-  async batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
+  batch(operations: readonly KeyOperation[], settings: WriteSettings): Promise<BatchResult[]> {
     const send = (policy: CallPolicy): Promise<BatchResult[]> => runBatch(this.#caller, operations, policy);
-    const results = await this.once(settings, send, (all) => all.every(({ type }) => type !== 'failed'));
-    if (results.some((result) => result.type === 'failed' && isRefusedSession(result.error))) this.#sessions.suspend();
-    return results;
+    if (operations.every(({ op }) => op === 'get')) return send(limitsOf(settings));
+    return this.once(settings, send, (results) => results.every(({ type }) => type !== 'failed'));
   }
 
   /** Runs a write at most once. `isFinal` is false for a result that hands the idempotency key to the application. */
@@ -64,8 +63,10 @@ export class Sender {
       if (isFinal(result)) ticket.release();
       return result;
     } catch (error) {
-      if (!isRefusedSession(error)) throw error;
+      if (!(error instanceof FlotillaError && hasRefusedSession(error))) throw error;
       this.#sessions.suspend();
+      // Safety: under another key, a batch would repeat the writes that other partitions have applied.
+      if (error.outcome !== 'not_applied' || error.code !== 'session_expired') throw error;
       return send({ ...limits, idempotencyKey: randomUUID() });
     }
   }
@@ -76,7 +77,8 @@ function limitsOf(settings: WriteSettings): CallLimits {
   return { timeoutMs, defaultTimeout, signal, deadlineAtMs, earlier, onNoLeader, onStall, trace };
 }
 
-/** The session was refused before any attempt could take effect, so the write may go under another key. */
-function isRefusedSession(error: unknown): boolean {
-  return error instanceof FlotillaError && error.code === 'session_expired' && error.outcome === 'not_applied';
+/** The session was refused before any attempt could take effect, for the write or for one of a batch. */
+function hasRefusedSession(error: FlotillaError): boolean {
+  if (error.code === 'session_expired' && error.outcome === 'not_applied') return true;
+  return error.results?.some((result) => result.type === 'failed' && hasRefusedSession(result.error)) === true;
 }

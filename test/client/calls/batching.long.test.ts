@@ -237,9 +237,10 @@ describe('a key that a stalled transaction has locked', () => {
     const options = { timeoutMs: 2000 };
     const deletes = [locked, other].map((key) => ({ op: 'delete', key }) as const);
     const failure = { code: 'txn_conflict', outcome: 'not_applied' };
-    expect(await Promise.all([errorOf(store.set(locked, 'v', options)), store.batch(deletes, options)])).toMatchObject([
+    const calls = [store.set(locked, 'v', options), store.batch(deletes, options)];
+    expect(await Promise.all(calls.map(errorOf))).toMatchObject([
       failure,
-      [{ error: failure }, { deleted: true }],
+      { code: 'txn_conflict', outcome: 'unknown', results: [{ error: failure }, { deleted: true }] },
     ]);
   });
 
@@ -490,15 +491,18 @@ describe('a slot', () => {
     },
   );
 
-  it("is not reused if one operation of the application's batch has failed", async () => {
-    const { store, scripts, sent } = await started();
-    scripts['/v1/batch'] = () => ok({ results: [stored, failed('outcome_unknown'), stored] });
-    const deletes = keysIn(1, 3).map((key) => ({ op: 'delete', key }) as const);
-    await store.batch(deletes);
-    await store.batch(deletes);
-    const [first, second] = sent('/v1/batch').map(keyOf);
-    expect(slotOf(second!)).not.toBe(slotOf(first!));
-  });
+  it.each<ErrorCode>(['precondition_failed', 'internal_error'])(
+    "is not reused if one operation of the application's batch got %s",
+    async (code) => {
+      const { store, scripts, sent } = await started();
+      scripts['/v1/batch'] = () => ok({ results: [stored, failed(code), stored] });
+      const deletes = keysIn(1, 3).map((key) => ({ op: 'delete', key }) as const);
+      await errorOf(store.batch(deletes));
+      await errorOf(store.batch(deletes));
+      const [first, second] = sent('/v1/batch').map(keyOf);
+      expect(slotOf(second!)).not.toBe(slotOf(first!));
+    },
+  );
 
   it('that the cluster refuses for a lone write gives way to an ordinary key', async () => {
     const { store, scripts, sent } = await started();

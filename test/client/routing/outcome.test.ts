@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { errorTable, problem, type ErrorCode } from '../../../src/api/errors.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
 import { labelledError } from '../../../src/client/calls/outcome.ts';
-import type { Store, Tx } from '../../../src/client/connect.ts';
+import type { BatchResult, FlotillaError, Store, Tx } from '../../../src/client/connect.ts';
 import { ok, refusal, startStub, written, type Script } from '../support/stub-node.ts';
 import { closeAll, storeOf, toClose } from '../watch/watch-stub.ts';
 
@@ -23,6 +23,11 @@ const failed = (code: ErrorCode, more = {}) => ({
   error: problem({ code, detail: 'Failed.', requestId: 'r1', ...more }),
 });
 const batchFailing = (...codes: ErrorCode[]) => ok({ results: codes.map((code) => failed(code)) });
+const rejectedResults = (batch: Promise<BatchResult[]>) =>
+  batch.then(
+    () => undefined,
+    (error: unknown) => (error as FlotillaError).results,
+  );
 
 describe.each<[string, ReturnType<Script>]>([
   ['a lost response', undefined],
@@ -32,8 +37,10 @@ describe.each<[string, ReturnType<Script>]>([
 ])('after %s', (_, first) => {
   it('the writes of a batch are unknown unless the log decided them', async () => {
     const second = batchFailing('no_leader', 'overloaded', 'precondition_failed', 'no_leader');
-    const store = await storeReceiving(first, second);
-    expect(await store.batch([put, { op: 'delete', key: 'k' }, put, { op: 'get', key: 'k' }])).toMatchObject([
+    const store = await storeReceiving(first, second, noLeader);
+    expect(
+      await rejectedResults(store.batch([put, { op: 'delete', key: 'k' }, put, { op: 'get', key: 'k' }])),
+    ).toMatchObject([
       { error: { outcome: 'unknown', retryable: false } },
       { error: { outcome: 'unknown', retryable: false } },
       { error: { outcome: 'not_applied' } },
@@ -67,7 +74,10 @@ describe.each<[string, ReturnType<Script>]>([
   it('the write of a batch that was resent for a locked key is unknown when its time is up', async () => {
     const locked = ok({ results: [applied, failed('txn_conflict', { stalled: true })] });
     const store = await storeReceiving(locked, first, noLeader);
-    expect(await store.batch([put, put])).toMatchObject([{ type: 'put' }, { error: { outcome: 'unknown' } }]);
+    expect(await rejectedResults(store.batch([put, put]))).toMatchObject([
+      { type: 'put' },
+      { error: { outcome: 'unknown' } },
+    ]);
   });
 
   it('a leadership transfer is unknown and safe to repeat', async () => {
@@ -91,12 +101,18 @@ it('only the errors that the log records settle a write that may have been appli
 });
 
 it('a write with a supplied idempotency key is unknown until the log decides it', async () => {
-  const store = await storeReceiving(noLeader, noLeader, batchFailing('no_leader'), refusal('precondition_failed'));
+  const store = await storeReceiving(
+    noLeader,
+    noLeader,
+    batchFailing('no_leader'),
+    noLeader,
+    refusal('precondition_failed'),
+  );
   const options = { idempotencyKey: 'used-before' };
   const error = { outcome: 'unknown', retryable: true, ...options };
   await expect(store.set('k', 'v', options)).rejects.toMatchObject(error);
   await expect(store.delete('k', options)).rejects.toMatchObject(error);
-  expect(await store.batch([put], options)).toMatchObject([{ error }]);
+  await expect(store.batch([put], options)).rejects.toMatchObject({ ...error, results: [{ error }] });
   await expect(store.set('k', 'v', options)).rejects.toMatchObject({ outcome: 'not_applied' });
   await store.close();
   await expect(store.set('k', 'v', options)).rejects.toMatchObject({ code: 'closed', outcome: 'unknown' });
@@ -117,8 +133,8 @@ it('a write that is aborted in flight is unknown', async () => {
 it('a batch that is resent for a locked key keeps what its first attempt did, or may have done', async () => {
   const first = ok({ results: [applied, failed('outcome_unknown'), failed('txn_conflict', { stalled: true })] });
   const second = ok({ results: [failed('no_leader'), failed('no_leader'), applied] });
-  const store = await storeReceiving(first, second);
-  expect(await store.batch([put, put, put])).toMatchObject([
+  const store = await storeReceiving(first, second, noLeader);
+  expect(await rejectedResults(store.batch([put, put, put]))).toMatchObject([
     { type: 'put' },
     { error: { outcome: 'unknown' } },
     { type: 'put' },
@@ -126,9 +142,9 @@ it('a batch that is resent for a locked key keeps what its first attempt did, or
 });
 
 it('a call whose attempts were all refused is not applied', async () => {
-  const store = await storeReceiving(refusal('overloaded'), batchFailing('no_leader'), noLeader);
+  const store = await storeReceiving(refusal('overloaded'), batchFailing('no_leader'), noLeader, noLeader);
   const error = { outcome: 'not_applied', retryable: true };
-  expect(await store.batch([put])).toMatchObject([{ error }]);
+  await expect(store.batch([put])).rejects.toMatchObject({ ...error, results: [{ error }] });
   await expect(store.cluster.moveLeader(1, 'n2')).rejects.toMatchObject(error);
 });
 
