@@ -104,7 +104,7 @@ export const schemas = {
   },
   watchCursor: object({ cursor: name }),
   count: object({ count }, { cursor: name }),
-  prefixDelete: object({ deleted: count }, { cursor: name }),
+  prefixDelete: object({ deleted: count }, { atLeast: flag, cursor: name }),
   putResult: withKey({ revision: count, partition: count, created: flag }, { expiresAt: time }),
   deleteResult: withKey({ revision: count, deleted: { const: true } }),
   batch: object({ results: list(result) }),

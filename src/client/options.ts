@@ -107,8 +107,10 @@ export interface DeleteResult {
 }
 
 export interface DeletePrefixResult {
-  /** The number of deleted keys. A lower bound if a step timed out and was retried. */
+  /** The number of deleted keys. It is exact unless `atLeast` is set. */
   readonly deleted: number;
+  /** A step timed out and was retried, so more keys may have been deleted than were counted. */
+  readonly atLeast?: true;
 }
 
 export interface IncrementOptions extends WriteOptions {

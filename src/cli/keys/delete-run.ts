@@ -1,6 +1,12 @@
 /** `flotilla del`. */
 import { quoteKey } from '../../base/quote-key.ts';
-import { FlotillaError, type DeleteResult, type Key, type Store } from '../../client/connect.ts';
+import {
+  FlotillaError,
+  type DeletePrefixResult,
+  type DeleteResult,
+  type Key,
+  type Store,
+} from '../../client/connect.ts';
 import { emptyKey } from '../../client/calls/request-parts.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../client/import-export/prune.ts';
@@ -42,11 +48,13 @@ export async function runDel(given: readonly string[], flags: DelFlags): Promise
         }
       }
     }
+    const undecided = errors.find((error) => (error as FlotillaError).outcome === 'unknown');
     if (json !== true && (count > 0 || given.length > 1)) {
-      await print(given.length === 1 && dryRun !== true ? 'deleted\n' : `${summary(count, flags)}\n`);
+      const isOneKey = given.length === 1 && dryRun !== true;
+      await print(isOneKey ? 'deleted\n' : `${summary(count, flags, undecided !== undefined)}\n`);
     }
     // A delete that may have been applied matters more than one that was not.
-    if (errors.length > 0) throw errors.find((error) => (error as FlotillaError).outcome === 'unknown') ?? errors[0];
+    if (errors.length > 0) throw undecided ?? errors[0];
   });
 }
 
@@ -58,8 +66,8 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);
     }
     const asked = flags.yes === true ? undefined : whoIsAsked();
-    const report = ({ deleted, kept }: Pruned): Promise<boolean> =>
-      printLines(flags, { prefix, deleted, kept }, [summary(deleted, flags)]);
+    const report = ({ deleted, kept, atLeast }: Pruned & DeletePrefixResult): Promise<boolean> =>
+      printLines(flags, { prefix, deleted, atLeast, kept }, [summary(deleted, flags, atLeast)]);
     const { keepChanged = false } = flags;
     const shown = keepChanged
       ? await findSurplus(store, { prefix, keepChanged })
@@ -72,7 +80,7 @@ export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<voi
       return printNotice('nothing was deleted');
     }
     if (shown !== undefined) return report(await deleteShown(store, shown));
-    return report({ deleted: (await store.deletePrefix(prefix)).deleted, kept: 0 });
+    return report({ ...(await store.deletePrefix(prefix)), kept: 0 });
   });
 }
 
@@ -114,8 +122,8 @@ function questionAbout(prefix: string, shown: Surplus | undefined): string {
   return `Delete ${keyCount(keys)} with the prefix ${quote(prefix)} (${range})?`;
 }
 
-function summary(count: number, { dryRun }: DelFlags): string {
-  return `${dryRun === true ? 'would delete' : 'deleted'} ${keyCount(count)}`;
+function summary(count: number, { dryRun }: DelFlags, atLeast = false): string {
+  return `${dryRun === true ? 'would delete' : 'deleted'} ${atLeast ? 'at least ' : ''}${keyCount(count)}`;
 }
 
 function keyCount(count: number): string {

@@ -20,6 +20,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
   if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
   const query = new URLSearchParams({ ...jsonBytes('prefix', bytes), ...jsonBytes('confirm', bytes), cursor: '0' });
   let deleted = 0;
+  let isExact = true;
   let mayHaveDeleted = false;
   let progressAtMs = performance.now();
   for (;;) {
@@ -33,7 +34,9 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
       });
       const progress = jsonOf(response, 'unknown') as ResponseBody<'prefixDelete'>;
       deleted += progress.deleted;
-      if (progress.cursor === undefined) return { deleted };
+      if (progress.cursor === undefined) return isExact ? { deleted } : { deleted, atLeast: true };
+      // A node that omits the field may also have paused after a step with an unknown outcome.
+      if (progress.atLeast !== false) isExact = false;
       query.set('cursor', progress.cursor);
       progressAtMs = performance.now();
     } catch (error) {
@@ -53,6 +56,7 @@ export async function deletePrefix(caller: Caller, prefix: Key, limits: CallLimi
       if (!hasEnded || performance.now() - progressAtMs >= limits.timeoutMs) {
         throw mayHaveDeleted ? incomplete(error, deleted) : error;
       }
+      if (error.outcome === 'unknown') isExact = false;
       await sleep(retryDelayMs);
     }
   }

@@ -13,12 +13,16 @@ export async function* countKeys(prefix: Key, signal: AbortSignal): AsyncGenerat
   }
 }
 
-/** Yields the number of keys that each request has deleted. After an abort, the node finishes the request in flight. */
-export async function* deleteKeys(prefix: Key, signal: AbortSignal): AsyncGenerator<number> {
+/**
+ * Yields the number of keys that each request has deleted, and calls `onUncounted` if one may have deleted more. After an
+ * abort, the node finishes the request in flight.
+ */
+export async function* deleteKeys(prefix: Key, signal: AbortSignal, onUncounted: () => void): AsyncGenerator<number> {
   for (let cursor: string | undefined = '0'; cursor !== undefined;) {
     const query = new URLSearchParams({ prefixBase64: btoa(prefix), confirmBase64: btoa(prefix), cursor });
     const sent = requestJson<ResponseBody<'prefixDelete'>>(`/v1/kv?${query.toString()}`, { method: 'DELETE', signal });
     const step: ResponseBody<'prefixDelete'> = await sent.catch(throwWithoutCount);
+    if (step.atLeast === true) onUncounted();
     yield step.deleted;
     cursor = step.cursor;
   }
@@ -27,5 +31,5 @@ export async function* deleteKeys(prefix: Key, signal: AbortSignal): AsyncGenera
 /** The node's error ends with the count of the failed request alone, which would contradict the caller's total. */
 function throwWithoutCount(error: unknown): never {
   if (!(error instanceof ApiError) || error.problem === undefined) throw error;
-  throw new ApiError({ ...error.problem, detail: error.message.replace(/ 0 keys were removed;.*/, '') });
+  throw new ApiError({ ...error.problem, detail: error.message.replace(/ (At least )?0 keys were removed;.*/, '') });
 }

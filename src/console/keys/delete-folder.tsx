@@ -30,6 +30,8 @@ interface Progress {
   readonly state: 'running' | 'done' | 'failed';
   /** The keys counted or deleted so far. */
   readonly keys: number;
+  /** More keys may have been deleted than were counted. */
+  readonly atLeast?: boolean;
   /** The count is above the one that the user has confirmed. */
   readonly hasGrown?: boolean;
   readonly error?: Error;
@@ -49,14 +51,17 @@ function DeleteFolderDialog({ folder, onDeleted, onClose }: DeleteFolderProps & 
   /** A count with `confirmedKeys` goes on to delete, unless it finds more. */
   async function run(task: Progress['task'], confirmedKeys?: number): Promise<void> {
     let keys = 0;
+    let atLeast = false;
+    const { signal } = lifetime;
+    const steps = task === 'count' ? countKeys(folder, signal) : deleteKeys(folder, signal, () => (atLeast = true));
     setProgress({ task, state: 'running', keys });
     try {
-      for await (const step of (task === 'count' ? countKeys : deleteKeys)(folder, lifetime.signal)) {
+      for await (const step of steps) {
         keys += step;
         setProgress({ task, state: 'running', keys });
       }
       if (confirmedKeys !== undefined && keys <= confirmedKeys) await run('delete');
-      else setProgress({ task, state: 'done', keys, hasGrown: confirmedKeys !== undefined });
+      else setProgress({ task, state: 'done', keys, atLeast, hasGrown: confirmedKeys !== undefined });
     } catch (error) {
       setProgress({ task, state: 'failed', keys, error: asError(error) });
     }
@@ -106,7 +111,7 @@ function DeleteFolderDialog({ folder, onDeleted, onClose }: DeleteFolderProps & 
   );
 }
 
-function describe({ task, state, keys, hasGrown }: Progress): string {
+function describe({ task, state, keys, atLeast, hasGrown }: Progress): string {
   const count = plural(keys, 'key');
   if (task === 'count') {
     if (state === 'running') return keys === 0 ? 'Counting its keys…' : `Counting its keys… ${count} so far.`;
@@ -116,6 +121,6 @@ function describe({ task, state, keys, hasGrown }: Progress): string {
   }
   if (state === 'running') return `Deleting… ${count} so far.`;
   return state === 'done'
-    ? `Deleted ${count}.`
+    ? `Deleted ${atLeast === true ? 'at least ' : ''}${count}.`
     : `The delete failed after at least ${count}. Count again to see what is left.`;
 }

@@ -80,6 +80,17 @@ describe('DELETE /v1/kv', () => {
     expectProblem(await send(url, { ...request, headers: { 'Flotilla-Timeout-Ms': '5000' } }), 'outcome_unknown');
   });
 
+  it.each([
+    [40, 0],
+    [400, 9],
+  ])('calls its count a minimum if a delete times out at %d ms', async (failAt, deleted) => {
+    const node = await slowNode([100]);
+    node.failAt = failAt;
+    const body = expectProblem(await send(node.url, request), 'outcome_unknown');
+    expect(body.deleted).toBe(deleted);
+    expect(body.detail).toContain(`At least ${deleted} keys were removed`);
+  });
+
   it('works on a bounded number of partitions at a time', async () => {
     const node = await slowNode(Array<number>(100).fill(1));
     await send(node.url, request);
@@ -106,10 +117,21 @@ describe('store.deletePrefix', () => {
     expect(new Set(node.left)).toEqual(new Set([0]));
   });
 
-  it.each([40, 400])('continues after a partition failed at %d ms', async (failAt) => {
+  it.each([
+    ['its first delete', 40, { deleted: 100, atLeast: true }],
+    ['a later delete', 400, { deleted: 100, atLeast: true }],
+    ['a listing', 420, { deleted: 100 }],
+  ])('continues after %s has timed out, and says whether the count is a minimum', async (_what, failAt, result) => {
     const node = await slowNode([100]);
     node.failAt = failAt;
-    expect(await storeAt(node.url).deletePrefix('p/')).toEqual({ deleted: 100 });
+    expect(await storeAt(node.url).deletePrefix('p/')).toEqual(result);
+  });
+
+  it('does not call a count exact if a node has paused without saying so', async () => {
+    const answers = [ok({ deleted: 5, cursor: '1' }), ok({ deleted: 7 })];
+    const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
+    toClose.push(stub);
+    expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 12, atLeast: true });
   });
 
   const timedOut = (deleted: number): StubResponse => {
@@ -125,7 +147,7 @@ describe('store.deletePrefix', () => {
     const answers = [{ ...refusal('outcome_unknown'), body }, ok({ deleted: 7 })];
     const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
     toClose.push(stub);
-    expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 507 });
+    expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 507, atLeast: true });
   });
 
   it('completes on a node that does not support cursors', async () => {
@@ -134,7 +156,7 @@ describe('store.deletePrefix', () => {
       method !== 'DELETE' || url.searchParams.has('cursor') ? refusal('invalid_request') : answers.shift(),
     );
     toClose.push(stub);
-    expect(await storeAt(stub.url).deletePrefix(Uint8Array.of(0xff))).toEqual({ deleted: 1507 });
+    expect(await storeAt(stub.url).deletePrefix(Uint8Array.of(0xff))).toEqual({ deleted: 1507, atLeast: true });
     expect(stub.requests.at(-1)?.url.search).toBe('?prefixBase64=%2Fw%3D%3D&confirmBase64=%2Fw%3D%3D');
   });
 

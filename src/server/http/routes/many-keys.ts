@@ -23,7 +23,9 @@ export const deletePrefix = endpoint({ query: parameters, timed: true }, async (
   const onDeleted: OnDeleted = (keys, revision) => exchange.usage.deleted(keys, revision);
   const outcome = await kv.deletePrefix({ prefix, cursor: query.cursor, mayBeAbandoned, onDeleted }, caller);
   if (outcome.type === 'refused') return outcome;
-  if (outcome.type === 'deleted') return json('prefixDelete', { deleted: outcome.deleted, cursor: outcome.cursor });
+  if (outcome.type === 'deleted') {
+    return json('prefixDelete', { deleted: outcome.deleted, atLeast: outcome.atLeast, cursor: outcome.cursor });
+  }
   const { cause, deleted } = outcome;
   const worst = cause && outcomeFailure(cause.outcome, cause.kind, '');
   return partly(worst ?? failure('outcome_unknown', 'The request timed out.'), deleted);
@@ -83,7 +85,9 @@ function parsePrefix(query: Query<typeof parameters>, keyBytesMax: number): Buff
 function partly(worst: Failure, deleted: number): Failure {
   const { code, detail, headers } = worst;
   if (deleted === 0 || code === 'outcome_unknown') {
-    return failure(code, `${asSentence(detail)} ${deleted} keys were removed; send it again to remove the rest.`, {
+    // A step whose outcome is unknown may have deleted its keys, or may still.
+    const count = code === 'outcome_unknown' ? `At least ${deleted}` : deleted;
+    return failure(code, `${asSentence(detail)} ${count} keys were removed; send it again to remove the rest.`, {
       deleted,
       ...(headers === undefined ? {} : { headers }),
     });

@@ -35,8 +35,16 @@ export interface PrefixDeleteRequest {
 }
 
 export type PrefixDeleteOutcome =
-  /** With `cursor`, the delete is unfinished and continues from there. */
-  | { readonly type: 'deleted'; readonly deleted: number; readonly cursor: string | undefined }
+  /**
+   * With `cursor`, the delete is unfinished and continues from there. `atLeast` then says whether a step with an unknown
+   * outcome may have deleted more keys than were counted.
+   */
+  | {
+      readonly type: 'deleted';
+      readonly deleted: number;
+      readonly cursor: string | undefined;
+      readonly atLeast?: boolean;
+    }
   /** `cause` is undefined if no step failed, but time ran out. */
   | { readonly type: 'incomplete'; readonly deleted: number; readonly cause: StepFailure | undefined }
   | Refusal;
@@ -106,7 +114,8 @@ export async function deletePrefix(
   const cause = unknown ?? (refused === undefined ? failures[0] : { kind: 'write' as const, outcome: refused });
   const isBegun = position !== start && position.begun.length > 0;
   if (cursor !== undefined && (cause === undefined || deleted > 0 || isBegun)) {
-    return { type: 'deleted', deleted, cursor: position === start ? cursor : formatStepCursor(plan, query, position) };
+    const next = position === start ? cursor : formatStepCursor(plan, query, position);
+    return { type: 'deleted', deleted, cursor: next, atLeast: unknown !== undefined };
   }
   return { type: 'incomplete', deleted, cause };
 }
