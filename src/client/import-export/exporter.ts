@@ -50,7 +50,7 @@ async function* recordsFromOldNodes(store: Store, prefix: string, last: Key | un
 }
 
 async function* read(store: Store, keys: readonly Key[]): AsyncGenerator<ExportRecord> {
-  const entries = await store.getMany(keys);
+  const entries = await store.getMany(keys, { atomic: false });
   for (const [at, key] of keys.entries()) {
     const entry = entries[at];
     if (entry === undefined) continue;
