@@ -69,6 +69,15 @@ describe('txn', () => {
     expect(snapshot).toEqual({ code: 0, stdout: 'team/b\nteam/a\n', stderr: '' });
   });
 
+  it('increment keeps a lease, unless it has --no-keep-lease', async () => {
+    const lease = await store.lease({ ttl: '1h' });
+    for (const key of ['counter/kept', 'counter/detached']) await store.set(key, '1', { lease });
+    await flotilla(['increment', 'counter/kept']);
+    await flotilla(['increment', 'counter/detached', '--no-keep-lease']);
+    await lease.revoke();
+    expect([await store.has('counter/kept'), await store.has('counter/detached')]).toEqual([false, true]);
+  });
+
   it('keeps a lease, as put does', async () => {
     const lease = await store.lease({ ttl: '1h' });
     await store.set('leased', 'old', { lease });

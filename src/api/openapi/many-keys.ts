@@ -56,7 +56,8 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         summary: 'Delete all keys with a prefix',
         description:
           'Not atomic: a key written meanwhile may survive. Runs until it is complete, unless `Flotilla-Timeout-Ms` ' +
-          'or `cursor` is given. After a failure, send the request again to delete the rest.',
+          'or `cursor` is given. After a failure, send the request again to delete the rest. The `deleted` of an ' +
+          'error whose outcome is unknown is a minimum.',
         parameters: [
           'removedPrefix',
           'prefixBase64',
@@ -70,7 +71,9 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
         responses: [
           {
             status: 200,
-            description: 'The number of deleted keys.',
+            description:
+              'The number of keys that this request deleted. A response with a `cursor` also has `atLeast`, which is true ' +
+              'if a step timed out and may have deleted more. Otherwise the number is exact.',
             content: { type: 'json', schema: 'prefixDelete' },
           },
         ],
@@ -136,9 +139,10 @@ export const manyKeysRoutes: readonly RouteDescription[] = [
           'Operations on one key run in order, also across retries with the same `Idempotency-Key`, and each write has ' +
           'its own ETag. An operation that could overtake a failed one on its key is skipped and reports the same error. ' +
           'One malformed operation refuses the whole batch. `increment` adds `by` (default 1) to a 64-bit decimal ' +
-          'counter and returns it as `value`; its `ttl` applies only on creation. `touch` sets a new TTL and keeps the ETag. ' +
-          'A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
-          'when that lease ends. A `put` or `increment` with `keepLease` leaves an existing key attached to its lease.',
+          'counter and returns it as `value`; its `ttl` applies if the counter has none. `touch` sets a new TTL and keeps ' +
+          'the ETag. A `put` with `keepTtl` leaves the expiry time of an existing key unchanged, and one with `lease` is deleted ' +
+          'when that lease ends. A `put` with `keepLease` leaves an existing key attached to its lease, and so does an ' +
+          '`increment` unless `keepLease` is false.',
         parameters: ['route', 'routeHeader', 'timeoutMs', 'failOnStall', 'idempotencyKey', 'requestId'],
         body: jsonBody('batch', {
           ops: [

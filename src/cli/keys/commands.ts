@@ -84,8 +84,9 @@ function addIncrement(program: Command): void {
     .argument('<key>')
     .argument('[by]', 'the amount, which may be negative (default: 1)', amount)
     .option('--by <amount>', 'the same as the argument', amount)
-    .option('--ttl <time>', 'time to live if this creates the counter: 1500ms, 60s, 1h30m, 1d, or seconds')
-    .option('--keep-lease', 'keep an existing counter attached to its lease')
+    .option('--ttl <time>', 'time to live if the counter has none: 1500ms, 60s, 1h30m, 1d, or seconds')
+    .option('--keep-lease', 'keep an existing counter attached to its lease (the default)')
+    .option('--no-keep-lease', 'detach an existing counter from its lease')
     .action(async (key: string, by: bigint | undefined, flags: IncrementFlags) => {
       if (by !== undefined && flags.by !== undefined)
         program.error('flotilla: use either an argument or --by, not both');

@@ -10,10 +10,10 @@ import { isBytes } from '../arguments/arguments.ts';
 import type { CallLimits } from '../calls/caller.ts';
 import { ConflictRetries } from './conflict-retries.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import { leaseIdOf } from '../keys/key-operation.ts';
+import { leaseIdOf, type Put } from '../keys/key-operation.ts';
 import { KeyTurns } from './key-turns.ts';
 import type { Operations } from '../batching/operations.ts';
-import type { Entry, Key, UpdateOptions, Updater, Value } from '../options.ts';
+import type { Entry, Key, SetResult, UpdateOptions, Updater, Value } from '../options.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
 import { contentOf, withJson } from '../keys/values.ts';
 
@@ -80,29 +80,42 @@ export class Update {
     // A copy, because the function may reuse its buffer while the write is queued.
     const bytes = Buffer.from(bytesOf(value, 'value'));
     const condition = entry === undefined ? { ifNoneMatch: '*' } : { ifMatch: entry.etag };
-    const keepLease = this.#options.keepLease === true && entry !== undefined;
-    const lease = keepLease ? undefined : leaseIdOf(this.#options.lease);
-    const options = { ...givenPutOptions(this.#options), keepTtl: undefined, lease, keepLease };
+    const { keepLease = this.#options.lease === undefined } = this.#options;
+    const keepsLease = keepLease && entry !== undefined;
+    const lease = keepsLease ? undefined : leaseIdOf(this.#options.lease);
+    const options = { ...givenPutOptions(this.#options), keepTtl: undefined, lease, keepLease: keepsLease };
     const put = { op: 'put', key: this.#key, value: bytes, contentType, ...options, ...condition } as const;
     // Also for an entry without a TTL: a touch since the read may have set one, without changing the ETag.
-    const keeps = keepTtl && entry !== undefined;
-    const written = this.#operations.write(keeps ? { ...put, keepTtl } : { ...put, ttl }, limits);
-    const { revision, etag, expiresAt } = await written.catch((error: unknown) => {
-      if (!keeps || keepLease || !lacksKeepTtl(error)) throw error;
+    const keepsTtl = keepTtl && entry !== undefined;
+    const operation = keepsTtl ? { ...put, keepTtl } : { ...put, ttl };
+    const { revision, etag, expiresAt } = await this.#write(operation, entry, limits);
+    return withJson({ ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined });
+  }
+
+  /** Below the feature level of `keepLease` or `keepTtl`, it does without them unless that would drop a TTL. */
+  async #write(put: Put, entry: Entry | undefined, limits: CallLimits): Promise<SetResult> {
+    try {
+      return await this.#operations.write(put, limits);
+    } catch (error) {
+      if (!lacksFeature(error)) throw error;
+      if (put.keepLease === true) {
+        if (this.#options.keepLease === true) throw error;
+        return this.#write({ ...put, keepLease: false }, entry, limits);
+      }
+      if (put.keepTtl !== true) throw error;
       // Such a cluster has no touch either, so the entry shows whether there is a TTL to keep.
-      if (entry.expiresAt === undefined) return this.#operations.write(put, limits);
+      if (entry?.expiresAt === undefined) return this.#write({ ...put, keepTtl: undefined }, entry, limits);
       const detail = 'Keeping the TTL needs feature level 2. Pass ttl, or upgrade every node and finalize the upgrade.';
       const code = 'feature_not_enabled';
       throw new FlotillaError({ code, detail, outcome: 'not_applied', retryable: false, cause: error });
-    });
-    return withJson({ ...contentOf(bytes), revision, etag, contentType, expiresAt, stalenessMs: undefined });
+    }
   }
 }
 
 const defaultType = 'application/octet-stream';
 
 /** The cluster has not finalized its upgrade, or the node is too old to know the option. */
-function lacksKeepTtl(error: unknown): boolean {
+function lacksFeature(error: unknown): boolean {
   if (!(error instanceof FlotillaError) || error.outcome !== 'not_applied') return false;
   return error.code === 'feature_not_enabled' || (error.code === 'invalid_request' && /keep_?ttl/i.test(error.detail));
 }

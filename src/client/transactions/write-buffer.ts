@@ -3,17 +3,17 @@
  *
  * The writes to a key combine into one operation, with one exception. The effect of an increment depends on the stored
  * entry, which the transaction has not read. An increment that a put or delete replaces therefore still runs before it.
+ * So does one with a TTL that follows a put with `keepTtl`, because only the node knows whether the key has a TTL.
  */
 import { operationsMax } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
 import { bytesOf, ttlText } from '../calls/request-parts.ts';
 import { FlotillaError, invalidArgument } from '../flotilla-error.ts';
-import type { KeyOperation } from '../keys/key-operation.ts';
+import type { KeyOperation, Put } from '../keys/key-operation.ts';
 import type { ScanMetadata } from '../options.ts';
 import { nameOf } from './key-names.ts';
 
 export type Write = Extract<KeyOperation, { op: 'put' | 'delete' | 'increment' }>;
-type Put = Extract<Write, { op: 'put' }>;
 type Increment = Extract<Write, { op: 'increment' }>;
 
 /** An existing key, as a get or scan shows it. */
@@ -32,7 +32,8 @@ const defaultContentTypes = /^(?:application\/(?:octet-stream|x-www-form-urlenco
 export class WriteBuffer {
   /** By the key's name. */
   readonly #writes = new Map<string, Write>();
-  readonly #replaced = new Map<string, Increment>();
+  /** The writes that run before the last one on their key. */
+  readonly #replaced = new Map<string, readonly Write[]>();
   /** Within `allOrNothing`, the functions that take back its changes. */
   #undoSteps: (() => void)[] | undefined;
 
@@ -46,8 +47,12 @@ export class WriteBuffer {
     const earlier = this.#writes.get(name);
     if (earlier === undefined && this.#writes.size >= operationsMax) throw tooManyKeys();
     this.#undoSteps?.push(restorerOf(this.#writes, name), restorerOf(this.#replaced, name));
-    if (earlier?.op === 'increment' && write.op !== 'increment') this.#replaced.set(name, earlier);
     this.#writes.set(name, earlier === undefined ? write : combined(earlier, write));
+    if (earlier?.op === 'increment' && write.op !== 'increment') this.#replaced.set(name, [earlier]);
+    if (earlier?.op === 'put' && earlier.keepTtl === true && mayAddTtl(write)) {
+      const replaced = this.#replaced.get(name) ?? [];
+      if (!replaced.some(mayAddTtl)) this.#replaced.set(name, [...replaced, earlier, write]);
+    }
   }
 
   /** Takes back the writes of a synchronous function if it throws. Calls must not be nested. */
@@ -74,18 +79,26 @@ export class WriteBuffer {
    * key. Later writes do not affect the function, so a get that awaits its read does not see them.
    */
   effectOn(name: string): (stored: Partial<KeyState> | undefined) => KeyState | undefined {
-    const [replaced, write] = [this.#replaced.get(name), this.#writes.get(name)];
-    return (stored) => write && applied(write, replaced === undefined ? stored : applied(replaced, stored));
+    const replaced = this.#replaced.get(name) ?? [];
+    const write = this.#writes.get(name);
+    return (stored) => {
+      let state = stored;
+      for (const earlier of replaced) state = applied(earlier, state);
+      return write && applied(write, state);
+    };
   }
 
-  /** The operations of the commit. Replaced increments that could only fail are omitted if they do not fit. */
+  /** The operations of the commit. Replaced writes that could only fail are omitted if they do not fit. */
   operations(): Write[] {
-    const allFit = this.#replaced.size + this.#writes.size <= operationsMax;
-    const replaced = [...this.#replaced].filter(
-      ([name, { ttl }]) => allFit || (ttl !== undefined && this.needsStored(name)),
+    const last = [...this.#writes.values()];
+    if (this.#replaced.size === 0) return last;
+    const all = [...this.#replaced.values()].flat();
+    if (all.length + last.length <= operationsMax) return [...all, ...last];
+    const needed = [...this.#replaced].flatMap(([name, writes]) =>
+      writes.some(mayAddTtl) && this.needsStored(name) ? writes : [],
     );
-    if (replaced.length + this.#writes.size > operationsMax) throw tooManyKeys();
-    return [...replaced.map(([, increment]) => increment), ...this.#writes.values()];
+    if (needed.length + last.length > operationsMax) throw tooManyKeys();
+    return [...needed, ...last];
   }
 }
 
@@ -101,10 +114,11 @@ function restorerOf<Value>(map: Map<string, Value>, name: string): () => void {
 /** Follows the state machine's commands. A new TTL starts at the commit, so its expiry time is an estimate. */
 function applied(write: Write, before: Partial<KeyState> | undefined): KeyState | undefined {
   if (write.op === 'delete') return undefined;
-  const keepsTtl = before !== undefined && (write.op === 'increment' || write.keepTtl === true);
+  const keepsTtl =
+    before !== undefined && (write.op === 'increment' ? before.expiresAt !== undefined : write.keepTtl === true);
   const ttlMs = keepsTtl ? before.ttlMs : write.ttl === undefined ? undefined : parseTtl(ttlText(write.ttl));
   const expiresAt = keepsTtl ? before.expiresAt : ttlMs === undefined ? undefined : new Date(Date.now() + ttlMs);
-  const leased = write.keepLease === true ? before?.leased === true : write.op === 'put' && write.lease !== undefined;
+  const leased = keepsLease(write) ? before?.leased === true : write.op === 'put' && write.lease !== undefined;
   if (write.op === 'increment') {
     const contentType = before?.contentType ?? counterContentType;
     return { value: incremented(before?.value, write), contentType, ttlMs, expiresAt, leased };
@@ -119,25 +133,39 @@ function applied(write: Write, before: Partial<KeyState> | undefined): KeyState 
   };
 }
 
+function mayAddTtl(write: Write): boolean {
+  return write.op === 'increment' && write.ttl !== undefined;
+}
+
+function keepsLease(write: Put | Increment): boolean {
+  return write.keepLease ?? write.op === 'increment';
+}
+
 function combined(earlier: Write, later: Write): Write {
   if (later.op === 'delete') return later;
   if (later.op === 'put') return keeping(earlier, later);
   if (earlier.op === 'increment') {
     const by = within64Bits(amountOf(earlier) + amountOf(later));
-    return { ...earlier, by, keepLease: earlier.keepLease === true && later.keepLease === true };
+    return {
+      ...earlier,
+      by,
+      ttl: earlier.ttl ?? later.ttl,
+      keepLease: keepsLease(later) && (earlier.keepLease ?? later.keepLease),
+    };
   }
   if (earlier.op === 'delete') {
     const value = incremented(undefined, later);
     return { op: 'put', key: later.key, value, ttl: later.ttl, contentType: counterContentType };
   }
   const value = incremented(bytesOf(earlier.value, 'value'), later);
-  return later.keepLease === true ? { ...earlier, value } : { ...earlier, value, lease: undefined, keepLease: false };
+  const put = earlier.keepTtl === true ? { ...earlier, value } : { ...earlier, value, ttl: earlier.ttl ?? later.ttl };
+  return keepsLease(later) ? put : { ...put, lease: undefined, keepLease: false };
 }
 
 /** A put that follows another write keeps the TTL or lease that this write left, and not the stored one. */
 function keeping(earlier: Write, later: Put): Put {
   const left: Partial<Put> =
-    earlier.op === 'put' ? earlier : earlier.op === 'delete' ? {} : { keepTtl: true, keepLease: earlier.keepLease };
+    earlier.op === 'put' ? earlier : earlier.op === 'delete' ? {} : { keepTtl: true, keepLease: keepsLease(earlier) };
   return {
     ...later,
     ...(later.keepTtl === true ? { ttl: left.ttl, keepTtl: left.keepTtl } : {}),

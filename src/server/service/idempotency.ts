@@ -9,6 +9,7 @@ import { parseSessionKey } from '../../api/session-keys.ts';
 import { viewOf } from '../../base/bytes.ts';
 import { commandHeaderBytes, encodeCommand } from '../../core/kv/command.ts';
 import { dedupDigestBytes } from '../../core/kv/idempotency.ts';
+import type { IncrementOperation } from '../../core/kv/commands/increment.ts';
 import { anyOperation, type Operation } from '../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { sessionName, sessionRequestName } from '../../core/kv/sessions.ts';
@@ -25,7 +26,7 @@ export function dedupFor(idempotencyKey: string, scope = ''): DedupOf {
   const key = parseSessionKey(idempotencyKey);
   const session = key && sessionName(key.issuedAt, Buffer.from(`${key.identity}:${scope}`, 'latin1'));
   return (request, position) => {
-    const digest = Buffer.from(hash('sha256', bytesOf(request), 'binary').slice(0, dedupDigestBytes), 'latin1');
+    const digest = Buffer.from(hash('sha256', bytesOf(asSent(request)), 'binary').slice(0, dedupDigestBytes), 'latin1');
     // A recorded get holds a whole value, which a session's record would rewrite with every entry of the batch.
     const name =
       key === undefined || session === undefined || request.type === 'get'
@@ -33,6 +34,33 @@ export function dedupFor(idempotencyKey: string, scope = ''): DedupOf {
         : sessionRequestName(session, key.sequence, (key.position ?? 0) + (position ?? 0));
     return { name, digest };
   };
+}
+
+/** Keeps its lease because that is the default, and not because the request said so. */
+export interface DefaultIncrement extends IncrementOperation {
+  readonly keepLease: true;
+  readonly isDefault: true;
+}
+
+/**
+ * Safety: the default depends on the node's version and on the feature level, and either may differ for a retry. So the
+ * digest leaves it out. The first attempt to reach the log decides whether the lease is kept.
+ */
+function asSent(request: Operation | TransactionCommand): Operation | TransactionCommand {
+  if (request.type !== 'transaction') return withoutDefault(request);
+  const { then, otherwise } = request;
+  if (!then.some(hasDefault) && !otherwise.some(hasDefault)) return request;
+  return { ...request, then: then.map(withoutDefault), otherwise: otherwise.map(withoutDefault) };
+}
+
+function hasDefault(operation: Operation): operation is DefaultIncrement {
+  return 'isDefault' in operation;
+}
+
+function withoutDefault(operation: Operation): Operation {
+  if (!hasDefault(operation)) return operation;
+  const { type, key, by, ttlMs, conditions } = operation;
+  return { type, key, by, ttlMs, conditions };
 }
 
 /** Keys and scopes contain no control characters, so the names of different requests cannot collide. */

@@ -26,6 +26,7 @@ import type { ServicePorts } from './backend.ts';
 import { Batches, type BatchOutcome } from './batch/batches.ts';
 import { checkIdempotencyKeys } from './batch/records.ts';
 import { deadlineOf, routed, until, type RequestContext } from './context.ts';
+import { CounterExpiry } from './counter-expiry.ts';
 import { dedupFor } from './idempotency.ts';
 import type { Layout } from './layout.ts';
 import { Leases, namesLease } from './leases/leases.ts';
@@ -78,6 +79,7 @@ export class KvService {
   readonly #access: KeyAccess;
   readonly #rates: RequestRates | undefined;
   readonly #batches: Batches;
+  readonly #counters: CounterExpiry;
 
   constructor(ports: ServicePorts, access: KeyAccess, rates?: RequestRates) {
     this.memory = ports.memory ?? new MemoryBudget(ports.limits);
@@ -88,6 +90,7 @@ export class KvService {
     this.#access = access;
     this.#rates = rates;
     this.#batches = new Batches(ports);
+    this.#counters = new CounterExpiry(ports, this.#batches, this.memory);
   }
 
   get(key: Uint8Array, consistency: Consistency, context: RequestContext, caller: KeyCallbacks): void {
@@ -143,7 +146,7 @@ export class KvService {
       this.charge(context, operations.length) ??
       this.#withLeases(operations, context, (checked, rest, layout) => {
         const prepare = (left: readonly Operation[]) => this.#layoutFor(left, rest);
-        return this.#batches.run(checked, rest, memory, { layout, prepare });
+        return this.#counters.afterBatch(checked, rest, this.#batches.run(checked, rest, memory, { layout, prepare }));
       })
     );
   }
@@ -180,7 +183,7 @@ export class KvService {
     return this.#withLeases([...then, ...otherwise], context, (checked, rest, layout) => {
       const whole = { ...transaction, then: checked.slice(0, then.length), otherwise: checked.slice(then.length) };
       const run = (named: RequestContext) => this.transactions.run(whole, named, marks, layout);
-      return withBoundedSession(this.#ports, transaction, rest, run);
+      return this.#counters.afterTransaction(whole, rest, withBoundedSession(this.#ports, transaction, rest, run));
     });
   }
 
@@ -262,6 +265,11 @@ export class KvService {
   /** Ends all watches and lock waits on this node and refuses new ones, because the node is about to stop. */
   endWatches(): void {
     this.#ports.backend.endWatches();
+  }
+
+  /** False until the cluster has the feature level. Until then, an increment detaches its key by default. */
+  incrementsCanKeepLeases(): boolean {
+    return featureRefusal('incrementKeepLease', this.#ports.backend.activeLevel()) === undefined;
   }
 
   /** For `rejectionOf`, when a protocol renders the results of a batch. */

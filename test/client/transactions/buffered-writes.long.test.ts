@@ -24,7 +24,12 @@ function drawWrite(random: Random, key: string): Step {
   const method = random.pick(['set', 'set', 'setJson', 'increment', 'increment', 'increment', 'delete'] as const);
   if (method === 'delete') return [method, key];
   if (method === 'increment')
-    return [method, key, random.pick([1, -3, 7n]), { ...random.pick([{}, { ttl }]), keepLease: random.chance(0.6) }];
+    return [
+      method,
+      key,
+      random.pick([1, -3, 7n]),
+      { ...random.pick([{}, { ttl }]), ...random.pick([{}, { keepLease: true }, { keepLease: false }]) },
+    ];
   const options = {
     ...random.pick([{}, { ttl }, { keepTtl: true }, { keepTtl: true }, { ttl, keepTtl: false }]),
     ...random.pick([{}, { lease: random.pick(leases) }, { keepLease: true }, { keepLease: true }]),
@@ -98,6 +103,15 @@ it('keeps the TTL that an increment gave to a new counter', () =>
     ],
     [],
   ));
+
+it('gives the TTL of an increment to a key whose put has kept none', () => {
+  const steps: Step[] = [
+    ['set', 'a', '5', { keepTtl: true }],
+    ['increment', 'a', 1, { ttl: '1h' }],
+    ['set', 'a', 'text', { keepTtl: true }],
+  ];
+  return compare('added', [['set', 'a', 'text']], steps, steps);
+});
 
 it.each([
   ['at the commit', 0],

@@ -432,7 +432,7 @@ it('warns once about a call on the store in its own transaction, and never about
   }
 });
 
-it('every kind of increment can keep the lease of its key, and by default detaches it', async () => {
+it('every kind of increment can keep the lease of its key, or detach it', async () => {
   const increments: Record<string, (key: string, options: object) => Promise<unknown>> = {
     alone: (key, options) => space.increment(key, 1, options),
     batch: (key, options) => space.batch([{ op: 'increment', key, ...options }]),
@@ -452,7 +452,7 @@ it('every kind of increment can keep the lease of its key, and by default detach
   for (const [name, increment] of Object.entries(increments)) {
     for (const key of [`kept/${name}`, `plain/${name}`]) {
       await space.set(key, '1', { lease });
-      await increment(key, key.startsWith('kept') ? { keepLease: true } : {});
+      await increment(key, { keepLease: key.startsWith('kept') });
       expect((await space.get(key))?.text()).toBe('2');
     }
   }
@@ -460,12 +460,12 @@ it('every kind of increment can keep the lease of its key, and by default detach
   expect(await listed(space.scan())).toEqual(Object.keys(increments).map((name) => `plain/${name}`));
 });
 
-it('every kind of put can keep the lease and the TTL of its key, and by default keeps neither', async () => {
+it('every kind of put can keep the lease and the TTL of its key, or neither', async () => {
   const keep = { keepLease: true, keepTtl: true };
   const puts: Record<string, (space: Store, key: string, options: object) => Promise<unknown>> = {
     set: (space, key, options) => space.set(key, 'new', options),
     alone: (space, key, options) => space.set(key, 'new', { ...options, idempotencyKey: key }),
-    update: (space, key, options) => space.update(key, () => 'new', { keepTtl: false, ...options }),
+    update: (space, key, options) => space.update(key, () => 'new', { keepTtl: false, keepLease: false, ...options }),
     batch: (space, key, options) => space.batch([{ op: 'put', key, value: 'new', ...options }]),
     txn: (space, key, options) => space.txn({ then: [{ op: 'put', key, value: 'new', ...options }] }),
     transaction: (space, key, options) =>

@@ -51,11 +51,25 @@ it.each<Failure>([
   { code: 'feature_not_enabled' },
   { code: 'invalid_request', detail: 'Unknown query parameter "keep_ttl".' },
 ])('works without keepTtl, but never drops a TTL: $code', async (failure) => {
-  const plain = run([failure]);
+  const plain = run([failure], { keepLease: false });
   expect((await plain.result)?.text()).toBe('1');
   expect(plain.writes.map(({ keepTtl }) => keepTtl)).toEqual([true, undefined]);
   expect(plain.writes[1]?.ifMatch).toBe('"1-1"');
-  const expiring = run([failure], { expiresAt: new Date() });
+  const expiring = run([failure], { expiresAt: new Date(), keepLease: false });
   await expect(expiring.result).rejects.toMatchObject({ code: 'feature_not_enabled', outcome: 'not_applied' });
   expect(expiring.writes).toHaveLength(1);
+});
+
+it('keeps the TTL in a cluster that cannot keep a lease, unless keepLease demands both', async () => {
+  const lacking = { code: 'feature_not_enabled' } as const;
+  const byDefault = run([lacking], { expiresAt: new Date() });
+  await byDefault.result;
+  expect(byDefault.writes).toMatchObject([true, false].map((keepLease) => ({ keepTtl: true, keepLease })));
+  await expect(run([lacking], { keepLease: true }).result).rejects.toMatchObject(lacking);
+});
+
+it('works in a cluster that can keep neither', async () => {
+  const { result, writes } = run([{ code: 'feature_not_enabled' }, { code: 'feature_not_enabled' }]);
+  await result;
+  expect(writes.map(({ keepTtl }) => keepTtl)).toEqual([true, true, undefined]);
 });

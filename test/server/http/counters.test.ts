@@ -1,5 +1,5 @@
 /** `increment` and `touch` in batches and transactions. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { expectJson, expectProblem } from './expect-response.ts';
 import { get, put, resultsOf, startServer } from './json-requests.ts';
 
@@ -110,4 +110,67 @@ test('in a transaction, an increment or touch may have a condition only if it is
   const [created] = resultsOf(await post('/v1/txn', { then: [create] }));
   expect(resultsOf(await post('/v1/txn', { then: [create] }))).toMatchObject([{ status: 412, etag: created!.etag }]);
   expect(await batch([get('{t}n'), get('{t}k')])).toMatchObject([{ value: '1' }, { status: 404 }]);
+});
+
+describe.each([
+  ['a batch', '/v1/batch', 'ops'],
+  ['a transaction', '/v1/txn', 'then'],
+])('an increment with a TTL in %s', (_, path, field) => {
+  /** The counter `n` exists, and has no TTL. */
+  async function start() {
+    const server = await startServer();
+    await server.batch([put('n', '0')]);
+    const send = async (ops: object[], headers = {}) => resultsOf(await server.post(path, { [field]: ops }, headers));
+    const expiry = async () => (await server.batch([get('n')]))[0]?.expiresAt;
+    const after = (ms: number) => new Date(server.node.wallMs() + ms).toISOString();
+    return { ...server, send, expiry, after };
+  }
+  const limited = increment('n', { ttl: '1m' });
+
+  test('gives it to a counter that has none, and reports it', async () => {
+    const { send, expiry, after } = await start();
+    const expiresAt = after(60_000);
+    const results = await send([limited, increment('n', { ttl: '1h' }), get('n')]);
+    expect(results.slice(0, 2)).toMatchObject(['1', '2'].map((value) => ({ value, expiresAt })));
+    expect(await expiry()).toBe(expiresAt);
+  });
+
+  test('takes one log entry if the counter is new or expires', async () => {
+    const { send, node } = await start();
+    node.seen.length = 0;
+    for (let count = 0; count < 2; count += 1) await send([increment('new', { ttl: '1m' })]);
+    expect(node.seen).toHaveLength(2);
+  });
+
+  test.each([
+    ['a put', put('n', '5'), undefined],
+    ['a touch', touch('n', '1h'), 3_600_000],
+    ['a put that keeps the TTL', put('n', '5', { keepTtl: true }), 60_000],
+  ])('leaves the expiry that %s after it would', async (_, later, ms) => {
+    const { send, expiry, after } = await start();
+    await send([limited, later]);
+    expect(await expiry()).toBe(ms && after(ms));
+  });
+
+  test('does not give it to a value that another request has written since', async () => {
+    const { send, batch, node, expiry } = await start();
+    const execute = node.execute.bind(node);
+    node.execute = async (request, options) => {
+      node.execute = execute;
+      const outcome = await execute(request, options);
+      await batch([put('n', 'permanent')]);
+      return outcome;
+    };
+    expect(await send([limited])).toMatchObject([{ value: '1' }]);
+    expect(await expiry()).toBeUndefined();
+  });
+
+  test('does not set it again in a retry', async () => {
+    const { send, expiry, after } = await start();
+    const headers = { 'Idempotency-Key': 'once' };
+    const first = await send([limited], headers);
+    await send([touch('n', '1h')]);
+    expect(await send([limited], headers)).toEqual(first);
+    expect(await expiry()).toBe(after(3_600_000));
+  });
 });

@@ -1,10 +1,11 @@
 /**
- * `keep_lease` on PUT, and `keepLease` in batches and transactions. `client/transactions/ranges.long.test.ts` shows
+ * `keep_lease` on PUT, and `keepLease` in batches and transactions. `client/calls/expiring-keys.long.test.ts` shows
  * their effect.
  */
 import { expect, test } from 'vitest';
+import { decodeCommand } from '../../../src/core/kv/command.ts';
 import { expectProblem } from './expect-response.ts';
-import { put, startServer } from './json-requests.ts';
+import { put, resultsOf, startServer } from './json-requests.ts';
 
 test('it conflicts with a lease, and must be a boolean', async () => {
   const { post, request } = await startServer();
@@ -48,4 +49,32 @@ test('on an increment it needs feature level 4', async () => {
   expect(await batch([{ ...keeping, keepLease: false }])).toMatchObject([{ value: '1' }]);
   node.activeLevel = () => 4;
   expect(await batch([keeping])).toMatchObject([{ value: '2' }]);
+});
+
+test.each([
+  [4, undefined, true],
+  [4, false, undefined],
+  [3, undefined, undefined],
+])('at feature level %d, an increment with keepLease %s is logged with %s', async (level, keepLease, logged) => {
+  const { batch, node } = await startServer();
+  node.activeLevel = () => level;
+  expect(await batch([{ op: 'increment', key: 'k', keepLease }])).toMatchObject([{ value: '1' }]);
+  const { request } = node.seen[0]!;
+  const command = request.type === 'write' ? decodeCommand(request.body).command : undefined;
+  const operation = command?.type === 'batch' ? command.items[0]?.operation : undefined;
+  expect(operation?.type === 'increment' && operation.keepLease).toBe(logged);
+});
+
+test.each([
+  ['/v1/batch', 'ops'],
+  ['/v1/txn', 'then'],
+  ['/v1/txn', 'else'],
+])('a retry of %s with %s gets the first result, although the default has changed', async (path, field) => {
+  const { post, node } = await startServer();
+  const compare = field === 'else' ? [{ key: 'k', exists: true }] : undefined;
+  const send = () => post(path, { compare, [field]: [{ op: 'increment', key: 'k' }] }, { 'Idempotency-Key': 'once' });
+  node.activeLevel = () => 3;
+  await send();
+  node.activeLevel = () => 4;
+  expect(resultsOf(await send())).toMatchObject([{ value: '1' }]);
 });

@@ -9,6 +9,7 @@ import { asBuffer } from '../../../base/bytes.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import { unconditional, type Conditions, type OperationResult } from '../../../core/kv/types.ts';
+import type { DefaultIncrement } from '../../service/idempotency.ts';
 import { checkValue } from '../../service/limits.ts';
 import { keyReusedDetail, rejectionOf, sessionExpired } from '../../service/refusal.ts';
 import { parseWanted } from './conditions.ts';
@@ -25,8 +26,17 @@ export interface ParsedOperation {
 
 type Limits = Pick<Config['limits'], 'keyBytesMax' | 'valueBytesMax' | 'contentTypeBytesMax'>;
 
+export interface OperationRules {
+  readonly limits: Limits;
+  /** Whether an increment without `keepLease` keeps its lease. */
+  readonly keepsLeases: boolean;
+}
+
 /** `fields` have passed their schema. */
-export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOperation | Failure {
+export function parseOperation(
+  fields: JsonOperation,
+  { limits, keepsLeases }: OperationRules,
+): ParsedOperation | Failure {
   const key = parseJsonKey(fields, limits.keyBytesMax);
   if (!Buffer.isBuffer(key)) return key;
   if (fields.op === 'get') return { type: 'operation', operation: { type: 'get', key } };
@@ -39,6 +49,18 @@ export function parseOperation(fields: JsonOperation, limits: Limits): ParsedOpe
   if (fields.op === 'increment') {
     const by = parseAmount(fields.by);
     if (typeof by !== 'bigint') return by;
+    if (fields.keepLease === undefined && keepsLeases) {
+      const operation: DefaultIncrement = {
+        type: 'increment',
+        key,
+        by,
+        ttlMs,
+        conditions,
+        keepLease: true,
+        isDefault: true,
+      };
+      return { type: 'operation', operation };
+    }
     const operation = { type: 'increment', key, by, ttlMs, conditions } as const;
     return { type: 'operation', operation: fields.keepLease === true ? { ...operation, keepLease: true } : operation };
   }

@@ -9,7 +9,13 @@ import { countBatched } from '../batch-metrics.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
-import { failedInJson, parseOperation, resultInJson, type JsonResult } from '../parse/json-operations.ts';
+import {
+  failedInJson,
+  parseOperation,
+  resultInJson,
+  type JsonResult,
+  type OperationRules,
+} from '../parse/json-operations.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
 import type { RequestContext } from '../../service/context.ts';
 import type { RequestMemory } from '../../service/memory-budget.ts';
@@ -60,7 +66,7 @@ export async function runJsonBatch(
     kv,
     config: { limits },
   } = context;
-  const operations = parseOperations(ops, limits);
+  const operations = parseOperations(ops, { limits, keepsLeases: kv.incrementsCanKeepLeases() });
   if (!Array.isArray(operations)) return operations;
   const outcome = await kv.batch(operations, request, memory);
   exchange.usage.batch(operations, outcome);
@@ -108,10 +114,10 @@ function explainSkipped({ blockedBy }: BatchFailure, cause: Failure): Failure {
 }
 
 /** One malformed operation refuses the whole batch, before anything is sent. */
-function parseOperations(ops: readonly JsonOperation[], limits: Config['limits']): Operation[] | Failure {
+function parseOperations(ops: readonly JsonOperation[], rules: OperationRules): Operation[] | Failure {
   const operations: Operation[] = [];
   for (const [position, fields] of ops.entries()) {
-    const parsed = parseOperation(fields, limits);
+    const parsed = parseOperation(fields, rules);
     if (parsed.type === 'failure') return at(parsed, `ops[${position}]`);
     operations.push(parsed.operation);
   }

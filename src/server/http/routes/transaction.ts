@@ -1,7 +1,6 @@
 /** `POST /v1/txn`: several operations, applied atomically. */
 import { parseETag } from '../../../api/etag.ts';
 import type { JsonComparison, JsonOperation, JsonTransaction } from '../../../api/schemas.ts';
-import type { Config } from '../../../config/config.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { Comparison, TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { checked } from '../checked-body.ts';
@@ -16,6 +15,7 @@ import {
   parseOperation,
   resultInJson,
   type JsonResult,
+  type OperationRules,
   type ParsedOperation,
 } from '../parse/json-operations.ts';
 import { originHeaders, expiryTime, type Call } from './key-call.ts';
@@ -35,8 +35,6 @@ export const transactionRoute: Route = {
   methods: ['POST'],
   serve: serveTransaction,
 };
-
-type Limits = Config['limits'];
 
 const transactionParameters = ['route', bodyLengthParameter];
 
@@ -75,7 +73,8 @@ export async function runJsonTransaction(
   request: RequestContext,
 ): Promise<TransactionResponse | Failure> {
   const { context, exchange } = call;
-  const transaction = parseTransaction(fields, context.config.limits);
+  const rules = { limits: context.config.limits, keepsLeases: context.kv.incrementsCanKeepLeases() };
+  const transaction = parseTransaction(fields, rules);
   if (transaction.type === 'failure') return transaction;
 
   const sentAt = context.admin.nowMs();
@@ -105,12 +104,12 @@ export async function runJsonTransaction(
   return { type: 'response', body, headers: writtenHeaders(call, outcome), servedBy: [outcome.origin.nodeId] };
 }
 
-function parseTransaction(fields: JsonTransaction, limits: Limits): TransactionCommand | Failure {
-  const compare = parseEach(fields.compare, 'compare', (one) => parseComparison(one, limits));
+function parseTransaction(fields: JsonTransaction, rules: OperationRules): TransactionCommand | Failure {
+  const compare = parseEach(fields.compare, 'compare', (one) => parseComparison(one, rules));
   if (!Array.isArray(compare)) return compare;
-  const then = parseBranch(fields.then, 'then', limits);
+  const then = parseBranch(fields.then, 'then', rules);
   if (!Array.isArray(then)) return then;
-  const otherwise = parseBranch(fields.else, 'else', limits);
+  const otherwise = parseBranch(fields.else, 'else', rules);
   if (!Array.isArray(otherwise)) return otherwise;
   return {
     type: 'transaction',
@@ -127,12 +126,12 @@ function parseTransaction(fields: JsonTransaction, limits: Limits): TransactionC
 function parseBranch(
   operations: readonly JsonOperation[] = [],
   name: string,
-  limits: Limits,
+  rules: OperationRules,
 ): ParsedOperation[] | Failure {
   return parseEach(operations, name, (one) =>
     operations.length > 1 && ('ifMatch' in one || 'ifNoneMatch' in one)
       ? failure('invalid_request', 'An operation with a condition must be alone in its branch. Use compare.')
-      : parseOperation(one, limits),
+      : parseOperation(one, rules),
   );
 }
 
@@ -160,7 +159,7 @@ interface ParsedComparison {
   readonly comparison: Comparison;
 }
 
-function parseComparison(fields: JsonComparison, limits: Limits): ParsedComparison | Failure {
+function parseComparison(fields: JsonComparison, { limits }: OperationRules): ParsedComparison | Failure {
   const key = parseJsonKey(fields, limits.keyBytesMax);
   if (!Buffer.isBuffer(key)) return key;
   const compares = fields.value !== undefined || fields.valueBase64 !== undefined;
