@@ -117,12 +117,15 @@ export class Connection implements LeaseConnection {
   }
 
   /**
-   * Like `close`, but with `drainMs` it first waits for the calls in flight. Calling this method again during that wait
-   * does not shorten it.
+   * Like `close`, but it first waits for the writes in flight or, with `drainMs`, for all calls. Calling this method
+   * again during that wait does not shorten it.
    */
   closeAfter(drainMs: number | undefined): Promise<void> {
-    if (drainMs !== undefined && !this.keeper.isClosed) {
-      this.#draining ??= this.caller.openCalls.drain(drainMs).then(() => this.close());
+    if (this.#draining === undefined && !this.keeper.isClosed) {
+      const { openCalls } = this.caller;
+      const waiting =
+        drainMs === undefined ? openCalls.maybeFinishWrites(this.limits({}).timeoutMs) : openCalls.drain(drainMs);
+      this.#draining = waiting?.then(() => this.close());
     }
     return this.#draining ?? this.close();
   }

@@ -26,12 +26,15 @@ export interface KeyHome {
 }
 
 export interface StoreHooks extends KeyHome {
-  /** Warns once if it is called inside a transaction's function. */
+  /** Throws `invalid_argument` if it is called inside a transaction's function. */
   readonly checkOutside: (call: string, instead: string) => void;
-  /** Runs `start` without that warning, for reads that are deliberately not part of the transaction. */
+  /** Runs `start` without that check, for reads that are deliberately not part of the transaction. */
   readonly unchecked: <Result>(start: () => Result) => Result;
-  /** Begins a call that consists of several, and returns its end. Throws `closed` during a drain. Since version 0.8. */
-  readonly beginCall?: () => () => void;
+  /**
+   * Begins a call that consists of several, and returns its end. Throws `closed` while the store closes. A plain `close()`
+   * waits only for a `write`.
+   */
+  readonly beginCall?: (kind?: 'write') => () => void;
 }
 
 export interface TxHooks extends KeyHome {
@@ -39,4 +42,14 @@ export interface TxHooks extends KeyHome {
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
   /** Runs a synchronous function, and takes back its writes if it throws. Version 0.4 lacks it. */
   readonly allOrNothing?: (write: () => void) => void;
+  /** Adds a guard to the commit of this run of the transaction's function. */
+  readonly guardCommit?: (guard: CommitGuard) => void;
+}
+
+/** For writes that depend on something which the commit does not compare. A step that need not wait returns no promise. */
+export interface CommitGuard {
+  /** Called just before the commit. If it returns false, the transaction's function runs again. */
+  readonly mayCommit: () => boolean | Promise<boolean>;
+  /** Called once the commit has been applied. The transaction waits for it, so it must not reject. */
+  readonly committed: () => Promise<void> | undefined;
 }

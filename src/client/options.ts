@@ -33,10 +33,18 @@ export interface ConnectOptions extends TokenOptions {
 
 export interface CloseOptions {
   /**
-   * Waits up to this long for the calls in flight, and ends watches without an error. New calls fail with `closed`,
+   * Waits up to this long for all calls in flight, and ends watches without an error. New calls fail with `closed`,
    * except while an earlier call that makes calls itself is still running, such as `withLock` or a loop over a scan.
    */
   readonly drainMs?: number | undefined;
+}
+
+export interface NamespaceOptions {
+  /**
+   * Accepts a text prefix that ends in a letter or digit. The namespace `tenant1` then also lists, watches and clears the
+   * keys of `tenant12`. Default false.
+   */
+  readonly overlapping?: boolean;
 }
 
 export interface CallOptions {
@@ -61,7 +69,7 @@ export interface GetOptions extends CallOptions {
 export interface Conditions {
   /**
    * Fails with `precondition_failed` unless the key has this ETag (quotes included). `*` matches any existing key, and
-   * null only an absent one. Undefined is no condition, so write `entry?.etag ?? null`, or use `update`.
+   * null only an absent one. Undefined is refused, so write `entry?.etag ?? null`, or use `update`.
    */
   readonly ifMatch?: string | null;
   /** Pass `*` to create only: the call fails with `precondition_failed` if the key exists. */
@@ -206,7 +214,10 @@ export interface UpdateOptions extends CallOptions {
 }
 
 export interface GetManyOptions extends GetOptions {
-  /** Reads all keys at one moment, in one transaction: at most 1,000 keys and 2 MiB of values. Default false. */
+  /**
+   * Reads all keys at one moment. Default true, except for a stale read. If false, each key is read at a moment of its
+   * own, so the result can hold half of a transaction.
+   */
   readonly atomic?: boolean;
 }
 
@@ -281,7 +292,7 @@ export interface Tx {
    * ```
    */
   scan<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
-    options?: TxScanOptions & ListingShape<KeysOnly, Delimiter>,
+    ...options: [] | [TxScanOptions & ListingShape<KeysOnly, Delimiter>]
   ): AsyncIterable<Listed<KeysOnly, Delimiter>>;
   scan<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
     prefix: Key,
@@ -340,11 +351,11 @@ export interface Tx {
    * console.log((await store.get('revenue'))?.text()); // => 30
    * ```
    */
-  increment(key: Key, byOrOptions?: number | bigint | TxIncrementOptions): void;
+  increment(key: Key, ...byOrOptions: [] | [number | bigint | TxIncrementOptions]): void;
   increment(key: Key, by: number | bigint, options: Omit<TxIncrementOptions, 'by'>): void;
 }
 
-/** It may run several times, so it should have no effects outside `tx`. */
+/** It may run several times, so it should have no effects outside `tx`. It must await every read that it starts. */
 export type TransactionFunction<Result> = (tx: Tx) => Result | PromiseLike<Result>;
 
 type OperationWith<Extra> =

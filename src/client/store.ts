@@ -3,14 +3,15 @@
  * overview of the client.
  */
 import { withOwnSignal } from './abort.ts';
-import { optionCheckers, withAmount, withPrefix } from './arguments/arguments.ts';
+import { optionCheckers, withAmount, withPrefix, type Overloaded } from './arguments/arguments.ts';
+import { isRecord } from './arguments/option-checker.ts';
 import { AuthCalls } from './admin/auth.ts';
 import { clusterStatus, ClusterCalls } from './admin/cluster.ts';
 import { Connection, type StoreOptions } from './connection.ts';
 import { countKeys } from './keys/count.ts';
 import { deletePrefix } from './keys/delete-prefix.ts';
 import { invalidArgument } from './flotilla-error.ts';
-import { getAtomically, getMany } from './keys/get-many.ts';
+import { getMany, keyList } from './keys/get-many.ts';
 import { checkedOperations, deleteOf, incrementOf, putOf, touchOf } from './keys/key-operation.ts';
 import { KeySpace } from './keys/key-space.ts';
 import { Election } from './leases/election.ts';
@@ -43,6 +44,7 @@ import type {
   Key,
   Listed,
   ListingShape,
+  NamespaceOptions,
   Page,
   PageOptions,
   Restored,
@@ -65,7 +67,7 @@ import type {
 } from './options.ts';
 import { confirmBackup } from './admin/backup.ts';
 import { abortRestore, abortTimeoutMsDefault, abortWhileProgressing, restore } from './admin/restore.ts';
-import { bytesOf, ownBytes } from './calls/request-parts.ts';
+import { bytesOf, keyBytes, ownBytes } from './calls/request-parts.ts';
 import { withoutAfter } from './keys/key-range.ts';
 import { readPage } from './keys/page.ts';
 import { scanPages, type ScanItem } from './keys/scan.ts';
@@ -84,7 +86,7 @@ import type {
   WatchOptions,
   WatchSynced,
 } from './options/watch.ts';
-import { trackMethods } from './calls/open-calls.ts';
+import { trackMethods, writes } from './calls/open-calls.ts';
 import { inCurrentTrace, traceMethods } from './calls/tracing.ts';
 import type {
   BatchOf,
@@ -95,6 +97,13 @@ import type {
   TxnResultOf,
   UnconditionalOf,
 } from './typed-results.ts';
+
+/** The names of each read on a store and in a transaction. */
+const readCalls = {
+  get: ['store.get', 'tx.get'],
+  getJson: ['store.getJson', 'tx.getJson'],
+  has: ['store.has', 'tx.has'],
+} as const;
 
 type AnyScanOptions = ScanOptions & { readonly keysOnly?: boolean };
 
@@ -123,9 +132,9 @@ export class Store {
         const { nestedCalls, caller } = this.#connection;
         return {
           ...keyHomeOf(this.#connection, this.#keys),
-          checkOutside: (call, instead) => nestedCalls.checkCall(call, instead),
-          unchecked: (start) => nestedCalls.unchecked(start),
-          beginCall: () => caller.openCalls.beginCompound(),
+          checkOutside: (call, instead) => nestedCalls.check(call, instead),
+          unchecked: (start) => nestedCalls.outside(start),
+          beginCall: (kind) => caller.openCalls.beginCompound(kind),
         };
       },
     });
@@ -192,26 +201,22 @@ export class Store {
   }
 
   /**
-   * Reads any number of keys and returns their entries in order, with undefined for a missing key. Without `atomic` it
-   * is not a snapshot, and `timeoutMs` applies to each read. Fails if any read fails.
+   * Reads any number of keys at one moment, and returns their entries in order, with undefined for a missing key. So it
+   * sees all of a transaction or none. With `atomic: false` or a stale read, each key is read at a moment of its own.
    *
    * @example
    * ```ts
    * await store.set('account/ada', '70');
-   * const entries = await store.getMany(['account/ada', 'account/bob'], { atomic: true });
+   * const entries = await store.getMany(['account/ada', 'account/bob']);
    * console.log(entries.map((entry) => entry?.text())); // => [ '70', undefined ]
    * ```
    */
   async getMany(keys: Iterable<Key> & object, given: GetManyOptions = {}): Promise<(Entry | undefined)[]> {
-    this.#connection.nestedCalls.check('getMany');
+    this.#connection.nestedCalls.check('store.getMany', 'tx.getMany');
     const options = optionCheckers.getMany.copyOf(given);
-    if (options.atomic === true) {
-      return getAtomically(keys, options, (gets) =>
-        this.#connection.operations.transaction(prepareTransaction(gets, this.#keys), this.#connection.limits(options)),
-      );
-    }
+    const stored = keyList(keys).map((key) => keyBytes(this.#keys.key(key)));
     return withOwnSignal(this.#connection.limits(options), (limits) =>
-      getMany(keys, this.#keys, (key) => this.#connection.operations.get(key, options, limits)),
+      getMany(this.#connection.operations, stored, options, limits),
     );
   }
 
@@ -228,15 +233,15 @@ export class Store {
    * ```
    */
   async set(key: Key, value: Value, options: SetOptions = {}): Promise<SetResult> {
-    this.#connection.nestedCalls.check('set');
+    this.#connection.nestedCalls.check('store.set', 'tx.set');
     optionCheckers.set.check(options);
     const operation = putOf(this.#keys.key(key), value, options);
     const { openCalls } = this.#connection.caller;
-    openCalls.begin();
+    const delaysClose = openCalls.beginWrite();
     try {
       return await this.#connection.operations.write(operation, this.#connection.writing(options));
     } finally {
-      openCalls.end();
+      openCalls.endWrite(delaysClose);
     }
   }
 
@@ -251,7 +256,7 @@ export class Store {
    * ```
    */
   async setJson(key: Key, value: unknown, options: SetOptions = {}): Promise<SetResult> {
-    this.#connection.nestedCalls.check('setJson');
+    this.#connection.nestedCalls.check('store.setJson', 'tx.setJson');
     optionCheckers.setJson.check(options);
     const operation = putOf(this.#keys.key(key), jsonText(value), options, options.contentType ?? 'application/json');
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -275,7 +280,7 @@ export class Store {
   update(key: Key, updater: Updater<Value>, options?: UpdateOptions): Promise<Entry>;
   update(key: Key, updater: Updater, options?: UpdateOptions): Promise<Entry | undefined>;
   async update(key: Key, updater: Updater, given: UpdateOptions = {}): Promise<Entry | undefined> {
-    this.#connection.nestedCalls.check('update', 'get and tx.set');
+    this.#connection.nestedCalls.check('store.update', 'tx.get and tx.set');
     const options = optionCheckers.update.copyOf(given);
     const limits = this.#connection.limits(options);
     return new Update(this.#connection.operations, this.#keys.key(key), options, limits).run(updater);
@@ -292,7 +297,7 @@ export class Store {
    * ```
    */
   async delete(key: Key, options: WriteOptions = {}): Promise<DeleteResult> {
-    this.#connection.nestedCalls.check('delete');
+    this.#connection.nestedCalls.check('store.delete', 'tx.delete');
     optionCheckers.delete.check(options);
     const operation = deleteOf(this.#keys.key(key), options);
     return this.#connection.operations.write(operation, this.#connection.writing(options));
@@ -309,15 +314,11 @@ export class Store {
    * console.log(Number(value)); // => 6
    * ```
    */
-  increment(key: Key, byOrOptions?: number | bigint | IncrementOptions): Promise<IncrementResult>;
+  increment(key: Key, ...byOrOptions: [] | [number | bigint | IncrementOptions]): Promise<IncrementResult>;
   increment(key: Key, by: number | bigint, options: Omit<IncrementOptions, 'by'>): Promise<IncrementResult>;
-  async increment(
-    key: Key,
-    first: number | bigint | IncrementOptions = {},
-    second?: IncrementOptions,
-  ): Promise<IncrementResult> {
-    this.#connection.nestedCalls.check('increment');
-    const options = withAmount(first, second);
+  async increment(key: Key, ...given: Overloaded<number | bigint, IncrementOptions>): Promise<IncrementResult> {
+    this.#connection.nestedCalls.check('store.increment', 'tx.increment');
+    const options = withAmount(given);
     const operation = incrementOf(this.#keys.key(key), options);
     return this.#connection.operations.write(operation, this.#connection.writing(options));
   }
@@ -334,6 +335,7 @@ export class Store {
    * ```
    */
   async touch(key: Key, ttl: number | string, options: WriteOptions = {}): Promise<TouchResult> {
+    this.#connection.nestedCalls.check('store.touch', 'tx.get, and tx.set with a ttl');
     if (!['number', 'string'].includes(typeof ttl)) {
       throw invalidArgument('ttl must be a number of seconds or a duration, as in touch(key, "60s").');
     }
@@ -355,6 +357,7 @@ export class Store {
    * ```
    */
   async deletePrefix(prefix: Key, options: CallOptions = {}): Promise<DeletePrefixResult> {
+    this.#connection.nestedCalls.check('store.deletePrefix', 'tx.scan and tx.delete');
     optionCheckers.deletePrefix.check(options);
     if (this.#keys !== KeySpace.root && bytesOf(prefix, 'prefix').length === 0) {
       throw invalidArgument('The prefix is empty. To delete all keys of the namespace, call clear().');
@@ -373,6 +376,7 @@ export class Store {
    * ```
    */
   async clear(options: CallOptions = {}): Promise<DeletePrefixResult> {
+    this.#connection.nestedCalls.check('store.clear', 'tx.scan and tx.delete');
     optionCheckers.clear.check(options);
     if (this.#keys === KeySpace.root) {
       throw invalidArgument('Only a namespace can be cleared, as in store.namespace("cache/").clear().');
@@ -403,6 +407,7 @@ export class Store {
   ): Promise<Results>;
   batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult[]>;
   async batch(operations: readonly BatchOperation[], options: BatchOptions = {}): Promise<BatchResult[]> {
+    this.#connection.nestedCalls.check('store.batch', 'the methods of tx');
     optionCheckers.batch.check(options);
     const checked = checkedOperations('batch', operations, this.#keys);
     return this.#connection.operations.batch(checked, this.#connection.writing(options));
@@ -435,6 +440,7 @@ export class Store {
   >(transaction: TransactionOf<Then, Else>, options?: BatchOptions): Promise<Result>;
   txn(transaction: Transaction, options?: BatchOptions): Promise<TxnResult>;
   async txn(transaction: Transaction, options: BatchOptions = {}): Promise<TxnResult> {
+    this.#connection.nestedCalls.check('store.txn', 'the methods of tx');
     optionCheckers.txn.check(options);
     const prepared = prepareTransaction(transaction, this.#keys);
     return this.#connection.operations.transaction(prepared, this.#connection.writing(options));
@@ -449,7 +455,7 @@ export class Store {
    * ```ts
    * await store.set('account/ada', '100');
    * await store.transaction(async (tx) => {
-   *   // Use `tx` here: a call on `store` is not part of the transaction.
+   *   // Use `tx` here. A call on the keys of `store` is refused.
    *   if (Number((await tx.get('account/ada'))?.text() ?? 0) < 30) throw new Error('insufficient funds');
    *   tx.increment('account/ada', -30);
    *   tx.increment('account/bob', 30);
@@ -463,6 +469,25 @@ export class Store {
       run,
       options,
     );
+  }
+
+  /**
+   * Lets a transaction's function make calls that are deliberately not part of the transaction, which are otherwise
+   * refused. Their reads are not validated, and their writes outlive a rollback and are repeated if the function runs
+   * again. It covers everything that `start` starts, and returns its result. Elsewhere it only calls `start`.
+   *
+   * @example
+   * ```ts
+   * await store.transaction(async (tx) => {
+   *   await store.outsideTransaction(() => store.increment('attempts')); // Also counts the runs that are discarded.
+   *   tx.set('order/7', 'paid');
+   * });
+   * console.log((await store.get('attempts'))?.text()); // => 1
+   * ```
+   */
+  outsideTransaction<Result>(start: () => Result): Result {
+    if (typeof start === 'function') return this.#connection.nestedCalls.outside(start);
+    throw invalidArgument('outsideTransaction takes a function, as in outsideTransaction(() => store.get(key)).');
   }
 
   /**
@@ -487,14 +512,14 @@ export class Store {
   scan(prefix: Key, options: FolderScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry | ScanFolder>;
   scan(prefix: Key, options: FolderScanOptions & AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder>;
   scan(options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
-  scan(options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
+  scan(...options: [] | [ScanOptions & { readonly keysOnly?: false }]): AsyncIterable<ScanEntry>;
   scan(options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
   scan(prefix: Key, options: ScanOptions & { readonly keysOnly: true }): AsyncIterable<ScanKey>;
   scan(prefix: Key, options?: ScanOptions & { readonly keysOnly?: false }): AsyncIterable<ScanEntry>;
   scan(prefix: Key, options: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry>;
-  scan(first: Key | AnyScanOptions = {}, second?: AnyScanOptions): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
-    this.#connection.nestedCalls.check('scan');
-    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.scan, first, second)));
+  scan(...given: Overloaded<Key, AnyScanOptions>): AsyncIterable<ScanKey | ScanEntry | ScanFolder> {
+    this.#connection.nestedCalls.check('store.scan', 'tx.scan');
+    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.scan, given)));
     return this.#keys.strip(scanPages(this.#connection.caller, options, this.#connection.limits(options)));
   }
 
@@ -515,15 +540,15 @@ export class Store {
    * ```
    */
   page<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
-    options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
+    ...options: [] | [PageOptions & ListingShape<KeysOnly, Delimiter>]
   ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
   page<KeysOnly extends boolean = false, Delimiter extends Key | undefined = undefined>(
     prefix: Key,
     options?: PageOptions & ListingShape<KeysOnly, Delimiter>,
   ): Promise<Page<Listed<KeysOnly, Delimiter>>>;
-  async page(first: Key | PageOptions = {}, second?: PageOptions): Promise<Page<ScanItem>> {
-    this.#connection.nestedCalls.check('page', 'scan');
-    const options = withPrefix(optionCheckers.page, first, second);
+  async page(...given: Overloaded<Key, PageOptions>): Promise<Page<ScanItem>> {
+    this.#connection.nestedCalls.check('store.page', 'tx.scan');
+    const options = withPrefix(optionCheckers.page, given);
     return readPage(this.#connection.caller, this.#keys, options, this.#connection.limits(options));
   }
 
@@ -538,11 +563,11 @@ export class Store {
    * console.log(await store.count('person/')); // => 2
    * ```
    */
-  count(options?: CountOptions): Promise<number>;
+  count(...options: [] | [CountOptions]): Promise<number>;
   count(prefix: Key, options?: CountOptions): Promise<number>;
-  async count(first: Key | CountOptions = {}, second?: CountOptions): Promise<number> {
-    this.#connection.nestedCalls.check('count', 'scan');
-    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.count, first, second)));
+  async count(...given: Overloaded<Key, CountOptions>): Promise<number> {
+    this.#connection.nestedCalls.check('store.count', 'tx.scan');
+    const options = this.#keys.range(withoutAfter(withPrefix(optionCheckers.count, given)));
     return countKeys(this.#connection.caller, options, this.#connection.limits(options));
   }
 
@@ -564,7 +589,7 @@ export class Store {
    */
   watch(options: InitialWatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange | WatchSynced>;
   watch(options: InitialWatchOptions): AsyncIterable<WatchEvent>;
-  watch(options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
+  watch(...options: [] | [WatchOptions & { readonly bookmarks?: false }]): AsyncIterable<WatchChange>;
   watch(options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
   watch(
     prefix: Key,
@@ -573,8 +598,8 @@ export class Store {
   watch(prefix: Key, options: InitialWatchOptions): AsyncIterable<WatchEvent>;
   watch(prefix: Key, options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
-  watch(first: Key | WatchOptions = {}, second?: WatchOptions): AsyncIterable<WatchEvent> {
-    const options = this.#keys.target(withPrefix(optionCheckers.watch, first, second));
+  watch(...given: Overloaded<Key, WatchOptions>): AsyncIterable<WatchEvent> {
+    const options = this.#keys.target(withPrefix(optionCheckers.watch, given));
     const { draining } = this.#connection.caller.openCalls;
     return this.#keys.strip(this.#connection.watches.begin(options, { ...this.#connection.limits(options), draining }));
   }
@@ -597,12 +622,15 @@ export class Store {
     const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
     const { watches } = this.#connection;
     const limits = this.#connection.limits(options);
-    return Mirror.open({
-      watch: (signal) => watches.forMirror(this.#keys, { ...watched, signal }, limits),
-      warning: watches.warning,
-      timeoutMs: limits.timeoutMs,
-      signal: options.signal,
-    });
+    // The listeners may call the store, even if a transaction's function has opened the mirror.
+    return this.outsideTransaction(() =>
+      Mirror.open({
+        watch: (signal) => watches.forMirror(this.#keys, { ...watched, signal }, limits),
+        warning: watches.warning,
+        timeoutMs: limits.timeoutMs,
+        signal: options.signal,
+      }),
+    );
   }
 
   /**
@@ -619,10 +647,10 @@ export class Store {
    * }
    * ```
    */
-  watchCursor(options?: WatchCursorOptions): Promise<string>;
+  watchCursor(...options: [] | [WatchCursorOptions]): Promise<string>;
   watchCursor(prefix: Key, options?: CallOptions): Promise<string>;
-  async watchCursor(first: Key | WatchCursorOptions = {}, second?: WatchCursorOptions): Promise<string> {
-    const options = this.#keys.target(withPrefix(optionCheckers.watchCursor, first, second));
+  async watchCursor(...given: Overloaded<Key, WatchCursorOptions>): Promise<string> {
+    const options = this.#keys.target(withPrefix(optionCheckers.watchCursor, given));
     return this.#connection.watches.cursor(options, this.#connection.limits(options));
   }
 
@@ -729,15 +757,19 @@ export class Store {
    * Returns a view of the keys that begin with `prefix`. Its calls add the prefix to keys and remove it from results.
    * It shares this store's connections, so closing either closes both. `cluster`, `auth` and `status` are unprefixed.
    *
+   * A text prefix must end in a separator, because `tenant1` would also hold the keys of `tenant12`.
+   *
    * @example
    * ```ts
-   * const shop = store.namespace('shop/'); // No separator is added, so end the prefix with one.
+   * const shop = store.namespace('shop/');
    * await shop.set('person/7', 'Ada');
    * console.log((await store.get('shop/person/7'))?.text()); // => Ada
    * ```
    */
-  namespace(prefix: Key): Store {
-    return new Store(this.#connection, this.#keys.child(prefix));
+  namespace(prefix: Key, options: NamespaceOptions = {}): Store {
+    // As the callback of `map`, the method gets an index.
+    if (typeof options !== 'number') optionCheckers.namespace.check(options);
+    return new Store(this.#connection, this.#keys.child(prefix, options));
   }
 
   /**
@@ -833,7 +865,7 @@ export class Store {
   }
 
   /**
-   * Like `close()`, but with `drainMs` it first lets the calls in flight finish, and ends watches without an error.
+   * Like `close()`, but with `drainMs` it lets all calls in flight finish, and ends watches without an error.
    *
    * @example
    * ```ts
@@ -845,26 +877,24 @@ export class Store {
   // oxlint-disable-next-line typescript/unified-signatures -- Only the overload without a parameter fits any callback.
   close(options: CloseOptions): Promise<void>;
   /**
-   * Revokes the leases that the store renews, which releases its locks, and closes all connections. In-flight calls
-   * fail with `closed`; writes already sent have outcome `unknown`. A running function of `withLock` first gets a
-   * second to end. Never rejects: a lease that is not revoked expires, and causes the warning
+   * Lets the writes in flight finish, for at most the store's timeout. It then revokes the leases that the store renews,
+   * which releases its locks, and closes all connections. Other calls in flight fail with `closed`. A running function
+   * of `withLock` first gets a second to end. Never rejects: a lease that is not revoked expires, and causes the warning
    * `FLOTILLA_LEASE_NOT_REVOKED`.
    *
    * @example
    * ```ts
-   * try {
-   *   await store.set('person/7', 'Ada'); // Await every call first, or it fails with `closed`.
-   * } finally {
-   *   await store.close();
-   * }
+   * const write = store.set('person/7', 'Ada');
+   * await store.close();
+   * console.log((await write).created); // => true
    * ```
    */
   close(): Promise<void>;
   async close(options?: CloseOptions | null): Promise<void> {
-    // As a listener or in `then`, the method gets some other argument, which is ignored.
-    const drainMs = options?.drainMs;
-    optionCheckers.close.check({ drainMs });
-    return this.#connection.closeAfter(drainMs);
+    // As a listener, the method gets some other argument, such as a signal's name or an event, which is ignored.
+    const given = isRecord(options) && options.constructor === Object ? options : { drainMs: options?.drainMs };
+    optionCheckers.close.check(given);
+    return this.#connection.closeAfter(options?.drainMs);
   }
 
   /**
@@ -883,29 +913,37 @@ export class Store {
   }
 
   #read(method: 'get' | 'getJson' | 'has', key: Key, options: GetOptions): Promise<Entry | undefined> {
-    this.#connection.nestedCalls.check(method);
+    const [call, instead] = readCalls[method];
+    this.#connection.nestedCalls.check(call, instead);
     optionCheckers[method].check(options);
     return this.#connection.operations.get(this.#keys.key(key), options, this.#connection.limits(options));
   }
 }
 
 trackMethods(Store, {
-  ...{ update: 'compound', transaction: 'compound', withLock: 'compound', lock: 'wait' },
+  ...writes('setJson', 'delete', 'increment', 'touch', 'deletePrefix', 'clear', 'batch', 'txn'),
+  ...{ update: 'compoundWrite', transaction: 'compoundWrite', withLock: 'compound', lock: 'wait' },
   // These count themselves, because the wrapper's promise would add 3% to their CPU time in the client.
   ...{ get: 'untracked', set: 'untracked' },
   // A scan and a backup count themselves, from their first iteration.
   ...{ scan: 'untracked', backup: 'untracked', watch: 'untracked' },
-  ...{ namespace: 'untracked', election: 'untracked', close: 'untracked' },
+  ...{ namespace: 'untracked', election: 'untracked', outsideTransaction: 'untracked', close: 'untracked' },
 });
-trackMethods(ClusterCalls);
-trackMethods(AuthCalls, { useToken: 'untracked' });
-trackMethods(LeaseCalls, { revoke: 'cleanup' });
+trackMethods(ClusterCalls, {
+  ...writes('addNode', 'removeNode', 'cancelDrain', 'readmitNode', 'revokeCertificate', 'finalizeUpgrade'),
+  ...writes('rebalance', 'setReplicas', 'splitPartition', 'setPartitions', 'cancelSplits', 'moveLeader'),
+});
+trackMethods(AuthCalls, {
+  ...writes('putRole', 'deleteRole', 'createToken', 'rotateToken', 'limitToken', 'revokeToken', 'enable'),
+  useToken: 'untracked',
+});
+trackMethods(LeaseCalls, { ...writes('revokeAll'), revoke: 'cleanup' });
 trackMethods(Lease, { revoke: 'cleanup', abandon: 'untracked' });
 trackMethods(LockCalls);
-trackMethods(Lock, { transaction: 'compound', release: 'cleanup' });
+trackMethods(Lock, { ...writes('set', 'txn'), transaction: 'compoundWrite', release: 'cleanup' });
 
 // `withLock` appears as its `lock` and `lock.release`, without the time of the application's work.
-traceMethods(Store, '', ['namespace', 'election', 'withLock', 'close']);
+traceMethods(Store, '', ['namespace', 'election', 'withLock', 'outsideTransaction', 'close']);
 traceMethods(ClusterCalls, 'cluster.');
 traceMethods(AuthCalls, 'auth.', ['useToken']);
 traceMethods(LeaseCalls, 'leases.');

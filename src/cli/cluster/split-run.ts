@@ -38,7 +38,7 @@ export async function runPartitioning(change: PartitioningChange | undefined, fl
 export async function runCancel(partition: number | undefined, flags: ChangeFlags): Promise<void> {
   await withStore(flags, async ({ cluster }) => {
     const dryRun = flags.dryRun === true;
-    const plan = await cluster.cancelSplits({ partition, dryRun });
+    const plan = await cluster.cancelSplits({ ...(partition !== undefined && { partition }), dryRun });
     await printLines(flags, plan, [...cancelLines(plan, dryRun), ...(dryRun ? [dryRunLine] : [])]);
   });
 }

@@ -14,7 +14,7 @@ const queuesAtOnce = 8;
 export const pathOf = ({ namespace, name }: FoundQueue): string => namespace + name;
 
 export function storeOf(store: Store, { namespace }: FoundQueue): Store {
-  return namespace === '' ? store : store.namespace(namespace);
+  return namespace === '' ? store : store.namespace(namespace, { overlapping: true });
 }
 
 export function queueOf(store: Store, found: FoundQueue): Queue<unknown> {

@@ -1,7 +1,4 @@
-/**
- * What each call accepts. To add an option, add it to its type and add one line to its table here. An alias must mean
- * the same as its option, given the option's `usage`. Any other name belongs among the lookalikes in `option-hints.ts`.
- */
+/** What each call accepts. To add an option, add it to its type and add one line to its table here. */
 import { isDate, isUint8Array } from 'node:util/types';
 import { topSorts } from '../../api/limits.ts';
 import type { EnableAuthOptions, NewToken, RevokeOptions, Role, RotateOptions } from '../options/auth.ts';
@@ -20,44 +17,47 @@ import { clientLimits } from '../limits.ts';
 import { OptionChecker, isRecord, type Hints, type Rule, type Rules } from './option-checker.ts';
 import { hints } from './option-hints.ts';
 import type * as Options from '../options.ts';
+import { checkSeconds } from './seconds.ts';
 import type { InitialWatchOptions, MirrorOptions, WatchCursorOptions } from '../options/watch.ts';
 
-function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
-  return { accepts, problem: `must be ${expected}`, aliases };
+function rule(expected: string, accepts: Rule['accepts']): Rule {
+  return { accepts, problem: `must be ${expected}` };
 }
 
-const text = (...aliases: string[]) => rule('a string', (value) => typeof value === 'string', ...aliases);
-const number = (...aliases: string[]) => rule('a number', (value) => typeof value === 'number', ...aliases);
+const text = rule('a string', (value) => typeof value === 'string');
+const number = rule('a number', (value) => typeof value === 'number');
 /** JSON has null for any other number, which a node takes for an omitted field. */
-const finite = (...aliases: string[]) => rule('a number', Number.isFinite, ...aliases);
-const flag = (...aliases: string[]) => rule('true or false', (value) => typeof value === 'boolean', ...aliases);
-const list = (...aliases: string[]) => rule('an array', Array.isArray, ...aliases);
-const bytes = (...aliases: string[]) => rule('a string or a Uint8Array', isBytes, ...aliases);
-const oneOf = (values: readonly unknown[], ...aliases: string[]) =>
-  rule(`"${values.join('" or "')}"`, (value) => values.includes(value), ...aliases);
-const matching = (pattern: RegExp, expected: string, ...aliases: string[]) =>
-  rule(expected, (value) => typeof value === 'string' && pattern.test(value), ...aliases);
+const finite = rule('a number', Number.isFinite);
+const flag = rule('true or false', (value) => typeof value === 'boolean');
+const list = rule('an array', Array.isArray);
+const bytes = rule('a string or a Uint8Array', isBytes);
+const oneOf = (values: readonly unknown[]): Rule =>
+  rule(`"${values.join('" or "')}"`, (value) => values.includes(value));
+const matching = (pattern: RegExp, expected: string): Rule =>
+  rule(expected, (value) => typeof value === 'string' && pattern.test(value));
+const duration = (example: string): Rule =>
+  rule(
+    `a number of seconds or a duration such as "${example}"`,
+    (value) => typeof value === 'number' || typeof value === 'string',
+  );
 const required = (base: Rule): Rule => ({ ...base, required: true });
 const hinted = (base: Rule, own: Hints): Rule => ({ ...base, ...own });
 
-/** A condition. If it is undefined, a write is less guarded than it looks, unless `isGuarded` says otherwise. */
-function guard(base: Rule, advice: string, isGuarded?: (options: Readonly<Record<string, unknown>>) => boolean): Rule {
-  return { ...base, ifUndefined: (options) => (isGuarded?.(options) === true ? undefined : advice) };
+/**
+ * An option without which the call would do more than it seems to, such as a condition or a prefix. It is refused if it
+ * is present but undefined, unless `isHarmless` says that the other options make up for it.
+ */
+function defined(
+  base: Rule,
+  advice: string,
+  isHarmless?: (options: Readonly<Record<string, unknown>>) => boolean,
+): Rule {
+  return { ...base, ifUndefined: (options) => (isHarmless?.(options) === true ? undefined : advice) };
 }
 
-/** Rejects an option under any of its names. `false` requests nothing, so it is accepted. */
-function unsupported({ aliases = [], lookalikes = [] }: Rule, advice: string): Rule {
-  const names = [...aliases, ...lookalikes.flatMap((lookalike) => lookalike.names)];
-  return {
-    ...rule('', (value) => value === false, ...names),
-    problem: `is not supported: ${advice}`,
-    unsupported: true,
-  };
-}
-
-/** Rejects an option that belongs in another argument, and keeps its hints. */
-function misplaced(base: Rule, advice: string): Rule {
-  return { ...base, accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true };
+/** An option that the call lacks, with advice. `false` requests nothing, so it is accepted. */
+function unsupported(advice: string): Rule {
+  return { accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true };
 }
 
 export function isBytes(value: unknown): value is string | Uint8Array {
@@ -68,7 +68,6 @@ const timeoutMs = hinted(
   rule(
     `a number from 1 to ${clientLimits.timeoutMsMax}`,
     (value) => typeof value === 'number' && value >= 1 && value <= clientLimits.timeoutMsMax,
-    ...['timeout', 'deadline', 'requestTimeout', 'commandTimeout', 'maxTimeMS'],
   ),
   hints.milliseconds,
 );
@@ -76,106 +75,99 @@ const timeoutMs = hinted(
 const signal = rule(
   'an AbortSignal',
   (value) => value === null || (typeof value === 'object' && 'aborted' in value && 'addEventListener' in value),
-  'abortSignal',
 );
-const ttl = hinted(
-  rule(
-    'a number of seconds or a duration such as "60s"',
-    (value) => typeof value === 'number' || typeof value === 'string',
-    ...['EX', 'expire', 'expiresIn', 'expireIn', 'expirationTtl', 'ttlSeconds', 'timeToLive', 'maxAge', 'lifetime'],
-  ),
-  hints.ttl,
-);
+const ttl = hinted(duration('60s'), hints.ttl);
 export function isLeaseId(value: unknown): value is string {
   return typeof value === 'string' && /^[!-~]+$/.test(value);
 }
-const lease = hinted(
-  rule(
-    'a lease from store.lease(), or its id',
-    (value) => isLeaseId(isRecord(value) ? value.id : value),
-    ...['leaseId', 'session', 'ephemeral'],
-  ),
-  hints.lease,
+const lease = defined(
+  rule('a lease from store.lease(), or its id', (value) => isLeaseId(isRecord(value) ? value.id : value)),
+  'The key would outlive the lease. Pass the result of await store.lease(), or omit lease.',
 );
-const noLease = unsupported(lease, 'only a put can attach a key to a lease');
-const etag = (...aliases: string[]) =>
-  rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string', ...aliases);
-const ifMatch = hinted(etag('etag', 'cas', 'revision', 'version', 'prevIndex'), hints.ifMatch);
-const ifNoneMatch = hinted(text('NX', 'ifNotExists', 'ifAbsent', 'onlyIfNew', 'createOnly'), hints.ifNoneMatch);
-const idempotencyKey = matching(
-  /^[\x21-\x7e]{1,128}$/,
-  '1 to 128 visible ASCII characters, without spaces',
-  'idempotencyToken',
+const noLease = unsupported('only a put can attach a key to a lease');
+const etag = rule('an ETag, or null for an absent key', (value) => value === null || typeof value === 'string');
+const idempotencyKey = matching(/^[\x21-\x7e]{1,128}$/, '1 to 128 visible ASCII characters, without spaces');
+const dryRun = flag;
+const by = defined(
+  rule('a number or a bigint', (value) => typeof value === 'number' || typeof value === 'bigint'),
+  'Pass the amount to add. To add 1, omit it.',
 );
-const dryRun = flag('dry', 'preview', 'simulate', 'whatIf', 'validateOnly', 'noop');
-const by = hinted(
-  rule(
-    'a number or a bigint',
-    (value) => typeof value === 'number' || typeof value === 'bigint',
-    ...['amount', 'delta', 'step', 'increment', 'incrBy', 'value'],
-  ),
-  hints.by,
-);
-const prefix = hinted(bytes('match', 'pattern', 'startsWith', 'keyPrefix', 'withPrefix'), hints.prefix);
-const key = required(bytes());
+const forAllKeys = 'That would select all keys. If you mean that, omit it or pass the prefix "".';
+const prefix = defined(bytes, forAllKeys);
+const key = required(bytes);
 
-const forAbsentKey = 'To require an absent key, pass null, as in entry?.etag ?? null.';
 const call = { timeoutMs, signal } satisfies Rules<Options.CallOptions>;
-const change = { ...call, dryRun: unsupported(dryRun, 'this call always takes effect') };
+const change = { ...call, dryRun: unsupported('this call always takes effect') };
 const write = { ...change, idempotencyKey };
 const conditions = {
-  ifMatch: guard(ifMatch, forAbsentKey, (options) => options['ifNoneMatch'] !== undefined),
-  ifNoneMatch,
+  ifMatch: defined(
+    hinted(etag, hints.ifMatch),
+    'The write would be unconditional. To require an absent key, pass null, as in entry?.etag ?? null. For no condition, omit ifMatch.',
+    ({ ifNoneMatch }) => ifNoneMatch !== undefined,
+  ),
+  ifNoneMatch: hinted(text, hints.ifNoneMatch),
 } satisfies Rules<Options.Conditions>;
 const stored = {
   ttl,
-  keepTtl: flag('preserveTtl', 'preserveExpiry'),
+  keepTtl: flag,
   lease,
-  keepLease: flag('preserveLease', 'ignoreLease'),
-  contentType: text('mimeType'),
+  keepLease: flag,
+  contentType: text,
 };
 const counted = { by, ttl, lease: noLease, keepLease: stored.keepLease };
 const read = {
   ...call,
-  consistency: hinted(oneOf(['linearizable', 'stale']), hints.consistency),
-  maxStalenessMs: hinted(number('maxStale', 'maxStalenessSeconds'), hints.staleness),
+  consistency: oneOf(['linearizable', 'stale']),
+  maxStalenessMs: hinted(number, hints.staleness),
   fallback: oneOf(['stale']),
 } satisfies Rules<Options.GetOptions>;
+/** A program that pages through a prefix has no position yet for its first page, so it may begin at an undefined bound. */
+const bound = (isReverseBeginning: boolean): Rule =>
+  defined(
+    bytes,
+    'The range would be open at that side. If you mean that, omit the bound.',
+    (options) => options['prefix'] !== undefined && (options['reverse'] === true) === isReverseBeginning,
+  );
 const listed = {
   prefix,
-  delimiter: bytes('separator'),
-  start: hinted(bytes('gte', 'startKey', 'min'), hints.start),
-  end: hinted(bytes('lt', 'before', 'rangeEnd'), hints.end),
-  after: hinted(bytes('startAfter'), hints.after),
-  limit: hinted(number('count', 'take', 'maxKeys'), hints.limit),
-  reverse: hinted(flag('reversed', 'desc', 'descending', 'order', 'sortOrder'), hints.reverse),
-  keysOnly: hinted(flag('onlyKeys'), hints.keysOnly),
-  metadata: flag(),
+  delimiter: bytes,
+  start: hinted(bound(false), hints.start),
+  end: hinted(bound(true), hints.end),
+  after: bytes,
+  limit: number,
+  reverse: flag,
+  keysOnly: flag,
+  metadata: flag,
   // `stale` comes from an options object that is shared with a get. A linearizable scan satisfies it.
-  consistency: hinted(
-    rule('"linearizable" or "snapshot"', (value) => value === 'snapshot' || read.consistency.accepts(value)),
-    hints.snapshot,
-  ),
+  consistency: rule('"linearizable" or "snapshot"', (value) => value === 'snapshot' || read.consistency.accepts(value)),
 };
-const pageSize = number('batchSize');
-const watched = { ...call, prefix, key: bytes() } satisfies Rules<WatchCursorOptions>;
+const pageSize = number;
+const keyOrPrefix = {
+  prefix: defined(bytes, forAllKeys, (options) => options['key'] !== undefined),
+  key: defined(bytes, forAllKeys, (options) => options['prefix'] !== undefined),
+};
+const watched = { ...call, ...keyOrPrefix } satisfies Rules<WatchCursorOptions>;
 
 const waiting = {
   timeoutMs: hinted(
-    rule(
-      'a number of milliseconds, 0 or more',
-      (value) => typeof value === 'number' && value >= 0,
-      ...['timeout', 'wait', 'waitMs', 'maxWait', 'acquireTimeout', 'deadline'],
-    ),
-    hints.wait,
+    rule('a number of milliseconds, 0 or more', (value) => typeof value === 'number' && value >= 0),
+    hints.milliseconds,
   ),
   signal,
 } satisfies Rules<Leases.WaitOptions>;
-const lockTtl = { ttl, lease: unsupported(lease, 'each lock has a lease of its own, so pass ttl') };
-const held = { ...lockTtl, value: text(), shared: unsupported(flag('mode', 'readOnly'), 'locks are exclusive') };
+const leaseTtl: Rule = {
+  ...ttl,
+  accepts(value) {
+    checkSeconds('ttl', value);
+    return ttl.accepts(value);
+  },
+};
+const lockTtl = { ttl: leaseTtl, lease: unsupported('each lock has a lease of its own, so pass ttl') };
+const held = { ...lockTtl, value: text, shared: unsupported('locks are exclusive') };
 
 function noConditions(advice: string): Rules<Options.Conditions> {
-  return { ifMatch: unsupported(ifMatch, advice), ifNoneMatch: unsupported(ifNoneMatch, advice) };
+  const condition = defined(unsupported(advice), `It is not supported either: ${advice}.`);
+  return { ifMatch: condition, ifNoneMatch: unsupported(advice) };
 }
 
 /** The compiler checks that `rules` covers `Type`. Further rules are for unsupported options. */
@@ -188,38 +180,32 @@ const timerMsMax = 2 ** 31 - 1;
 
 const connection = {
   timeoutMs,
-  connectionsPerNode: hinted(
-    rule(
-      'a positive integer',
-      (value) => Number.isInteger(value) && (value as number) >= 1,
-      ...['maxSockets', 'maxConnections', 'poolSize'],
-    ),
-    hints.connections,
-  ),
-  failFast: flag(),
-  discovery: flag(),
-  autoBatch: flag(),
-  tls: hinted(
-    rule('an object: { ca } for a private CA, or {}', isRecord, 'ssl', 'https', 'secure', 'credentials'),
-    hints.tls,
-  ),
-  token: hinted(text('auth', 'authToken', 'accessToken', 'bearerToken', 'apiKey', 'password'), hints.token),
-  allowTokenOverHttp: flag(),
+  connectionsPerNode: rule('a positive integer', (value) => Number.isInteger(value) && (value as number) >= 1),
+  failFast: flag,
+  discovery: flag,
+  autoBatch: flag,
+  tls: rule('an object: { ca } for a private CA, or {}', isRecord),
+  token: text,
+  allowTokenOverHttp: flag,
   clusterId: matching(/^[0-9a-f]{32}$/, '32 hexadecimal digits, as returned by status()'),
-  namespace: unsupported(text('keyPrefix'), 'call namespace(prefix) on the store'),
+  namespace: unsupported('call namespace(prefix) on the store'),
 };
 
 export const optionCheckers = {
   connect: optionsOf<Options.ConnectOptions>('connect', connection),
-  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag(), shared: flag() }),
+  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag, shared: flag }),
   get: optionsOf<Options.GetOptions>('get', read),
   getJson: optionsOf<Options.GetOptions>('getJson', read),
   has: optionsOf<Options.GetOptions>('has', read),
-  getMany: optionsOf<Options.GetManyOptions>('getMany', { ...read, atomic: flag('snapshot') }),
+  getMany: optionsOf<Options.GetManyOptions>('getMany', { ...read, atomic: flag }),
   transaction: optionsOf<Options.CallOptions>('transaction', {
     ...change,
-    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+    idempotencyKey: unsupported('each attempt is a different write'),
   }),
+  txGet: optionsOf<object>('tx.get', {}),
+  // Every transaction reads at one moment, so a function that takes either a store or `tx` may ask for that.
+  txGetMany: optionsOf<object>('tx.getMany', { atomic: flag }),
+  txDelete: optionsOf<object>('tx.delete', noConditions('read the key with tx.get')),
   txSet: optionsOf<Options.TxSetOptions>('tx.set', { ...stored, ...noConditions('read the key with tx.get') }),
   txIncrement: optionsOf<Options.TxIncrementOptions>('tx.increment', {
     ...counted,
@@ -230,8 +216,7 @@ export const optionCheckers = {
   delete: optionsOf<Options.WriteOptions>('delete', {
     ...conditions,
     ...write,
-    // Any other value comes from an options object that is shared with a scan.
-    prefix: { ...unsupported(text('recursive', 'recurse'), 'call deletePrefix'), accepts: (value) => value !== true },
+    prefix: unsupported('call deletePrefix'),
   }),
   increment: optionsOf<Options.IncrementOptions>('increment', { ...counted, ...conditions, ...write }),
   touch: optionsOf<Options.WriteOptions>('touch', { ...conditions, ...write }),
@@ -239,48 +224,43 @@ export const optionCheckers = {
     ...stored,
     ...change,
     ...noConditions('test the entry in the function'),
-    idempotencyKey: unsupported(idempotencyKey, 'each attempt is a different write'),
+    idempotencyKey: unsupported('each attempt is a different write'),
   }),
   deletePrefix: optionsOf<Options.CallOptions>('deletePrefix', {
     ...change,
     ...noConditions('every key with the prefix is deleted'),
-    limit: unsupported(number('start', 'end'), 'every key with the prefix is deleted'),
+    limit: unsupported('every key with the prefix is deleted'),
   }),
   clear: optionsOf<Options.CallOptions>('clear', {
     ...change,
     ...noConditions('every key of the namespace is deleted'),
-    prefix: unsupported(prefix, 'call deletePrefix'),
-    limit: unsupported(number('start', 'end', 'gt', 'gte', 'lt', 'lte'), 'every key of the namespace is deleted'),
+    prefix: unsupported('call deletePrefix'),
+    limit: unsupported('every key of the namespace is deleted'),
   }),
   batch: optionsOf<Options.BatchOptions>('batch', {
     ...write,
     ...noConditions('set it on an operation'),
-    lease: unsupported(lease, 'set it on each put'),
-    atomic: unsupported(flag('transaction'), 'call txn'),
+    lease: unsupported('set it on each put'),
+    atomic: unsupported('call txn'),
   }),
   txn: optionsOf<Options.BatchOptions>('txn', {
     ...write,
     ...noConditions('use compare'),
-    lease: unsupported(lease, 'set it on each put'),
+    lease: unsupported('set it on each put'),
   }),
   scan: optionsOf<Options.FolderScanOptions & { keysOnly: boolean }>('scan', { ...listed, pageSize, ...call }),
   page: optionsOf<Options.PageOptions>('page', {
     ...listed,
-    after: bytes('startAfter'),
-    limit: number('count', 'take', 'maxKeys', 'pageSize', 'perPage', 'size', 'first'),
-    cursor: hinted(
-      rule('a string', (value) => value === null || typeof value === 'string', 'pageToken', 'continuationToken'),
-      hints.cursor,
-    ),
-    marks: flag(),
+    cursor: rule('a string', (value) => value === null || typeof value === 'string'),
+    marks: flag,
     ...call,
   }),
   txScan: optionsOf<Options.TxScanOptions>('tx.scan', {
     ...listed,
     pageSize,
-    consistency: unsupported(text('snapshot'), 'the commit checks that all reads show one moment'),
-    timeoutMs: misplaced(timeoutMs, 'pass it to transaction()'),
-    signal: misplaced(signal, 'pass it to transaction()'),
+    consistency: unsupported('the commit checks that all reads show one moment'),
+    timeoutMs: unsupported('pass it to transaction()'),
+    signal: unsupported('pass it to transaction()'),
   }),
   count: optionsOf<Options.CountOptions>('count', {
     prefix,
@@ -289,31 +269,28 @@ export const optionCheckers = {
     after: listed.after,
     reverse: listed.reverse,
     consistency: {
-      ...unsupported(text('snapshot'), 'a count is not a snapshot, so count the entries of tx.scan'),
+      ...unsupported('a count is not a snapshot, so count the entries of tx.scan'),
       accepts: read.consistency.accepts,
     },
-    limit: unsupported(number('take', 'maxKeys'), 'every key in the range is counted'),
-    delimiter: unsupported(bytes('separator'), 'every key in the range is counted, so scan to count folders'),
+    limit: unsupported('every key in the range is counted'),
+    delimiter: unsupported('every key in the range is counted, so scan to count folders'),
     ...call,
   }),
   watch: optionsOf<InitialWatchOptions>('watch', {
     ...watched,
-    from: hinted(
-      text('cursor', 'since', 'after', 'resumeAfter', 'revision', 'startRevision', 'fromRevision'),
-      hints.from,
-    ),
-    initial: flag('sendInitialEvents', 'includeInitial', 'initialState', 'snapshot', 'existing'),
-    bookmarks: flag('progressNotify'),
+    from: text,
+    initial: flag,
+    bookmarks: flag,
   }),
   mirror: optionsOf<MirrorOptions>('mirror', {
     ...call,
-    onChange: unsupported(flag('onError'), 'call on("change", listener) or on("error", listener) on the mirror'),
+    onChange: unsupported('call on("change", listener) or on("error", listener) on the mirror'),
   }),
   watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
-  lease: optionsOf<Leases.LeaseOptions>('lease', { ttl, near: bytes(), ...change }),
+  lease: optionsOf<Leases.LeaseOptions>('lease', { ttl: leaseTtl, near: bytes, ...change }),
   keepAlive: optionsOf<Options.CallOptions>('keepAlive', change),
   resume: optionsOf<Options.CallOptions>('resume', change),
-  getLease: optionsOf<Leases.GetLeaseOptions>('leases.get', { keys: flag('withKeys'), ...call }),
+  getLease: optionsOf<Leases.GetLeaseOptions>('leases.get', { keys: flag, ...call }),
   listLeases: optionsOf<Options.CallOptions>('leases.list', call),
   revokeLease: optionsOf<Options.CallOptions>('revoke', change),
   revokeAllLeases: optionsOf<Options.CallOptions>('leases.revokeAll', change),
@@ -322,11 +299,12 @@ export const optionCheckers = {
   release: optionsOf<Options.CallOptions>('release', change),
   fencedSet: optionsOf<Leases.FencedSetOptions>('lock.set', { ...stored, ...write, ...noConditions('call lock.txn') }),
   getLock: optionsOf<Options.CallOptions>('locks.get', call),
-  listLocks: optionsOf<Leases.ListLocksOptions>('locks.list', { prefix: text(), ...call }),
+  listLocks: optionsOf<Leases.ListLocksOptions>('locks.list', { prefix: defined(text, forAllKeys), ...call }),
   election: optionsOf<Leases.ElectionOptions>('election', lockTtl),
-  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: misplaced(ttl, 'pass it to election()') }),
+  campaign: optionsOf<Leases.WaitOptions>('campaign', { ...waiting, ttl: unsupported('pass it to election()') }),
   resign: optionsOf<Options.CallOptions>('resign', change),
   observe: optionsOf<Options.CallOptions>('observe', call),
+  namespace: optionsOf<Options.NamespaceOptions>('namespace', { overlapping: flag }),
   close: optionsOf<Options.CloseOptions>('close', {
     drainMs: rule(
       `a number from 0 to ${timerMsMax}`,
@@ -335,13 +313,13 @@ export const optionCheckers = {
   }),
   status: optionsOf<Options.CallOptions>('status', call),
   backup: optionsOf<Options.BackupOptions>('backup', {
-    credentials: flag('includeCredentials', 'auth'),
-    maxPauseMs: hinted(number('maxPause', 'pause'), hints.milliseconds),
-    since: text(),
-    holdMs: hinted(number(), hints.milliseconds),
-    stored: flag(),
-    confirm: flag(),
-    prefix: unsupported(prefix, 'a backup has all keys'),
+    credentials: flag,
+    maxPauseMs: hinted(number, hints.milliseconds),
+    since: text,
+    holdMs: hinted(number, hints.milliseconds),
+    stored: flag,
+    confirm: flag,
+    prefix: unsupported('a backup has all keys'),
     ...call,
   }),
   confirmBackup: optionsOf<Options.CallOptions>('confirmBackup', change),
@@ -350,14 +328,14 @@ export const optionCheckers = {
   cancelDrain: optionsOf<ChangeOptions>('cancelDrain', { dryRun, ...call }),
   prepareStop: optionsOf<ChangeOptions>('prepareStop', { dryRun, ...call }),
   readmitNode: optionsOf<ChangeOptions>('readmitNode', { dryRun, ...call }),
-  revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag(), dryRun, ...call }),
+  revokeCertificate: optionsOf<RevokeCertificateOptions>('revokeCertificate', { force: flag, dryRun, ...call }),
   certificates: optionsOf<Options.CallOptions>('certificates', call),
   rebalance: optionsOf<ChangeOptions>('rebalance', { dryRun, ...call }),
   setReplicas: optionsOf<ChangeOptions>('setReplicas', { dryRun, ...call }),
   splitPartition: optionsOf<ChangeOptions>('splitPartition', { dryRun, ...call }),
   setPartitions: optionsOf<ChangeOptions>('setPartitions', { dryRun, ...call }),
   cancelSplits: optionsOf<CancelSplitsOptions>('cancelSplits', {
-    partition: number('id', 'partitionId', 'parent', 'child', 'split'),
+    partition: defined(number, 'That would cancel all splits. If you mean that, omit it.'),
     dryRun,
     ...call,
   }),
@@ -368,37 +346,37 @@ export const optionCheckers = {
   waiting: optionsOf<Options.CallOptions>('waiting', call),
   stats: optionsOf<Options.CallOptions>('stats', call),
   history: optionsOf<HistoryOptions>('history', {
-    last: rule('a number of seconds or a duration such as "5m"', ttl.accepts, 'span', 'duration'),
+    last: duration('5m'),
     ...call,
   }),
-  events: optionsOf<EventsOptions>('events', { limit: number('count', 'take'), ...call }),
+  events: optionsOf<EventsOptions>('events', { limit: number, ...call }),
   top: optionsOf<TopOptions>('top', {
-    last: rule('a number of seconds or a duration such as "30s"', ttl.accepts, 'span', 'duration'),
-    limit: number('count', 'take'),
-    sort: oneOf(topSorts, 'sortBy', 'orderBy'),
-    prefix: bytes(),
-    caller: text(),
+    last: duration('30s'),
+    limit: number,
+    sort: oneOf(topSorts),
+    prefix: bytes,
+    caller: text,
     ...call,
   }),
   sizes: optionsOf<SizesOptions>('sizes', {
-    prefix: bytes(),
-    delimiter: bytes('separator'),
-    limit: number('count', 'take'),
+    prefix: bytes,
+    delimiter: bytes,
+    limit: number,
     onProgress: rule('a function', (value) => typeof value === 'function'),
     ...call,
   }),
   changes: optionsOf<KeyChangesOptions>('changes', {
-    key: bytes(),
-    prefix: bytes(),
-    limit: number('count', 'take'),
+    key: bytes,
+    prefix: bytes,
+    limit: number,
     until: rule('a valid Date', (value) => isDate(value) && value.getTime() >= 0),
-    revision: number(),
+    revision: number,
     ...call,
   }),
   restore: optionsOf<Options.RestoreOptions>('restore', {
-    generation: number('incarnation'),
-    credentials: flag('includeCredentials', 'auth'),
-    credentialsOnly: flag(),
+    generation: number,
+    credentials: flag,
+    credentialsOnly: flag,
     ...change,
   }),
   abortRestore: optionsOf<Options.CallOptions>('abortRestore', change),
@@ -410,31 +388,26 @@ export const optionCheckers = {
   deleteRole: optionsOf<Options.CallOptions>('deleteRole', change),
   createToken: optionsOf<Options.CallOptions>('createToken', {
     ...change,
-    ttl: misplaced(ttl, 'pass it in the first argument'),
+    ttl: unsupported('pass it in the first argument'),
   }),
   getToken: optionsOf<Options.CallOptions>('getToken', call),
   listTokens: optionsOf<Options.CallOptions>('listTokens', call),
   limitToken: optionsOf<Options.CallOptions>('limitToken', change),
-  revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag(), ...change }),
+  revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag, ...change }),
   rotateToken: optionsOf<RotateOptions>('rotateToken', {
     ttl,
-    overlap: rule(
-      'a number of seconds or a duration such as "10m"',
-      (value) => typeof value === 'number' || typeof value === 'string',
-      'grace',
-      'gracePeriod',
-    ),
+    overlap: duration('10m'),
     ...change,
   }),
   whoami: optionsOf<Options.CallOptions>('whoami', call),
-  enable: optionsOf<EnableAuthOptions>('enable', { insecure: flag(), ...change }),
+  enable: optionsOf<EnableAuthOptions>('enable', { insecure: flag, ...change }),
 };
 
 function operationsOf(method: string, conditionRules: Rules<Options.Conditions>): ReadonlyMap<unknown, OptionChecker> {
-  const op = text();
+  const op = text;
   const tables: Record<Options.BatchOperation['op'], Record<string, Rule>> = {
     get: { op, key },
-    put: { op, key, value: required(bytes()), ...stored, ...conditionRules },
+    put: { op, key, value: required(bytes), ...stored, ...conditionRules },
     delete: { op, key, ...conditionRules },
     increment: { op, key, ...counted, ...conditionRules },
     touch: { op, key, ttl: required(ttl), lease: noLease, ...conditionRules },
@@ -458,85 +431,86 @@ export function checkOperation(method: keyof typeof operationCheckers, operation
   throw invalidArgument(`Each ${method} operation needs an op: one of ${[...checkers.keys()].join(', ')}${given}.`);
 }
 
-const secondArgument = (base: Rule) => misplaced(base, 'pass it in the second argument');
+const secondArgument = unsupported('pass it in the second argument');
 /** Only beside `exists: true` does an undefined test go unnoticed. Alone, it is refused. */
-const compared = (base: Rule) =>
-  guard(
+const compared = (base: Rule): Rule =>
+  defined(
     base,
-    'The comparison holds for any version of the key.',
+    'The comparison would hold for any version of the key. If you mean that, keep only exists.',
     ({ exists, etag, revision, value }) => exists !== true || (etag ?? revision ?? value) !== undefined,
   );
 
 export const partCheckers = {
   transaction: new OptionChecker('the transaction', {
-    compare: guard(list('if', 'when', 'check', 'checks', 'condition', 'conditions', 'comparisons'), 'Pass an array.'),
-    ranges: list('marks', 'mark'),
-    then: list('success', 'ops', 'operations'),
-    else: list('failure', 'otherwise'),
-    timeoutMs: secondArgument(timeoutMs),
-    signal: secondArgument(signal),
-    idempotencyKey: secondArgument(idempotencyKey),
+    compare: defined(list, 'The writes would be unconditional. Pass an array, which may be empty, or omit compare.'),
+    ranges: list,
+    then: list,
+    else: list,
+    timeoutMs: secondArgument,
+    signal: secondArgument,
+    idempotencyKey: secondArgument,
     dryRun: change.dryRun,
     ...noConditions('use compare'),
   } satisfies Rules<Options.Transaction> & Record<string, Rule>),
   comparison: new OptionChecker('a comparison', {
     key,
-    exists: hinted(flag(), hints.exists),
-    etag: compared(hinted(etag('ifMatch', 'version', 'versionstamp'), hints.etag)),
-    revision: compared(finite('modRevision', 'rev')),
-    value: compared(bytes('equals')),
-    op: unsupported(text('operator', 'result', 'target', 'not'), 'a comparison tests only for equality'),
+    exists: flag,
+    etag: compared(hinted(etag, hints.etag)),
+    revision: compared(finite),
+    value: compared(bytes),
+    op: unsupported('a comparison tests only for equality'),
   } satisfies Rules<Options.Comparison> & Record<string, Rule>),
   node: new OptionChecker('the node to add', {
-    nodeId: required(text('id', 'name')),
-    http: required(text('url')),
-    peer: required(text()),
+    nodeId: required(text),
+    http: required(text),
+    peer: required(text),
     labels: rule('an object', isRecord),
-    weight: finite(),
-    dryRun: secondArgument(dryRun),
+    weight: finite,
+    dryRun: secondArgument,
   } satisfies Rules<NewNode> & Record<string, Rule>),
   grants: new OptionChecker('the grants', {
-    read: hinted(list('readOnly', 'prefix', 'prefixes'), hints.read),
-    write: hinted(list(), hints.write),
-    rate: finite('rateLimit', 'rps', 'qps'),
+    read: list,
+    write: list,
+    rate: finite,
     // Ignored, so that a role from `getRole` can be passed back.
-    name: text(),
-    builtIn: flag(),
+    name: text,
+    builtIn: flag,
   } satisfies Rules<Role>),
   token: new OptionChecker('the token to create', {
-    name: required(text()),
-    roles: required(hinted(list('scopes', 'policies'), hints.roles)),
+    name: required(text),
+    roles: required(list),
     ttl,
     dryRun: change.dryRun,
   } satisfies Rules<NewToken> & Record<string, Rule>),
 };
 
+/** The arguments of `call()`, `call(options)`, `call(first)` or `call(first, options)`. */
+export type Overloaded<First, Rest> = [first?: First | Rest, second?: Rest];
+
 /** Merges the forms `call(options)` and `call(prefix, options)`, and returns a checked copy. */
-export function withPrefix<Type extends object>(
-  checker: OptionChecker,
-  first: Options.Key | Type,
-  second?: Type,
-): Type {
-  return merged(checker, isBytes(first) ? 'prefix' : undefined, first, second) as Type;
+export function withPrefix<Type extends object>(checker: OptionChecker, given: Overloaded<Options.Key, Type>): Type {
+  const [first] = given;
+  return merged(checker, first === undefined || isBytes(first) ? 'prefix' : undefined, given) as Type;
 }
 
 /** The same for `increment(key, options)` and `increment(key, by, options)`. */
-export function withAmount(
-  first: unknown,
-  second: unknown,
-  checker = optionCheckers.increment,
-): Options.IncrementOptions {
-  return merged(checker, typeof first === 'object' ? undefined : 'by', first, second);
+export function withAmount(given: readonly unknown[], checker = optionCheckers.increment): Options.IncrementOptions {
+  return merged(checker, typeof given[0] === 'object' ? undefined : 'by', given);
 }
 
-/** `name` is the option that `first` stands for, or undefined if `first` holds the options. */
-function merged(checker: OptionChecker, name: string | undefined, first: unknown, second: unknown): object {
+/**
+ * `name` is the option that the first argument stands for, or undefined if that holds the options. An argument that is
+ * undefined differs from none, because the option's rule may refuse it.
+ */
+function merged(checker: OptionChecker, name: string | undefined, given: readonly unknown[]): object {
+  if (given.length === 0) return {};
+  const [first, second] = given;
   if (name === undefined) {
     const options = checker.copyOf(first as object);
     if (second === undefined) return options;
     throw invalidArgument('Pass all options in one object.');
   }
-  if (second !== undefined) checker.check(second);
+  if (second !== undefined && !isRecord(second)) checker.check(second);
   if (isRecord(second) && second[name] !== undefined) {
     throw invalidArgument(`Pass ${name} either as an argument or as an option, not both.`);
   }

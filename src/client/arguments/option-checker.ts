@@ -1,18 +1,19 @@
 /**
- * Checks an options object against a table of rules (`arguments.ts`). A dropped option can lose data, so a wrong type,
- * a misspelling or another store's name for an option is an error. Any other property only causes a warning, because
- * released programs pass such objects. A valid object costs one map lookup and one test per property.
+ * Checks an options object against a table of rules (`arguments.ts`). A dropped option can lose data, so an unknown
+ * property is an error, like a wrong type. A valid object costs one map lookup and one test per property.
  */
 import { isUint8Array } from 'node:util/types';
 import { editDistance } from '../../base/edit-distance.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { flexibleSize, flexibleSizeMark } from '../library-hooks.ts';
 
+type Given = Readonly<Record<string, unknown>>;
+
 /** Options of other stores that resemble one of ours, but have another unit or meaning. */
 export interface Lookalike {
   readonly names: readonly string[];
   /** Whole sentences that say what to write instead. */
-  readonly advice: string | ((value: unknown, options: Readonly<Record<string, unknown>>) => string);
+  readonly advice: string | ((value: unknown) => string);
 }
 
 export interface Hints {
@@ -25,11 +26,14 @@ export interface Rule extends Hints {
   readonly accepts: (value: unknown) => boolean;
   /** Completes a sentence that begins with the option's name. */
   readonly problem: string;
-  /** The call lacks this option, and ignoring it would do harm. */
+  /** The call lacks this option, and `problem` says what to do instead. */
   readonly unsupported?: true;
   readonly required?: true;
-  /** Advice for a warning if the option is present but undefined, or undefined if that is harmless. */
-  readonly ifUndefined?: (options: Readonly<Record<string, unknown>>) => string | undefined;
+  /**
+   * For an option that is present but undefined. Returns the sentences of the refusal, or undefined if the other options
+   * make that harmless. Without this function, an undefined option counts as absent.
+   */
+  readonly ifUndefined?: (options: Given) => string | undefined;
   /** What other stores call the option. */
   readonly aliases?: readonly string[];
 }
@@ -37,14 +41,10 @@ export interface Rule extends Hints {
 /** A rule for every property of `Options`, so that an option without one does not compile. */
 export type Rules<Options> = { readonly [Name in keyof Options]-?: Rule };
 
-/** Property names can come from data, so the number of warnings is bounded. */
-const warningsMax = 100;
-
 export class OptionChecker {
   readonly #subject: string;
   readonly #rules: ReadonlyMap<string, Rule>;
   readonly #required: readonly string[];
-  readonly #warned = new Set<string>();
 
   /** `subject` names the object in messages, as in "the options of set". */
   constructor(subject: string, rules: Readonly<Record<string, Rule>>) {
@@ -53,21 +53,19 @@ export class OptionChecker {
     this.#required = Object.keys(rules).filter((name) => rules[name]?.required === true);
   }
 
-  /** Throws a FlotillaError (`invalid_argument`). A property that is undefined counts as absent. */
+  /** Throws a FlotillaError (`invalid_argument`). */
   check(options: unknown): void {
-    if (!isRecord(options)) {
-      throw invalidArgument(`Expected an object as ${this.#subject}, with any of: ${this.#names().join(', ')}.`);
-    }
+    if (!isRecord(options)) throw invalidArgument(`Expected an object as ${this.#subject}. ${this.#known()}`);
     for (const name in options) {
       const rule = this.#rules.get(name);
-      if (rule === undefined) this.#checkUnknown(name, options);
-      else if (options[name] === undefined) this.#checkUndefined(name, rule.ifUndefined?.(options));
+      if (rule === undefined) throw this.#unknown(name, options[name]);
+      if (options[name] === undefined) this.#checkUndefined(name, rule, options);
       else if (!rule.accepts(options[name])) throw this.#invalid(name, rule.problem);
     }
     for (const name of this.#required) if (options[name] === undefined) throw this.#invalid(name, 'is required');
   }
 
-  /** Like `check`, for a call that reads its options later. Returns the known ones, with copies of their bytes. */
+  /** Like `check`, for a call that reads its options later. Returns those that are defined, with copies of their bytes. */
   copyOf<Options extends object>(options: Options): Options {
     this.check(options);
     const copy: Record<string, unknown> = {};
@@ -78,35 +76,20 @@ export class OptionChecker {
     return (flexibleSizeMark in options ? { ...copy, ...flexibleSize } : copy) as Options;
   }
 
-  #checkUndefined(name: string, advice: string | undefined): void {
-    if (advice === undefined || this.#warned.has(name)) return;
-    this.#warned.add(name);
-    process.emitWarning(
-      `In ${this.#subject}, ${name} is undefined, so it is no condition. ${advice} If none is intended, omit ${name}.`,
-      { type: 'FlotillaWarning', code: 'FLOTILLA_UNDEFINED_OPTION' },
-    );
+  #checkUndefined(name: string, rule: Rule, options: Given): void {
+    const advice = rule.ifUndefined?.(options);
+    if (advice !== undefined) throw this.#invalid(name, 'is undefined', ` ${advice}`);
   }
 
-  #checkUnknown(name: string, options: Readonly<Record<string, unknown>>): void {
-    // A program that copies keys spreads an entry or event into an operation. Its `etag` is not meant as a condition.
-    const isEntryField = entryFields.has(name) && 'etag' in options && 'revision' in options;
-    if (isEntryField || this.#warned.has(name)) return;
+  #unknown(name: string, value: unknown): Error {
+    const unknown = `Unknown property ${JSON.stringify(name)} in ${this.#subject}.`;
     const meant = this.#meantBy(name);
-    if (meant !== undefined) {
-      const [known, rule] = meant;
-      const { advice = `Use ${known}. ${rule.usage ?? ''}`.trimEnd() } = lookalikeOf(rule, name) ?? {};
-      const hint = typeof advice === 'string' ? advice : advice(options[name], options);
-      if (rule.unsupported === true)
-        throw this.#invalid(known, rule.problem, rule.usage === undefined ? '' : ` ${hint}`);
-      throw invalidArgument(`Unknown property ${JSON.stringify(name)} in ${this.#subject}. ${hint}`);
-    }
-    if (this.#warned.size >= warningsMax) return;
-    this.#warned.add(name);
-    const known = this.#names().join(', ');
-    process.emitWarning(`Ignoring the property ${JSON.stringify(name)} in ${this.#subject}. Known: ${known}.`, {
-      type: 'FlotillaWarning',
-      code: 'FLOTILLA_UNKNOWN_OPTION',
-    });
+    if (meant === undefined) return invalidArgument(`${unknown} ${this.#known()}`);
+    const [known, rule] = meant;
+    const { advice = `Use ${known}. ${rule.usage ?? ''}`.trimEnd() } = lookalikeOf(rule, name) ?? {};
+    const hint = typeof advice === 'string' ? advice : advice(value);
+    if (rule.unsupported !== true) return invalidArgument(`${unknown} ${hint}`);
+    return this.#invalid(known, rule.problem, rule.usage === undefined ? '' : ` ${hint}`);
   }
 
   #meantBy(name: string): readonly [string, Rule] | undefined {
@@ -119,8 +102,9 @@ export class OptionChecker {
     );
   }
 
-  #names(): string[] {
-    return [...this.#rules].filter(([, rule]) => rule.unsupported !== true).map(([name]) => name);
+  #known(): string {
+    const names = [...this.#rules].filter(([, rule]) => rule.unsupported !== true).map(([name]) => name);
+    return names.length === 0 ? 'The call takes none.' : `Use any of: ${names.join(', ')}.`;
   }
 
   #invalid(name: string, problem: string, hint = ''): Error {
@@ -128,12 +112,8 @@ export class OptionChecker {
   }
 }
 
-const entryFields: ReadonlySet<string> = new Set(
-  'type keyText text json toJSON revision etag expiresAt stalenessMs partition cursor'.split(' '),
-);
-
 /** False for arrays, maps, promises, signals and other built-in objects. */
-export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
+export function isRecord(value: unknown): value is Given {
   if (typeof value !== 'object' || value === null) return false;
   return value.constructor === Object || Object.prototype.toString.call(value) === '[object Object]';
 }

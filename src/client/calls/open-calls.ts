@@ -1,19 +1,19 @@
 /**
- * Counts the application's calls in flight, so that `close({ drainMs })` can wait for them.
+ * Counts the application's calls in flight, so that `close()` can wait for the writes, and `close({ drainMs })` for all.
  *
- * A draining store refuses new calls, or a busy application would keep it open until the deadline and then lose calls
+ * A closing store refuses new calls, or a busy application would keep it open until the deadline and then lose calls
  * after all. But a *compound* call, such as `withLock`, consists of further calls, which look like any others. The store
- * therefore accepts all calls until the compound ones that began before the drain have ended.
+ * therefore accepts all calls until the compound ones that began before the wait have ended.
  */
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { closedRefusal } from './responses.ts';
 
 /**
- * How a drain treats a method, if not as a simple call. `cleanup` is never refused. `wait` is not waited for, because it
- * may take for ever. `untracked` is left alone: it returns no promise, or counts itself.
+ * How a closing store treats a method, if not as a simple read. `cleanup` is never refused. `wait` is not waited for,
+ * because it may take for ever. `untracked` is left alone: it returns no promise, or counts itself.
  */
-export type CallKind = 'compound' | 'cleanup' | 'wait' | 'untracked';
+export type CallKind = 'write' | 'compound' | 'compoundWrite' | 'cleanup' | 'wait' | 'untracked';
 
 type Method = (this: object, ...parameters: unknown[]) => Promise<unknown>;
 
@@ -22,11 +22,13 @@ const owners = new WeakMap<object, OpenCalls>();
 export class OpenCalls {
   readonly #draining = new AbortController();
   #calls = 0;
-  /** Those of the calls that are compound and began before the drain. */
+  /** Those of the calls that are compound and began before the store was told to close. */
   #compounds = 0;
-  /** Set from the start of the drain. */
-  #onIdle: (() => void) | undefined;
-  #isOver = false;
+  /** Those of the calls that write and began before the store was told to close. */
+  #writes = 0;
+  /** Set once the store is told to close. Ends its wait if no call that it waits for is left. */
+  #maybeEndWait: (() => void) | undefined;
+  #isDrained = false;
 
   /** Aborts when the drain begins, which ends the application's watches. */
   get draining(): AbortSignal {
@@ -46,22 +48,41 @@ export class OpenCalls {
 
   end(): void {
     this.#calls -= 1;
-    if (this.#calls === 0) this.#onIdle?.();
+    this.#maybeEndWait?.();
+  }
+
+  /** Like `begin`, for a write. Pass the result to `endWrite`. */
+  beginWrite(): boolean {
+    this.begin();
+    const delaysClose = this.#maybeEndWait === undefined;
+    if (delaysClose) this.#writes += 1;
+    return delaysClose;
+  }
+
+  endWrite(delaysClose: boolean): void {
+    if (delaysClose) this.#writes -= 1;
+    this.end();
   }
 
   /** Begins a compound call, and returns the function to call once at its end. Throws `closed` if it is refused. */
-  beginCompound(): () => void {
+  beginCompound(kind?: 'write'): () => void {
     this.begin();
-    const weight = this.#onIdle === undefined ? 1 : 0;
-    this.#compounds += weight;
+    const compounds = this.#maybeEndWait === undefined ? 1 : 0;
+    const writes = kind === 'write' ? compounds : 0;
+    this.#compounds += compounds;
+    this.#writes += writes;
     return () => {
-      this.#compounds -= weight;
+      this.#compounds -= compounds;
+      this.#writes -= writes;
       this.end();
     };
   }
 
   run(kind: CallKind | undefined, method: Method, instance: object, parameters: unknown[]): Promise<unknown> {
-    if (kind === 'compound') return this.#runCompound(() => method.apply(instance, parameters));
+    if (kind === 'compound' || kind === 'compoundWrite') {
+      return this.#runCompound(kind === 'compound' ? undefined : 'write', () => method.apply(instance, parameters));
+    }
+    if (kind === 'write') return this.#runWrite(method, instance, parameters);
     if (kind !== 'cleanup' && this.#isRefusing) return Promise.reject(new FlotillaError(closedRefusal));
     const result = method.apply(instance, parameters);
     if (kind === 'wait') return result;
@@ -69,27 +90,46 @@ export class OpenCalls {
     return result.then(this.#succeeded, this.#failed);
   }
 
-  /** Resolves once no call is in flight, or after `ms`. Call it at most once. */
-  drain(ms: number): Promise<void> {
+  /** Resolves once no call is in flight, or after `ms`. Call either this or `maybeFinishWrites`, at most once. */
+  async drain(ms: number): Promise<void> {
+    const waiting = this.#waitUntil(() => this.#calls === 0 || ms === 0, ms);
+    this.#draining.abort();
+    await waiting;
+    this.#isDrained = true;
+  }
+
+  /** Resolves once the writes that are now in flight have ended, or after `ms`. Undefined if there is none. */
+  maybeFinishWrites(ms: number): Promise<void> | undefined {
+    return this.#writes === 0 ? undefined : this.#waitUntil(() => this.#writes === 0, ms);
+  }
+
+  #waitUntil(isDone: () => boolean, ms: number): Promise<void> {
     return new Promise((resolve) => {
-      const end = (): void => {
+      const timer = setTimeout(resolve, ms);
+      this.#maybeEndWait = () => {
+        if (!isDone()) return;
         clearTimeout(timer);
-        this.#isOver = true;
         resolve();
       };
-      const timer = setTimeout(end, ms);
-      this.#onIdle = end;
-      this.#draining.abort();
-      if (this.#calls === 0) end();
+      this.#maybeEndWait();
     });
   }
 
   get #isRefusing(): boolean {
-    return this.#onIdle !== undefined && (this.#compounds === 0 || this.#isOver);
+    return this.#maybeEndWait !== undefined && (this.#compounds === 0 || this.#isDrained);
   }
 
-  async #runCompound(start: () => Promise<unknown>): Promise<unknown> {
-    const end = this.beginCompound();
+  async #runWrite(method: Method, instance: object, parameters: unknown[]): Promise<unknown> {
+    const delaysClose = this.beginWrite();
+    try {
+      return await method.apply(instance, parameters);
+    } finally {
+      this.endWrite(delaysClose);
+    }
+  }
+
+  async #runCompound(kind: 'write' | undefined, start: () => Promise<unknown>): Promise<unknown> {
+    const end = this.beginCompound(kind);
     try {
       return await start();
     } finally {
@@ -106,6 +146,11 @@ export class OpenCalls {
     this.end();
     throw error;
   };
+}
+
+/** For `trackMethods`: the methods of these names are simple writes. */
+export function writes<Name extends string>(...names: Name[]): Record<Name, 'write'> {
+  return Object.fromEntries(names.map((name) => [name, 'write'])) as Record<Name, 'write'>;
 }
 
 /** Tracks the methods of a class. Unless `kinds` has it as `untracked`, each must return a promise. */

@@ -5,7 +5,7 @@ import { isoDate } from '../library/parse.ts';
 import type { Definition } from './definition.ts';
 import { terminator, typeOfPart } from './key-parts.ts';
 import type { IndexKeys, IndexSelection } from './layout.ts';
-import { collect, outside } from './scope.ts';
+import { collect } from './scope.ts';
 import { warnOnce } from './warnings.ts';
 
 type BoundCheck = (selection: IndexSelection, call: CallOptions) => Promise<void>;
@@ -20,7 +20,7 @@ export function boundCheck(definition: Definition, index: IndexKeys): BoundCheck
 
     async function firstPart(start: string): Promise<string | undefined> {
       const range = { ...call, prefix: head + start, limit: 1, keysOnly: true } as const;
-      const [first] = await outside(() => collect(definition.store.scan(range)));
+      const [first] = await definition.store.outsideTransaction(() => collect(definition.store.scan(range)));
       return first?.keyText.slice(head.length).split(terminator)[0];
     }
 

@@ -8,7 +8,6 @@ import type { Definition } from './definition.ts';
 import { fieldValues, isAmbiguous, isNested } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 import { lacksRecords } from './missing-records.ts';
-import { outside } from './scope.ts';
 
 /** A build first visits the records, and then the entries. `after` is the last key that it has visited. */
 export interface BuildPosition {
@@ -108,7 +107,7 @@ export function builtCheck(definition: Definition, index: IndexKeys): (call: Cal
     const nowMs = performance.now();
     if (nowMs < trustedUntilMs) return;
     // A caller's transaction would lock the key.
-    if (!(await outside(() => isBuilt(call)))) {
+    if (!(await definition.store.outsideTransaction(() => isBuilt(call)))) {
       const detail = `The index "${index.name}" is not built. Call buildIndexes() once every writer declares it.`;
       throw refusal('index_not_built', detail, { index: index.name });
     }

@@ -2,7 +2,7 @@
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { CallOptions, Entry, ScanEntry, ScanKey, Tx } from '../connect.ts';
 import type { Definition } from './definition.ts';
-import { collect, outside } from './scope.ts';
+import { collect } from './scope.ts';
 
 /**
  * An entry outlives its record by this much, because each partition expires keys by its own clock. An entry without its
@@ -77,8 +77,8 @@ class KnownTtls {
   async #scanAround({ store, records }: Definition, key: string): Promise<void> {
     const range = { prefix: records.prefix, limit: neighbours, keysOnly: true, metadata: true } as const;
     const sides = await Promise.all([
-      outside(() => collect(store.scan({ ...range, start: key }))),
-      outside(() => collect(store.scan({ ...range, end: key, reverse: true }))),
+      store.outsideTransaction(() => collect(store.scan({ ...range, start: key }))),
+      store.outsideTransaction(() => collect(store.scan({ ...range, end: key, reverse: true }))),
     ]);
     for (const found of sides.flat()) this.#scanned.set(found.keyText, found);
   }
@@ -105,7 +105,7 @@ export async function withoutExpired(
   const suspects = entries.filter(({ etag, metadata }) => etag !== '' && (metadata?.ttlMs ?? Infinity) <= entryGraceMs);
   if (suspects.length === 0) return entries;
   const keys = suspects.map((entry) => records.keyOf(entry.json<string>()));
-  const found = await outside(() => store.getMany(keys, call));
+  const found = await store.outsideTransaction(() => store.getMany(keys, call));
   const expired = new Set(suspects.filter((_, at) => found[at] === undefined));
   return entries.filter((entry) => !expired.has(entry));
 }

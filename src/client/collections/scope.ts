@@ -1,6 +1,7 @@
 /** Where a collection's calls read and write: directly on the store, or within the caller's transaction. */
 import type { CallOptions, ScanEntry, Store, Tx } from '../connect.ts';
 import { Deadline } from '../library/deadline.ts';
+import { abandonable } from '../library/transactions.ts';
 import type { TxScanOptions } from '../options.ts';
 
 /** A transaction, or a store with the options of one call. */
@@ -35,7 +36,7 @@ export function transactionScope(tx: Tx): Scope {
 function transactionReader(tx: Tx, call: CallOptions): Reader {
   const reader = tx as Reader;
   if (new Deadline(call).isUnlimited) return reader;
-  const wait = <Result>(read: Promise<Result>): Promise<Result> => new Deadline(call).wait(read);
+  const wait = <Result>(read: Promise<Result>): Promise<Result> => abandonable(tx, new Deadline(call).wait(read));
   return {
     get: (key) => wait(reader.get(key)),
     getMany: (keys) => wait(reader.getMany(keys)),
@@ -48,18 +49,6 @@ function transactionReader(tx: Tx, call: CallOptions): Reader {
       return { [Symbol.asyncIterator]: () => limited };
     },
   };
-}
-
-/**
- * Runs reads that are deliberately not part of the caller's transaction. The store warns of a call whose chain of awaits
- * leads to a transaction's function, and the callbacks here end that chain.
- */
-export function outside<Result>(read: () => Promise<Result>): Promise<Result> {
-  return new Promise((resolve, reject) => {
-    Promise.resolve()
-      .then(read)
-      .then((result) => resolve(result), reject);
-  });
 }
 
 export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {

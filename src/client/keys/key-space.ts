@@ -1,7 +1,7 @@
 /** Translates between the keys of a namespace and the stored keys, which begin with its prefix. */
 import { isUtf8 } from 'node:buffer';
 import { invalidArgument } from '../flotilla-error.ts';
-import type { Key, ScanOptions } from '../options.ts';
+import type { Key, NamespaceOptions, ScanOptions } from '../options.ts';
 import { bytesOf, ownBytes } from '../calls/request-parts.ts';
 import { withJson } from './values.ts';
 
@@ -21,9 +21,10 @@ export class KeySpace {
     return this.#prefix.toString('latin1');
   }
 
-  child(prefix: Key): KeySpace {
+  child(prefix: Key, { overlapping = false }: NamespaceOptions = {}): KeySpace {
     const bytes = bytesOf(prefix, 'prefix');
     if (bytes.length === 0) throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
+    if (!overlapping && typeof prefix === 'string' && /[\p{L}\p{M}\p{N}]$/u.test(prefix)) throw overlaps(prefix);
     return new KeySpace(Buffer.concat([this.#prefix, bytes]));
   }
 
@@ -91,4 +92,13 @@ export class KeySpace {
     if (typeof key === 'string' && this.#text !== undefined) return this.#text + key;
     return Buffer.concat([this.#prefix, bytesOf(key, what)]);
   }
+}
+
+/** The option comes first, because a program that adds the separator no longer sees the keys that it has stored. */
+function overlaps(prefix: string): Error {
+  const [given, longer, separated] = [prefix, `${prefix}2`, `${prefix}/`].map((text) => JSON.stringify(text));
+  return invalidArgument(
+    `The namespace ${given} would also list and clear the keys of ${longer}. If it already has keys, pass ` +
+      `{ overlapping: true } to keep them. For a new namespace, end the prefix with a separator, as in ${separated}.`,
+  );
 }

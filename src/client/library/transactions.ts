@@ -13,12 +13,21 @@ export function hooksOf(store: Store): StoreHooks | undefined {
   return Reflect.get(store, libraryHooks) as StoreHooks | undefined;
 }
 
-/** For writes that commit by themselves. They warn if a transaction's function calls them. */
+/** For writes that commit by themselves. They are refused inside a transaction's function, and `close` waits for them. */
 export function outsideTransaction(store: Store, name: string): WriteGuard {
   const hooks = hooksOf(store);
-  return guardWith((method, write) => (...words) => {
-    hooks?.checkOutside(`${name}.${method}`, `${name}.in(tx).${method}`);
-    return write(...words);
+  return guardWith((method, write) => {
+    const call = `${name}.${method}`;
+    const instead = `${name}.in(tx)`;
+    return async (...words) => {
+      hooks?.checkOutside(call, instead);
+      const end = hooks?.beginCall?.('write');
+      try {
+        return await write(...words);
+      } finally {
+        end?.();
+      }
+    };
   });
 }
 
@@ -33,6 +42,11 @@ export function insideTransaction(store: Store, name: string, tx: Tx): WriteGuar
       (...words) =>
         include(write(...words)),
   );
+}
+
+/** For a read that may give up on its request. The commit then waits for the request, instead of refusing to go ahead. */
+export function abandonable<Result>(tx: Tx, read: Promise<Result>): Promise<Result> {
+  return (Reflect.get(tx, libraryHooks) as TxHooks | undefined)?.include(read) ?? read;
 }
 
 /** `write` must be synchronous. If it throws, as at the transaction's limit of writes, none of its writes remain. */
@@ -60,7 +74,7 @@ function join(store: Store, name: string, tx: Tx): TxHooks['include'] {
 
   // Two clients of one cluster are the same store. Each learns the id of its cluster with its first request.
   const checkCluster = async (): Promise<void> => {
-    if (own.clusterId() === undefined) await own.unchecked(() => store.has(`${name}/`));
+    if (own.clusterId() === undefined) await store.outsideTransaction(() => store.has(`${name}/`));
     if (given.clusterId() === undefined) await tx.has(`${name}/`);
     if (own.clusterId() !== given.clusterId()) throw foreignTransaction(name, 'cluster or embedded store');
   };

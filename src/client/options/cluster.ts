@@ -86,7 +86,7 @@ export interface AbandonedSplit {
 
 export interface CancelSplitsOptions extends ChangeOptions {
   /** The partition that is being split, or the new one. Default: all splits. */
-  readonly partition?: number | undefined;
+  readonly partition?: number;
 }
 
 /** A split in progress. */

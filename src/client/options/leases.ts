@@ -2,7 +2,10 @@
 import type { CallOptions, Key, SetOptions } from '../options.ts';
 
 export interface LeaseOptions extends CallOptions {
-  /** How long the lease outlives its last renewal, 1 s to 24 h: seconds, or a duration such as `5s`. Default 10. */
+  /**
+   * How long the lease outlives its last renewal, 1 s to 24 h: seconds, or a duration such as `5s`. Default 10. A number
+   * that may be meant as milliseconds, such as 30000, is refused.
+   */
   readonly ttl?: number | string;
   /** Places the lease in this key's partition, where attaching keys is cheapest. */
   readonly near?: Key;

@@ -58,8 +58,9 @@ export interface WatchRemoval extends ChangeOfKey {
 export type WatchChange = WatchPut | WatchRemoval;
 
 /**
- * A progress notification: every change acknowledged before the node's last progress check has been delivered. The
- * first bookmark arrives as soon as the watch is established.
+ * A progress notification: every change acknowledged before the node's last progress check has been delivered. With
+ * `initial`, that holds from `synced` on. Without `from`, the first bookmark arrives as soon as the watch is established.
+ * With `from`, and after a lost connection, the next one arrives once the watch has caught up.
  */
 export interface WatchBookmark {
   readonly type: 'bookmark';
@@ -105,6 +106,6 @@ export interface MirrorEvents {
    * deleted.
    */
   readonly change: MirrorChange;
-  /** The mirror has stopped for good, for example because its token was revoked. Outages are not errors. */
+  /** The mirror has stopped for good, as after a revoked token, and its reads throw. Outages are not errors. */
   readonly error: Error;
 }

@@ -1,7 +1,9 @@
 /** One run of a transaction's function: what it has read, and the writes that it has buffered. */
+import { isUint8Array } from 'node:util/types';
 import { operationsMax } from '../../api/limits.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
-import { optionCheckers, withAmount, withPrefix } from '../arguments/arguments.ts';
+import { optionCheckers, withAmount, withPrefix, type Overloaded } from '../arguments/arguments.ts';
+import type { OptionChecker } from '../arguments/option-checker.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
 import { keyHomeOf, type TransactionConnection } from './connection.ts';
 import { invalidArgument } from '../flotilla-error.ts';
@@ -13,11 +15,12 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { checkedPageSize, fetchPage, type FetchedPage, type Listing, type PageRequest } from '../keys/scan.ts';
 import { jsonText } from '../keys/json-text.ts';
 import { contentOf, withJson } from '../keys/values.ts';
-import { libraryHooks, type TxHooks } from '../library-hooks.ts';
+import { libraryHooks, type CommitGuard, type TxHooks } from '../library-hooks.ts';
 import type { Entry, Key, TransactionFunction, Tx, TxIncrementOptions, TxSetOptions, Value } from '../options.ts';
 import type { ConflictRetries } from './conflict-retries.ts';
 import { IncludedCalls } from './included-calls.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
+import { afterMicrotasks, ReadsInFlight } from './reads-in-flight.ts';
 import { TransactionScans, type ScannedRange } from './range-reads.ts';
 import { tooManyKeys, WriteBuffer, type Write } from './write-buffer.ts';
 
@@ -31,11 +34,13 @@ export interface EndedAttempt {
 }
 
 export class TransactionAttempt implements Tx {
+  readonly guards: CommitGuard[] = [];
   readonly #keys: KeySpace;
   readonly #connection: TransactionConnection;
   readonly #retries: ConflictRetries;
   readonly #reads = new Map<string, Promise<Entry | undefined>>();
   readonly #buffer = new WriteBuffer();
+  readonly #inFlight = new ReadsInFlight();
   #ranges: TransactionScans | undefined;
   #included: IncludedCalls | undefined;
   #ended = false;
@@ -51,25 +56,34 @@ export class TransactionAttempt implements Tx {
     const include: TxHooks['include'] = (call) =>
       this.#ended ? call : (this.#included ??= new IncludedCalls()).include(call);
     const allOrNothing = (write: () => void): void => this.#buffer.allOrNothing(write);
-    return { ...keyHomeOf(this.#connection, this.#keys), include, allOrNothing };
+    const guardCommit = (guard: CommitGuard): void => void this.guards.push(guard);
+    return { ...keyHomeOf(this.#connection, this.#keys), include, allOrNothing, guardCommit };
   }
 
-  async get(key: Key): Promise<Entry | undefined> {
-    const entry = await this.#lookUp(this.#nameOf(key));
-    // A key that was read or written before needs no request.
-    if (isTurnOver()) await waitForTurn();
-    return entry;
+  async get(key: Key, options?: unknown): Promise<Entry | undefined> {
+    checkExtra(optionCheckers.txGet, options);
+    const name = this.#nameOf(key);
+    this.#inFlight.begin();
+    try {
+      const entry = await this.#lookUp(name);
+      // A key that was read or written before needs no request.
+      if (isTurnOver()) await waitForTurn();
+      return entry;
+    } finally {
+      this.#inFlight.end();
+    }
   }
 
-  async getJson<Type = unknown>(key: Key): Promise<Type | undefined> {
-    return (await this.get(key))?.json<Type>();
+  async getJson<Type = unknown>(key: Key, options?: unknown): Promise<Type | undefined> {
+    return (await this.get(key, options))?.json<Type>();
   }
 
-  async has(key: Key): Promise<boolean> {
-    return (await this.get(key)) !== undefined;
+  async has(key: Key, options?: unknown): Promise<boolean> {
+    return (await this.get(key, options)) !== undefined;
   }
 
-  async getMany(keys: Iterable<Key> & object): Promise<(Entry | undefined)[]> {
+  async getMany(keys: Iterable<Key> & object, options?: unknown): Promise<(Entry | undefined)[]> {
+    checkExtra(optionCheckers.txGetMany, options);
     const list = keyList(keys);
     const unseen = list
       .map((key) => this.#nameOf(key))
@@ -79,14 +93,15 @@ export class TransactionAttempt implements Tx {
   }
 
   /** `Tx` derives the type of the items from the options. */
-  scan(first: Key | Listing = {}, second?: Listing): AsyncIterable<never> {
+  scan(...given: Overloaded<Key, Listing>): AsyncIterable<never> {
     this.#checkOpen();
-    const range = withoutAfter(withPrefix(optionCheckers.txScan, first, second));
+    const range = withoutAfter(withPrefix(optionCheckers.txScan, given));
     checkedPageSize(range);
     this.#ranges ??= new TransactionScans({
       keys: this.#keys,
       buffer: this.#buffer,
-      fetch: (whole, part, request) => this.#fetch(whole, part, request),
+      fetch: (whole, part, request) => this.#inFlight.count(this.#fetch(whole, part, request)),
+      waitForTurn: () => this.#inFlight.count(waitForTurn()),
       checkOpen: () => this.#checkOpen(),
     });
     return this.#ranges.scan(range) as AsyncIterable<never>;
@@ -103,21 +118,39 @@ export class TransactionAttempt implements Tx {
     this.set(key, jsonText(value), { ...options, contentType: options.contentType ?? 'application/json' });
   }
 
-  delete(key: Key): void {
+  delete(key: Key, options?: unknown): void {
+    checkExtra(optionCheckers.txDelete, options);
     this.#buffer.add({ op: 'delete', key: bytesNamed(this.#nameOf(key)) });
   }
 
-  increment(key: Key, first: number | bigint | TxIncrementOptions = {}, second?: TxIncrementOptions): void {
-    const options = withAmount(first, second, optionCheckers.txIncrement);
+  increment(key: Key, ...given: Overloaded<number | bigint, TxIncrementOptions>): void {
+    const options = withAmount(given, optionCheckers.txIncrement);
     const by = BigInt(amountText(options.by));
     this.#buffer.add(incrementOf(bytesNamed(this.#nameOf(key)), { ...options, by }));
   }
 
-  /** Runs the application's function, and waits for the calls of collections and queues that it has started. */
+  /**
+   * Runs the application's function, and waits for the calls of collections and queues that it has started.
+   *
+   * Safety: a function that returns while a read is in flight has not awaited some of its work, which may write once it
+   * has the result. Nothing shows when that work ends, so a commit could hold half of it, and the run fails instead.
+   * Work that waits only for microtasks, as on a read that has just ended, finishes first and is included.
+   */
   async run<Result>(run: TransactionFunction<Result>): Promise<Result> {
     const result = await run(this);
-    if (this.#included !== undefined) await this.#included.settle();
-    return result;
+    await this.#settle();
+    // A call of a collection or queue that fails, as at its deadline, abandons its reads, and writes nothing afterwards.
+    const isAwaited = this.#inFlight.isIdle() || this.#included?.hasFailed === true;
+    // If the attempt ended during a read, the next call of that work would throw where nothing catches it.
+    while (!this.#inFlight.isIdle()) {
+      await this.#inFlight.idle();
+      await this.#settle();
+    }
+    if (isAwaited) return result;
+    throw invalidArgument(
+      "The transaction's function returned while one of its reads was in flight, so nothing was written. " +
+        'Await every read, and every function to which you pass tx.',
+    );
   }
 
   /** Rejects if a read failed, even one that the function caught: it would have acted on a key that it did not see. */
@@ -128,6 +161,17 @@ export class TransactionAttempt implements Tx {
     );
     const scans = this.#ranges === undefined ? [] : await this.#ranges.end();
     return { versions: new Map(versions), scans, writes: this.#buffer.operations() };
+  }
+
+  async #settle(): Promise<void> {
+    await afterMicrotasks();
+    if (this.#included === undefined) return;
+    do {
+      await this.#included.settle();
+      await afterMicrotasks();
+    } while (this.#included.isPending);
+    // A call that began and failed within those microtasks has not been reported yet.
+    await this.#included.settle();
   }
 
   async #lookUp(name: string): Promise<Entry | undefined> {
@@ -175,4 +219,9 @@ export class TransactionAttempt implements Tx {
   #checkOpen(): void {
     if (this.#ended) throw invalidArgument('This transaction has ended. Use tx only until its function returns.');
   }
+}
+
+/** These methods take no options, so they refuse any. As the callback of `map` or `forEach`, they get an index or a key. */
+function checkExtra(checker: OptionChecker, argument: unknown): void {
+  if (typeof argument === 'object' && !isUint8Array(argument)) checker.check(argument);
 }

@@ -22,6 +22,14 @@ export class IncludedCalls {
   readonly #pending = new Set<Promise<void>>();
   readonly #failures: { readonly result: { readonly isObserved: boolean }; readonly error: unknown }[] = [];
 
+  get isPending(): boolean {
+    return this.#pending.size > 0;
+  }
+
+  get hasFailed(): boolean {
+    return this.#failures.length > 0;
+  }
+
   include<Result>(call: Promise<Result>): Promise<Result> {
     const result = new ObservedPromise<Result>((resolve) => resolve(call));
     const ended: Promise<void> = result

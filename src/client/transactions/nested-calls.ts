@@ -1,74 +1,50 @@
 /**
- * Warns once if a transaction's function calls the store instead of `tx`, which silently leaves the transaction.
+ * Refuses a call on the store from inside a transaction's function. Such a read is not validated at the commit, and such
+ * a write outlives a rollback and is repeated when the function runs again.
  *
- * `AsyncLocalStorage` would slow every promise of the process on Node.js 20. V8's stack traces cost nothing until one is
- * taken, and list the functions that await the current one. So the function runs below a frame whose name is unique to
- * the store, and a call looks for that name. An unrelated call never finds it, and neither does one from a callback.
+ * The function runs in an async context, which everything that it starts inherits. On Node.js 20 and 22 an enabled
+ * `AsyncLocalStorage` slows every promise of the process, so it is enabled only while a function runs.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { invalidArgument } from '../flotilla-error.ts';
 
-/** A trace takes some 10 µs. After this many, only one in this many calls is checked. */
-const tracesMax = 1000;
-const framesMax = 50;
-
-let instances = 0;
-
-type Runner = <Result>(run: () => Result | PromiseLike<Result>) => Promise<Result>;
+/** A timer that the function has set keeps the context, and may call the store once the function has settled. */
+interface FunctionRun {
+  hasSettled: boolean;
+}
 
 export class NestedCalls {
-  /** Runs a transaction's function. */
-  readonly run: Runner;
-  readonly #frame = `flotillaTransaction${(instances += 1)}Function`;
+  readonly #context = new AsyncLocalStorage<FunctionRun | undefined>();
   #running = 0;
-  #calls = 0;
-  #warned = false;
-  #isSuspended = false;
 
-  constructor() {
-    const run: Runner = async (work) => {
-      this.#running += 1;
-      try {
-        return await work();
-      } finally {
-        this.#running -= 1;
-      }
-    };
-    this.run = Object.defineProperty(run, 'name', { value: this.#frame });
+  /** Runs a transaction's function. */
+  async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
+    const run: FunctionRun = { hasSettled: false };
+    this.#running += 1;
+    try {
+      return await this.#context.run(run, work);
+    } finally {
+      run.hasSettled = true;
+      this.#running -= 1;
+      if (this.#running === 0) this.#context.disable();
+    }
   }
 
-  /** Call it at the start of a store's method. `instead` names the method of `tx`, if it has another name. */
-  check(method: string, instead = method): void {
-    if (this.#running > 0) this.checkCall(`store.${method}`, `tx.${instead}`);
-  }
-
-  /** Like `check`, for a call on any object. */
-  checkCall(call: string, instead: string): void {
-    if (this.#running === 0 || this.#warned || this.#isSuspended) return;
-    this.#calls += 1;
-    if ((this.#calls > tracesMax && this.#calls % tracesMax !== 0) || !stackTrace().includes(this.#frame)) return;
-    this.#warned = true;
-    process.emitWarning(
-      `${call} was called inside a transaction's function, but is not part of the transaction. Use ${instead}.`,
-      { type: 'FlotillaWarning', code: 'FLOTILLA_STORE_IN_TRANSACTION' },
+  /** Throws `invalid_argument` inside a transaction's function. `call` and `instead` are as in "store.get" and "tx.get". */
+  check(call: string, instead: string): void {
+    if (!this.#isInside) return;
+    throw invalidArgument(
+      `${call} was called inside a transaction's function, but would not be part of the transaction. Use ${instead}. ` +
+        `To make the call outside the transaction on purpose, wrap it in store.outsideTransaction(() => …).`,
     );
   }
 
-  /** The calls that `start` makes before it returns cause no warning. */
-  unchecked<Result>(start: () => Result): Result {
-    const wasSuspended = this.#isSuspended;
-    this.#isSuspended = true;
-    try {
-      return start();
-    } finally {
-      this.#isSuspended = wasSuspended;
-    }
+  /** Runs `start`, and everything that it starts, outside any transaction's function. */
+  outside<Result>(start: () => Result): Result {
+    return this.#isInside ? this.#context.run(undefined, start) : start();
   }
-}
 
-function stackTrace(): string {
-  const { stackTraceLimit } = Error;
-  // Unlike an assignment, this does not throw under `--frozen-intrinsics`.
-  Reflect.set(Error, 'stackTraceLimit', framesMax);
-  const error = new Error();
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return String(error.stack);
+  get #isInside(): boolean {
+    return this.#running > 0 && this.#context.getStore()?.hasSettled === false;
+  }
 }

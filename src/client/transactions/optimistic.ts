@@ -15,6 +15,8 @@ import { contains, type KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { KeyTurns } from './key-turns.ts';
+import type { Write } from './write-buffer.ts';
+import type { CommitGuard } from '../library-hooks.ts';
 import type { CallOptions, Transaction, TransactionFunction, TxnOperation, TxnResult } from '../options.ts';
 
 export interface OptimisticSource {
@@ -28,6 +30,7 @@ export async function runOptimistic<Result>(
   run: TransactionFunction<Result>,
   options: CallOptions,
 ): Promise<Result> {
+  source.connection.nestedCalls.check('Another transaction', 'the same tx');
   optionCheckers.transaction.check(options);
   if (typeof run !== 'function') {
     throw invalidArgument(
@@ -66,14 +69,16 @@ async function attemptUntilDone<Result>(
     const writes = ran.status === 'fulfilled' ? ended.writes : [];
     const compare = [...versions].map(([name, etag]) => ({ key: bytesNamed(name), etag }));
     const ranges = scans.flatMap(({ marks }) => marks);
-    let verdict: ReadValidation = { isValid: true };
+    const guards = writes.length > 0 ? attempt.guards : [];
+    let verdict: ReadValidation = { isValid: guards.length === 0 || (await mayCommit(guards)) };
     // A single get is a snapshot by itself. A page is not, because it reads each partition at another moment.
-    if (writes.length > 0 || compare.length > 1 || ranges.length > 0) {
+    if (verdict.isValid && (writes.length > 0 || compare.length > 1 || ranges.length > 0)) {
       // A commit may queue behind others, and giving up on it would leave its outcome unknown.
       const limits = retries.maybeWrite(rewritten(keys, { versions, scans, writes }), Infinity);
-      const transaction = { compare, ranges, then: writes as readonly TxnOperation[] };
+      const transaction = { compare, ranges, then: writes.map(asOperation) };
       verdict = limits === undefined ? { isValid: false } : await tryCommit(commit, transaction, limits, retries);
     }
+    if (verdict.isValid) for (const guard of guards) await guard.committed();
     if (verdict.isValid && ran.status === 'fulfilled') return ran.value;
     if (verdict.isValid && ran.status === 'rejected') throw ran.reason;
     // A failed commit does not say which comparison failed, but the reads of two attempts show it.
@@ -87,6 +92,21 @@ async function attemptUntilDone<Result>(
     const shared = sharedPrefixes(keys, { versions, scans, writes }, runs);
     await retries.retry({ read, suspects, shared, cause: verdict.cause, markExpired: verdict.markExpired });
   }
+}
+
+/** A buffered write has undefined for the options that it lacks, and `txn` refuses some options that are undefined. */
+function asOperation(write: Write): TxnOperation {
+  const operation: Record<string, unknown> = {};
+  for (const name in write) {
+    const value = write[name as keyof Write];
+    if (value !== undefined) operation[name] = value;
+  }
+  return operation as TxnOperation;
+}
+
+async function mayCommit(guards: readonly CommitGuard[]): Promise<boolean> {
+  for (const guard of guards) if (!(await guard.mayCommit())) return false;
+  return true;
 }
 
 /** The names of the keys and ranges that an attempt has read and now changes. Of such attempts, only one can commit. */

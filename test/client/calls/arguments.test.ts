@@ -1,7 +1,7 @@
 /** Wrong arguments and aborted signals, for every method. None of these calls may reach a node. */
 import fc from 'fast-check';
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { checkOperation, optionCheckers } from '../../../src/client/arguments/arguments.ts';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { optionCheckers } from '../../../src/client/arguments/arguments.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
 import { startStub, written, type StubNode } from '../support/stub-node.ts';
 
@@ -40,7 +40,19 @@ async function expectInvalid(call: () => unknown, detail: string): Promise<void>
 }
 
 /** These take no call options, or need a held lock; the tests of locks and transactions cover them. */
-type Untested = 'connect' | 'election' | 'resign' | 'release' | 'fencedSet' | 'txSet' | 'txScan' | 'txIncrement';
+type Untested =
+  | 'namespace'
+  | 'txGet'
+  | 'txGetMany'
+  | 'txDelete'
+  | 'connect'
+  | 'election'
+  | 'resign'
+  | 'release'
+  | 'fencedSet'
+  | 'txSet'
+  | 'txScan'
+  | 'txIncrement';
 
 const calls: Record<Exclude<keyof typeof optionCheckers, Untested>, (options: never) => unknown> = {
   get: (options) => store.get('k', options),
@@ -136,6 +148,7 @@ describe.each(Object.entries(calls))('%s', (method, call) => {
       );
     }
     await expectInvalid(() => call(any({ timeout: 5 })), 'Use timeoutMs.');
+    await expectInvalid(() => call(any({ expiresInDays: 5 })), 'Unknown property "expiresInDays"');
     await expectInvalid(() => call(any({ timeoutMs: '5' })), 'timeoutMs must be a number');
     await expectInvalid(() => call(any({ signal: new AbortController() })), 'signal must be an AbortSignal');
   });
@@ -159,10 +172,15 @@ it.each<[keyof typeof calls, object, string]>([
   ['set', { ifNotMatch: '*' }, 'Use ifNoneMatch.'],
   ['set', { ifMacth: '*' }, 'Use ifMatch.'],
   ['set', { TTL: 5 }, 'Use ttl.'],
-  ['set', { EX: 5 }, 'Use ttl.'],
-  ['set', { NX: true }, 'Use ifNoneMatch.'],
+  ['set', { ttlInSeconds: 5 }, 'Use any of: ttl, keepTtl,'],
+  ['get', { ttl: 5 }, 'Unknown property "ttl"'],
+  ['delete', { prefix: 'p/' }, 'call deletePrefix'],
+  ['lock', { ttl: 30_000 }, 'Write "30000ms" or "30000s".'],
+  ['tryLock', { ttl: 1500 }, 'Write "1500ms"'],
+  ['lease', { ttl: 60_000 }, 'Write "60000ms"'],
+  ['set', { NX: true }, 'Use ifNoneMatch: "*"'],
   ['set', { KEEPTTL: true }, 'Use keepTtl.'],
-  ['set', { etag: '"1-1"' }, 'Use ifMatch.'],
+  ['set', { etag: '"1-1"' }, 'Unknown property "etag"'],
   ['set', { ifMatch: 7 }, 'ifMatch must be an ETag'],
   ['set', { ttl: new Date() }, 'ttl must be'],
   ['set', { ttl: 5, keepTtl: true }, 'not both'],
@@ -171,21 +189,16 @@ it.each<[keyof typeof calls, object, string]>([
   ['update', { ifMatch: '*' }, 'not supported'],
   ['batch', { ifNoneMatch: '*' }, 'set it on an operation'],
   ['get', { consistency: 'eventual' }, '"linearizable" or "stale"'],
-  ['scan', { gte: 'a' }, 'Use start.'],
   ['scan', { prefix: 'other' }, 'not both'],
-  ['watch', { cursor: 'c' }, 'Use from.'],
   ['watch', { key: 'k' }, 'not both'],
   ['watch', { inital: true }, 'Use initial.'],
-  ['set', { leaseId: 'id' }, 'Use lease.'],
   ['set', { lease: Promise.resolve() }, 'lease must be a lease from store.lease()'],
   ['set', { lease: '' }, 'lease must be'],
   ['increment', { lease: 'id' }, 'only a put'],
   ['batch', { lease: 'id' }, 'set it on each put'],
-  ['lock', { wait: '5s' }, 'Use timeoutMs.'],
   ['lock', { lease: 'id' }, 'a lease of its own'],
   ['lock', { shared: true }, 'locks are exclusive'],
   ['campaign', { ttl: 5 }, 'pass it to election()'],
-  ['mirror', { onError: () => undefined }, 'call on('],
 ])('%s rejects %o', (method, options, detail) => expectInvalid(() => calls[method](any(options)), detail));
 
 it.each<[keyof typeof calls, object, string]>([
@@ -194,35 +207,22 @@ it.each<[keyof typeof calls, object, string]>([
   ['set', { pttl: 1500 }, 'Use ttl: "1500ms".'],
   ['set', { EXAT: 1_900_000_000 }, 'not a point in time'],
   ['set', { maxAge: 60_000 }, 'A number is in seconds'],
-  ['set', { NX: true }, 'Pass "*"'],
   ['set', { XX: true }, 'Use ifMatch: "*"'],
-  ['set', { revision: 7 }, 'not a revision'],
-  ['set', { prevValue: 'a' }, 'Call txn'],
-  ['set', { ignoreLease: true }, 'Use keepLease.'],
-  ['campaign', { ttlMs: 500 }, 'Use ttl: "500ms".'],
   ['get', { timeoutS: 5 }, 'in milliseconds'],
-  ['get', { maxStalenessSeconds: 5 }, 'in milliseconds'],
-  ['get', { stale: true }, 'Use consistency: "stale"'],
   ['scan', { gt: 'a' }, String.raw`Use start: key + "\0"`],
-  ['scan', { startAfter: 'a' }, 'Use after.'],
-  ['scan', { startAfter: 'a', reverse: true }, 'Use after.'],
   ['scan', { lte: 'a' }, String.raw`Use end: key + "\0"`],
-  ['scan', { values: false }, 'Use keysOnly: true'],
-  ['scan', { match: 'a*' }, 'no wildcards'],
-  ['watch', { startRevision: 7 }, 'not a revision'],
-  ['lock', { ifAvailable: true }, 'Call tryLock'],
 ])('the hint of %s for %o says how the value differs', (method, options, detail) =>
   expectInvalid(() => calls[method](any(options)), detail),
 );
 
 it.each<[() => unknown, string]>([
-  [() => store.txn({ compare: [any({ key: 'k', absent: true })] }), 'Use exists: false'],
-  [() => connect(node.url, any({ tokenFile: 'app.token' })), "the file's contents"],
+  [() => store.txn({ compare: [any({ key: 'k', absent: true })] }), 'Use any of: key, exists,'],
+  [() => connect(node.url, any({ tokenFile: 'app.token' })), 'Unknown property "tokenFile"'],
   [() => connect(any(undefined)), 'must be a string or an array of strings'],
   [() => connect(any({ url: node.url })), 'must be a string or an array of strings'],
   [() => connect(node.url, any(null)), 'Expected an object'],
-  [() => connect(node.url, any({ ssl: true })), 'Use tls.'],
-  [() => connect(node.url, any({ keyPrefix: 'a' })), 'call namespace(prefix)'],
+  [() => connect(node.url, any({ ssl: true })), 'Unknown property "ssl"'],
+  [() => connect(node.url, any({ namespace: 'a' })), 'call namespace(prefix)'],
   [() => store.lock(''), 'non-empty string'],
   [() => store.lock('a{b}'), 'remove the braces'],
   [() => store.lock('\ud800'), 'unpaired surrogate'],
@@ -237,9 +237,9 @@ it.each<[() => unknown, string]>([
   [() => store.batch([any(undefined)]), 'needs an op'],
   [() => store.batch([any({ ...put, if_match: '*' })]), 'Use ifMatch.'],
   [() => store.batch([any({ op: 'touch', key: 'k' })]), 'ttl is required'],
-  [() => store.batch([any({ op: 'increment', key: 'k', value: 5 })]), 'Use by.'],
+  [() => store.batch([any({ op: 'increment', key: 'k', value: 5 })]), 'Use any of: op, key, by,'],
   [() => store.txn(any([put])), 'Expected an object'],
-  [() => store.txn(any({ if: [], then: [put] })), 'Use compare.'],
+  [() => store.txn(any({ if: [], then: [put] })), 'Use any of: compare,'],
   [() => store.txn(any({ then: put })), 'then must be an array'],
   [() => store.txn(any({ then: [put], idempotencyKey: 'k' })), 'second argument'],
   [() => store.txn({ else: [any({ ...put, ifMatch: '*' })] }), 'use compare'],
@@ -255,6 +255,13 @@ it.each<[() => unknown, string]>([
   [() => store.increment('k', any('5')), 'by must be'],
   [() => store.scan(any(5)), 'Expected an object'],
   [() => store.watch(any(/user/)), 'Expected an object'],
+  [() => store.batch([any({ ...put, revision: 1, etag: '"1-1"', expiresAt: new Date() })]), 'Unknown property'],
+  [() => store.election('a', { ttl: 10_000 }), 'Write "10000ms"'],
+  [() => store.close(any({ drain: 5000 })), 'Use any of: drainMs.'],
+  [() => store.outsideTransaction(any(Promise.resolve())), 'takes a function'],
+  [() => store.namespace('tenant1'), 'keys of "tenant12". If it already has keys, pass { overlapping: true }'],
+  [() => store.namespace('n/').namespace('café'), 'as in "café/"'],
+  [() => store.namespace('n', any({ overlap: true })), 'Use any of: overlapping.'],
   [() => store.namespace(''), 'The prefix is empty'],
   [() => store.namespace(any(undefined)), 'must be a string'],
   [() => store.namespace('n/').set('', 'v'), 'The key is empty'],
@@ -266,62 +273,25 @@ it.each<[() => unknown, string]>([
   [() => store.cluster.addNode(any({ ...newNode, dryRun: true })), 'second argument'],
   [() => store.cluster.addNode(any({ nodeId: 'n4' })), 'http is required'],
   [() => store.auth.putRole('r', any({ read: 'app/' })), 'read must be an array'],
-  [() => store.auth.createToken(any({ name: 't', roles: [], expiresIn: '1h' })), 'Use ttl.'],
+  [() => store.auth.createToken(any({ name: 't', roles: [], expiresInDays: 1 })), 'Use any of: name, roles, ttl.'],
 ])('%s is invalid', expectInvalid);
 
-describe('any other property', () => {
-  function warnings(): unknown[][] {
-    const spy = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => spy.mockRestore());
-    return spy.mock.calls;
-  }
+it('accepts a namespace that ends in a separator, is binary, or may overlap', () => {
+  for (const prefix of ['a/', 'a:', '{a}', 'a.', Buffer.from('a')]) expect(() => store.namespace(prefix)).not.toThrow();
+  expect(() => store.namespace('tenant1', { overlapping: true })).not.toThrow();
+  expect(['a/', 'b/'].map(any(store.namespace.bind(store)))).toHaveLength(2);
+});
 
-  it('warns once, and the call goes ahead', async () => {
-    const warned = warnings();
-    const lenient = connect(node.url, any({ appName: 'shop' }));
-    for (let i = 0; i < 2; i += 1) {
-      const options = any({ traceId: i, ttl: 5, signal: AbortSignal.abort() });
-      expect((await errorOf(() => lenient.get('k', options))).code).toBe('aborted');
-    }
-    await lenient.close();
-    expect(warned.map(([text]) => /"(\w+)"/.exec(text as string)?.[1])).toEqual(['appName', 'traceId', 'ttl']);
-  });
+it.each([10, 600, 3600, 86_400, '30000ms', '30000s'])('accepts the ttl %o for a lock', (ttl) => {
+  expect(() => optionCheckers.lock.check({ ttl })).not.toThrow();
+});
 
-  it('may belong to another method, because released programs share one object between calls', () => {
-    warnings();
-    const shared = { timeoutMs: 100, failFast: true, ttl: 5, consistency: 'stale', prefix: 'p/', limit: 9, from: 'c' };
-    for (const method of [
-      'connect',
-      'get',
-      'set',
-      'delete',
-      'batch',
-      'scan',
-      'watch',
-      'status',
-      'rebalance',
-      'setReplicas',
-    ] as const) {
-      expect(() => optionCheckers[method].check(shared)).not.toThrow();
-    }
+it('refuses any object with an unknown property, with invalid_argument', () => {
+  const unknown = fc
+    .string()
+    .filter((name) => !/^(ifMatch|ifNoneMatch|timeoutMs|signal|dryRun|idempotencyKey)$/.test(name));
+  const property = fc.property(fc.dictionary(unknown, fc.anything(), { minKeys: 1 }), (options) => {
+    expect(() => optionCheckers.touch.check(options)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
-
-  it('passes silently if it comes from an entry that is being copied', () => {
-    const warned = warnings();
-    checkOperation('batch', { ...put, keyText: 'k', revision: 1, etag: '"1-1"', expiresAt: undefined, text: () => '' });
-    expect(warned).toEqual([]);
-  });
-
-  it('never causes another error than invalid_argument, nor unlimited warnings', () => {
-    const warned = warnings();
-    const property = fc.property(fc.dictionary(fc.string(), fc.anything()), (options) => {
-      try {
-        optionCheckers.touch.check(options);
-      } catch (error) {
-        expect(error).toMatchObject({ code: 'invalid_argument' });
-      }
-    });
-    fc.assert(property, { numRuns: 200 });
-    expect(warned).toHaveLength(100);
-  });
+  fc.assert(property, { numRuns: 200 });
 });

@@ -227,7 +227,7 @@ describe('a key that a stalled transaction has locked', () => {
     const calls = setAll(Array<string>(200).fill(locked)).map(errorOf);
     await expect.poll(() => sent('/v1/kv').length).toBeGreaterThan(2);
     expect(sent('/v1/kv').length).toBeLessThan(5 + (performance.now() - beganAtMs) / clientLimits.stallPollMs);
-    await store.close();
+    await store.close({ drainMs: 0 });
     expect(new Set((await Promise.all(calls)).map(({ code }) => code))).toEqual(new Set(['closed']));
   });
 
@@ -253,7 +253,7 @@ describe('a key that a stalled transaction has locked', () => {
       const call = errorOf(store.batch(deletes, { signal: controller.signal }));
       await expect.poll(() => sent('/v1/batch').length).toBeGreaterThan(1);
       if (code === 'aborted') controller.abort();
-      else await store.close();
+      else await store.close({ drainMs: 0 });
       expect(await call).toMatchObject({ code, outcome: 'unknown' });
       expect(new Set(sent('/v1/batch').map(keyOf)).size).toBe(1);
     },
@@ -588,13 +588,13 @@ it('calls that expire behind a call without a leader report that', async () => {
   expect(await errorOf(store.set(keys.at(-1)!, 'v', { timeoutMs: 2048 }))).toMatchObject({ code: 'no_leader' });
 });
 
-it('close fails queued calls as not applied, and sent ones as unknown', async () => {
+it('close without a wait fails queued calls as not applied, and sent ones as unknown', async () => {
   const { store, scripts, sent, setAll } = await started();
   scripts['/v1/batches'] = () => 'never';
   const inFlight = setAll(keysIn(1, 2)).map(errorOf);
   await expect.poll(() => sent('/v1/batches').length).toBe(1);
   const queued = setAll(keysIn(2, 2)).map(errorOf);
-  await store.close();
+  await store.close({ drainMs: 0 });
   const errors = await Promise.all([...inFlight, ...queued]);
   expect(errors.map(({ code, outcome }) => `${code} ${outcome}`)).toEqual([
     ...['closed unknown', 'closed unknown'],

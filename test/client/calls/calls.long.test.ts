@@ -151,7 +151,8 @@ describe('conditions and keepTtl', () => {
 it('getMany reads more keys than a batch holds, in order', async () => {
   await store.batch([0, 7, 1099].map((i) => ({ op: 'put', key: `many/${i}`, value: String(i) })));
   const keys = Array.from({ length: 1100 }, (_, i) => `many/${i}`);
-  const entries = await store.getMany([...keys, Buffer.from('many/7')], { timeoutMs: 30_000 });
+  await expect(store.getMany(keys, { timeoutMs: 30_000 })).rejects.toThrow('1097 of them are absent');
+  const entries = await store.getMany([...keys, Buffer.from('many/7')], { timeoutMs: 30_000, atomic: false });
   expect(entries).toHaveLength(1101);
   expect(entries.flatMap((entry, i) => (entry ? [`${i}=${entry.text()}`] : []))).toEqual([
     '0=0',
@@ -160,6 +161,16 @@ it('getMany reads more keys than a batch holds, in order', async () => {
     '1100=7',
   ]);
   expect(await store.getMany(new Set())).toEqual([]);
+});
+
+it('getMany reads larger values than a transaction returns, and more keys', async () => {
+  const large = ['large/1', 'large/2', 'large/3'];
+  await Promise.all(large.map((key) => store.set(key, Buffer.alloc(2 ** 20))));
+  const lengths = (await store.getMany([...large, 'large/none'])).map((entry) => entry?.value.length);
+  expect(lengths).toEqual([2 ** 20, 2 ** 20, 2 ** 20, undefined]);
+  await store.set('repeated', 'v');
+  const entries = await store.getMany(Array<string>(1001).fill('repeated'));
+  expect(entries.map((entry) => entry?.text())).toEqual(Array(1001).fill('v'));
 });
 
 describe('JSON values', () => {

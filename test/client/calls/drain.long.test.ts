@@ -148,18 +148,18 @@ async function withStuckWrite(): Promise<{ store: Store; write: Promise<unknown>
   return { store, write };
 }
 
-it('a call that outlasts drainMs fails as it does without the option', async () => {
+it('a call that outlasts drainMs fails with closed', async () => {
   const { store, write } = await withStuckWrite();
   await store.close({ drainMs: 10 });
   expect(await write).toMatchObject({ code: 'closed', outcome: 'unknown' });
 });
 
-it.each(['SIGTERM', 15, null, new Error('failed'), { etag: '"1-7"' }])(
+it.each(['SIGTERM', 15, null, new Error('failed'), new Event('abort')])(
   'ignores the stray argument %s',
   async (stray) => {
-    const { store, write } = await withStuckWrite();
+    const store = client();
     await Promise.resolve(stray).then(store.close.bind(store));
-    expect(await write).toMatchObject({ code: 'closed' });
+    await expect(store.get('k')).rejects.toMatchObject({ code: 'closed' });
   },
 );
 

@@ -39,7 +39,7 @@ it.each<[string, Use]>([
   ['the options of scan', (store, _, options) => first(store.scan(Object.assign(options, { prefix: 'before' })))],
   ['a watched key', (store, bytes) => first(store.watch({ key: bytes, bookmarks: true }))],
   ['the prefix of a mirror', (store, bytes) => store.mirror(bytes)],
-  ['the keys of getMany', (store, bytes) => store.getMany([...Array<string>(512).fill('k'), bytes])],
+  ['the keys of getMany', (store, bytes) => store.getMany([...Array<string>(512).fill('k'), bytes], { atomic: false })],
 ])('%s is not read again', async (_, use) => {
   const { node, store } = await started();
   const [bytes, options] = [Buffer.from('before'), {}];

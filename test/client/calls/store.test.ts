@@ -244,13 +244,13 @@ clusterOnly.describe('the status of the cluster', () => {
 describe('a closed store', () => {
   clusterOnly.it('ends calls that wait for a connection, too', async () => {
     const narrow = connect(setup.cluster.nodes[0]!.url, { connectionsPerNode: 1 });
-    const waiting = Array.from({ length: 5 }, (_, n) => errorOf(narrow.set(`narrow/${n}`, 'x')));
+    const waiting = Array.from({ length: 5 }, (_, n) => errorOf(narrow.get(`narrow/${n}`)));
     await narrow.close();
     for (const error of await Promise.all(waiting)) expect(error.code).toBe('closed');
   });
 
-  it('refuses calls, and ends those in flight', async () => {
-    const waiting = errorOf(store.set('late', 'x'));
+  it('refuses calls, and ends the reads in flight', async () => {
+    const waiting = errorOf(store.get('late'));
     await store.close();
     expect(await waiting).toMatchObject({ code: 'closed' });
     expect(await errorOf(store.get('late'))).toMatchObject({ code: 'closed', outcome: 'not_applied' });

@@ -1,6 +1,6 @@
 /** A write of a collection or queue never misses its transaction silently. */
 import { randomUUID } from 'node:crypto';
-import { beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
@@ -53,17 +53,15 @@ describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
     writer = writerOf(store);
   });
 
-  it('warns if it lacks in(tx), and only then', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
+  it('is refused if it lacks in(tx), and only then', async () => {
     await Promise.all([store.transaction((tx) => writer.within(tx, 'a')), writer.alone('b')]);
-    expect(warn).not.toHaveBeenCalled();
-    await store.transaction(async (tx) => {
+    const running = store.transaction(async (tx) => {
       await tx.get('k');
       await writer.alone('c');
     });
-    const advice = expect.stringMatching(/Use own\.in\(tx\)\.(add|set)\./) as string;
-    expect(warn.mock.calls).toMatchObject([[advice, { code: 'FLOTILLA_STORE_IN_TRANSACTION' }]]);
+    await expect(running).rejects.toThrow('Use own.in(tx).');
+    await store.transaction(() => store.outsideTransaction(() => writer.alone('d')));
+    expect(await writer.count()).toBe(3);
   });
 
   it('is part of the transaction even if it is not awaited', async () => {
@@ -88,7 +86,7 @@ describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
       await expect(other.transaction((tx) => writer.within(tx, 'a'))).rejects.toThrow('another namespace');
     }
     await root
-      .namespace(prefix.slice(0, 4))
+      .namespace(prefix.slice(0, 4), { overlapping: true })
       .namespace(prefix.slice(4))
       .transaction((tx) => writer.within(tx, 'a'));
     expect(await writer.count()).toBe(1);

@@ -313,9 +313,8 @@ describe('the jobs of one key', () => {
   it('do not strand a job that is added while the last one ends', async () => {
     await jobs.add(1, { key: 'k' });
     let adding: Promise<unknown> | undefined;
-    const { runs } = work(jobs, ({ commit }) => commit(() => (adding ??= jobs.add(2, { key: 'k' }))));
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
+    const add = () => store.outsideTransaction(() => jobs.add(2, { key: 'k' }));
+    const { runs } = work(jobs, ({ commit }) => commit(() => (adding ??= add())));
     await expect.poll(() => runs.map(({ data }) => data)).toEqual([1, 2]);
   });
 

@@ -135,7 +135,7 @@ describe('a result that cannot be kept', () => {
     spyOnWarnings();
     const { errors, started, worker } = work(through(), ({ commit }) =>
       commit(async (tx) => {
-        if (!(await tx.has('k'))) await store.set('k', '');
+        if (!(await tx.has('k'))) await store.outsideTransaction(() => store.set('k', ''));
         return 1n;
       }),
     );

@@ -92,7 +92,7 @@ describe('with a far leader', () => {
     const { nodesOf } = start([80, 80, 1, 1]);
     await nodesOf(get, 20);
     expect(await nodesOf(get)).toEqual([2]);
-    expect(await nodesOf((store) => store.getMany(['k', 'k']))).toEqual([2]);
+    expect(await nodesOf((store) => store.getMany(['k', 'k'], { atomic: false }))).toEqual([2]);
     expect(await nodesOf((store) => store.page({ prefix: '{tag}' }))).toEqual([2]);
     for (const call of [list, batch, (store: Store) => store.leases.grant()])
       expect(await nodesOf(call)).toEqual([2, 3]);

@@ -19,6 +19,8 @@ beforeEach(() => {
     clock.after(Math.trunc(ms), () => {
       clock.maySettlePromises();
       run();
+      // A transaction waits for a tick after its function, and the clock must not advance meanwhile.
+      clock.after(0, () => clock.maySettlePromises());
     }),
   );
   vi.stubGlobal('clearTimeout', (cancel?: () => void) => cancel?.());

@@ -1,5 +1,5 @@
 /** Pages, snapshots and transactions over ranges, against three real nodes. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect, type Key, type Store, type Tx } from '../../../src/client/connect.ts';
 import { formatCursor } from '../../../src/client/keys/page.ts';
 import type { Random } from '../../../src/testing/sim/random.ts';
@@ -407,29 +407,6 @@ describe('tx.increment', () => {
     ];
     for (const [run, code] of refusals) await expect(space.transaction(run)).rejects.toMatchObject({ code });
   });
-});
-
-it('warns once about a call on the store in its own transaction, and never about other calls', async () => {
-  const own = connected();
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-  try {
-    let resume = (): void => undefined;
-    const waiting = own.transaction(() => new Promise<void>((resolve) => (resume = resolve)));
-    await own.get('unrelated');
-    await store.transaction(async (tx) => [await tx.get('k'), await own.get('of another store')]);
-    resume();
-    await waiting;
-    expect(warn).not.toHaveBeenCalled();
-
-    const helper = async (tx: Tx) => [await tx.get('k'), await collect(own.namespace('n/').scan()), await own.get('k')];
-    await own.transaction(async (tx) => (await helper(tx)).length);
-    expect(warn.mock.calls).toEqual([
-      [expect.stringContaining('Use tx.scan.'), { type: 'FlotillaWarning', code: 'FLOTILLA_STORE_IN_TRANSACTION' }],
-    ]);
-  } finally {
-    warn.mockRestore();
-    await own.close();
-  }
 });
 
 it('every kind of increment can keep the lease of its key, or detach it', async () => {

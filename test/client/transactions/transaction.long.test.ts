@@ -18,7 +18,7 @@ it('commits the writes together, returns the result, and lets the function read 
     value.fill(0);
     tx.setJson(Buffer.from('b'), { n: 1 });
     tx.delete('gone');
-    expect(await space.get('a')).toBeUndefined();
+    expect(await store.outsideTransaction(() => space.get('a'))).toBeUndefined();
     return (await tx.getMany(['a', 'b', 'gone'])).map((entry) => entry?.text());
   });
   expect(result).toEqual(['first', '{"n":1}', undefined]);
@@ -34,7 +34,8 @@ it.each(['changed', 'created', 'deleted'])('runs again if a key that it read is 
   let runs = 0;
   await store.transaction(async (tx) => {
     const entry = await tx.get(read);
-    if ((runs += 1) === 1) await (how === 'deleted' ? store.delete(read) : store.set(read, 'new'));
+    if ((runs += 1) === 1)
+      await store.outsideTransaction(() => (how === 'deleted' ? store.delete(read) : store.set(read, 'new')));
     expect(await tx.get(read)).toBe(entry);
     tx.set(written, entry?.text() ?? 'absent');
   });
@@ -46,7 +47,8 @@ it('passes on an error only if the reads that led to it were consistent, and wri
   const seen: string[] = [];
   const failing = store.transaction(async (tx) => {
     const first = await tx.get(a);
-    if (seen.length === 0) await store.txn({ then: [a, b].map((key) => ({ op: 'put', key, value: '1' })) });
+    if (seen.length === 0)
+      await store.outsideTransaction(() => store.txn({ then: [a, b].map((key) => ({ op: 'put', key, value: '1' })) }));
     seen.push(`${first?.text()} ${(await tx.get(b))?.text()}`);
     tx.set(c, 'never');
     throw new Error(seen.at(-1));
@@ -83,12 +85,12 @@ it('gives up at its deadline without writing', async () => {
   const losing = store.transaction(
     async (tx) => {
       await tx.get(a);
-      await store.increment(a);
+      await store.outsideTransaction(() => store.increment(a));
       tx.set(b, 'never');
     },
     { timeoutMs: 500 },
   );
-  await expect(losing).rejects.toThrow();
+  await expect(losing).rejects.toMatchObject({ code: 'deadline_exceeded' });
   expect(await textsOf([b])).toEqual([undefined]);
 });
 
@@ -108,7 +110,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['The key is empty', () => store.transaction((tx) => tx.delete(''))],
   ['ifMatch', () => store.transaction((tx) => tx.set('k', 'v', { ifMatch: '"1-1"' } as never))],
   ['write 1000', () => store.transaction((tx) => Array.from({ length: 1001 }, (_, n) => tx.delete(`k${n}`)))],
-  ['at most 1000', () => store.getMany(Array<string>(1001).fill('k'), { atomic: true })],
+  ['1001 of them are absent', () => store.getMany(Array<string>(1001).fill('k'), { atomic: true })],
   ['cannot be stale', () => store.getMany(['k'], { atomic: true, consistency: 'stale' })],
 ])('refuses a call with "%s"', async (message, call) => {
   await expect(call()).rejects.toMatchObject({

@@ -1,0 +1,42 @@
+/** Counts the reads that one run of a transaction's function is waiting for, so that a missing `await` is noticed. */
+import process from 'node:process';
+
+/** As it was when this module was loaded, because the fake timers of an application's tests may replace it. */
+const nextTick = process.nextTick.bind(process);
+
+/** Called from a microtask, this resolves once no other is left, before any I/O or timer. */
+export function afterMicrotasks(): Promise<void> {
+  return new Promise((resolve) => nextTick(resolve));
+}
+
+export class ReadsInFlight {
+  #count = 0;
+  #onIdle: (() => void) | undefined;
+
+  isIdle(): boolean {
+    return this.#count === 0;
+  }
+
+  begin(): void {
+    this.#count += 1;
+  }
+
+  end(): void {
+    this.#count -= 1;
+    if (this.#count === 0) this.#onIdle?.();
+  }
+
+  async count<Result>(read: Promise<Result>): Promise<Result> {
+    this.begin();
+    try {
+      return await read;
+    } finally {
+      this.end();
+    }
+  }
+
+  /** Resolves when the last read in flight ends. There must be one. */
+  idle(): Promise<void> {
+    return new Promise((resolve) => (this.#onIdle = resolve));
+  }
+}
