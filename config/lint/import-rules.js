@@ -21,7 +21,7 @@ const layers = [
 /** The files and folders of `client/`, by the same rule. `options` is both a file and a folder. */
 const clientLayers = [
   ['flotilla-error', 'library-hooks', 'limits'],
-  ['abort', 'options'],
+  ['abort', 'held-source', 'options'],
   ['typed-results'],
   ['arguments'],
   // The transport.
@@ -165,7 +165,7 @@ const modules = {
   'console/api-viewer': { values: [] },
   /** Reaches the cluster only through the store that it is given. */
   archive: {
-    values: ['api/backup', 'client/library', 'api/limits', ...library],
+    values: ['api/backup', 'client/library', 'client/held-source', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:', 'classic-level', '@aws-sdk/client-s3'],
   },

@@ -13,11 +13,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { isDate, isUint8Array } from 'node:util/types';
+import { isDate } from 'node:util/types';
 import { BackupError, onlyAnIncrement } from '../api/backup/backup-error.ts';
 import { decodePosition } from '../api/backup/position.ts';
-import { openBackup, type OpenBackup } from '../api/backup/reader.ts';
+import { openBackup } from '../api/backup/reader.ts';
 import { backupLimits } from '../api/limits.ts';
+import { HeldSource } from '../client/held-source.ts';
 import type { BackupSource, Restored, Store } from '../client/connect.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import { durationMs, is, optionsOf } from '../client/library/arguments.ts';
@@ -25,6 +26,7 @@ import { refusal } from '../client/library/errors.ts';
 import { followLimits } from './limits.ts';
 import type { BackupDescription, BackupFollower, FollowOptions, RestoreArchiveOptions } from './options.ts';
 import type { FoldedFile } from './read/fold.ts';
+import { IncrementSources } from './read/increment-sources.ts';
 import { parseTime, timeHelp } from './times.ts';
 import { ContinuousBackup } from './write/continuous-backup.ts';
 
@@ -136,7 +138,7 @@ export async function restoreArchive(
   try {
     const credentials = options.credentials === true || options.credentialsOnly === true;
     const point = await savePoint(location, { atMs, clusterId, isForRestore: true, credentials, directory });
-    const restored = await store.restore(lazily(point.path), restoreOptions);
+    const restored = await store.restore(createReadStream(point.path), restoreOptions);
     const warnings = [...point.warnings, ...(restored.warnings ?? [])];
     return warnings.length === 0 ? restored : { ...restored, warnings };
   } finally {
@@ -157,20 +159,24 @@ export async function restoreArchive(
  * ```
  */
 export async function describeBackup(source: BackupSource): Promise<BackupDescription> {
+  const held = new HeldSource(source);
   try {
-    const file = await openSource(source);
+    const file = await openBackup(held.chunks());
     for await (const _ of file.batches);
     const { clusterId, createdAt, position, since } = file.header;
     const kind = since === undefined ? 'base' : 'increment';
     return { kind, clusterId, createdAt: new Date(createdAt), position, keys: file.summary().keys };
   } catch (error) {
     throw asRefusal(error);
+  } finally {
+    held.release();
   }
 }
 
 /**
  * Yields a whole backup for `store.restore`, from a backup and the increments that follow it, oldest first. Fails with
- * `invalid_backup` if one is not intact, or does not continue the one before it.
+ * `invalid_backup` if one is not intact, or does not continue the one before it. All sources are closed when the
+ * iteration ends, for whatever reason.
  *
  * @example
  * ```ts
@@ -183,13 +189,25 @@ export async function describeBackup(source: BackupSource): Promise<BackupDescri
  * console.log(keys); // => 3
  * ```
  */
-export async function* applyIncrements(
-  base: BackupSource,
-  increments: Iterable<BackupSource>,
-): AsyncIterable<Uint8Array> {
-  const { fold } = await import('./read/fold.ts');
-  const open = async (source: BackupSource, number: number): Promise<FoldedFile> => {
-    const file = await openSource(source);
+export function applyIncrements(base: BackupSource, increments: Iterable<BackupSource>): AsyncIterable<Uint8Array> {
+  // This is no generator, because one would not listen to its sources before the first iteration.
+  const sources = new IncrementSources(base, increments);
+  const chunks = folded(sources);
+  const iterator: AsyncIterableIterator<Uint8Array> = {
+    [Symbol.asyncIterator]: () => iterator,
+    next: () => chunks.next(),
+    return: () => {
+      // A generator that has not started skips its `finally`.
+      sources.release();
+      return chunks.return();
+    },
+  };
+  return iterator;
+}
+
+async function* folded(sources: IncrementSources): AsyncGenerator<Uint8Array, void> {
+  const open = async (source: HeldSource, number: number): Promise<FoldedFile> => {
+    const file = await openBackup(source.chunks());
     const position = decodePosition(file.header.position ?? '');
     const misfit = (): Error => refusal('invalid_backup', `Increment ${number} does not continue the file before it.`);
     if (position !== undefined && (number > 0 || file.header.since === undefined)) return { ...file, position, misfit };
@@ -197,15 +215,19 @@ export async function* applyIncrements(
     throw position === undefined ? refusal('invalid_backup', 'A backup has no position.') : onlyAnIncrement();
   };
   async function* opened(): AsyncGenerator<FoldedFile> {
-    for (const [at, source] of [...increments].entries()) yield open(source, at + 1);
+    for (const [at, source] of sources.increments.entries()) yield open(source, at + 1);
   }
-  const directory = await temporaryDirectory();
+  let directory: string | undefined;
   try {
-    yield* fold({ base: () => open(base, 0), increments: opened(), directory });
+    sources.throwIfFailed();
+    const { fold } = await import('./read/fold.ts');
+    directory = await temporaryDirectory();
+    yield* fold({ base: () => open(sources.base, 0), increments: opened(), directory });
   } catch (error) {
     throw asRefusal(error);
   } finally {
-    await rm(directory, { recursive: true, force: true });
+    sources.release();
+    if (directory !== undefined) await rm(directory, { recursive: true, force: true });
   }
 }
 
@@ -213,16 +235,6 @@ function locationOf(call: string, store: Store, archive: unknown): string {
   const location = archive instanceof URL && archive.protocol === 'file:' ? fileURLToPath(archive) : archive;
   if ('backup' in Object(store) && typeof location === 'string') return location;
   throw invalidArgument(`Pass a store and an archive, as in ${call}(store, './backups').`);
-}
-
-function openSource(source: BackupSource): Promise<OpenBackup> {
-  if (typeof source === 'object') return openBackup(isUint8Array(source) ? [source] : source);
-  throw invalidArgument('Pass the bytes of a backup or a stream of them, such as createReadStream(path).');
-}
-
-/** Opens the file only if the restore begins. */
-async function* lazily(path: string): AsyncGenerator<Uint8Array> {
-  yield* createReadStream(path);
 }
 
 function temporaryDirectory(): Promise<string> {

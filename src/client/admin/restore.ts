@@ -1,37 +1,42 @@
-import { isUint8Array } from 'node:util/types';
 import type { Documented } from '../../api/schemas.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
-import { invalidArgument } from '../flotilla-error.ts';
 import type { BackupSource, Restored, RestoreOptions } from '../options.ts';
+import { HeldSource } from '../held-source.ts';
 
 /** An abort deletes every imported key before it responds. */
 export const abortTimeoutMsDefault = 30 * 60_000;
 
-const sliceBytes = 64 * 1024;
-
+/** Releases the source, however the call ends. */
 export async function restore(
   caller: Caller,
   source: BackupSource,
+  options: RestoreOptions,
+  limits: CallLimits,
+): Promise<Restored> {
+  const held = new HeldSource(source);
+  try {
+    return await upload(caller, held, options, limits);
+  } finally {
+    held.release();
+  }
+}
+
+async function upload(
+  caller: Caller,
+  source: HeldSource,
   { generation, credentials, credentialsOnly }: RestoreOptions,
   limits: CallLimits,
 ): Promise<Restored> {
-  const chunks = chunksOf(source);
+  source.throwIfFailed();
   const query = new URLSearchParams();
   if (generation !== undefined) query.set('generation', String(generation));
   if (credentials === true) query.set('credentials', 'true');
   if (credentialsOnly === true) query.set('credentials_only', 'true');
-  const sourceErrors: unknown[] = [];
-  async function* upload(): AsyncGenerator<Uint8Array> {
-    try {
-      for await (const chunk of chunks) {
-        limits.signal?.throwIfAborted();
-        if (!isUint8Array(chunk)) throw invalidArgument('A backup is binary. Read it without an encoding.');
-        yield chunk;
-      }
-    } catch (error) {
-      sourceErrors.push(error);
-      throw error;
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of source.chunks()) {
+      limits.signal?.throwIfAborted();
+      yield chunk;
     }
   }
   try {
@@ -39,14 +44,16 @@ export async function restore(
       method: 'POST',
       path: query.size === 0 ? '/v1/restore' : `/v1/restore?${query.toString()}`,
       headers: { 'Content-Type': 'application/octet-stream', Expect: '100-continue' },
-      upload: upload(),
+      upload: chunks(),
       ...{ ...limits, once: true, newRoute: true },
       advice: (code) => (code === 'restore_failed' ? '' : 'The restore may be unfinished. Run it again, or abort it.'),
     });
     const restored = jsonOf(response, 'unknown') as Documented<'restored', Restored>;
     return { ...restored, createdAt: new Date(restored.createdAt) };
   } catch (error) {
-    throw sourceErrors.length > 0 ? sourceErrors[0] : error;
+    // A source that fails breaks the request, whose own error would hide the cause.
+    source.throwIfFailed();
+    throw error;
   }
 }
 
@@ -74,15 +81,4 @@ export async function abortWhileProgressing(
       keysBefore = keys;
     }
   }
-}
-
-function chunksOf(source: unknown): AsyncIterable<unknown> | Iterable<unknown> {
-  if (isUint8Array(source)) {
-    const count = Math.ceil(source.length / sliceBytes);
-    return Array.from({ length: count }, (_, at) => source.subarray(at * sliceBytes, (at + 1) * sliceBytes));
-  }
-  if (typeof source === 'object' && source !== null && (Symbol.asyncIterator in source || Symbol.iterator in source)) {
-    return source as AsyncIterable<unknown>;
-  }
-  throw invalidArgument('restore() takes the bytes of a backup or a stream of them, such as createReadStream(path).');
 }
