@@ -10,6 +10,7 @@ import { clientLimits } from '../limits.ts';
 import type { BackupOptions } from '../options.ts';
 import type { LineStream } from '../http/stream-exchange.ts';
 import type { StreamParts } from '../watch/resumable-stream.ts';
+import { checkingEnd } from './backup-end.ts';
 
 /** A shorter wait for the reader does not explain a failure. */
 const slowReaderMsMin = 20_000;
@@ -37,10 +38,11 @@ export class Backups {
     this.#open.add(stop);
     try {
       const { node, stream } = await this.#begin(options, limits, stop.signal);
-      const isReaderSlow = yield* timingReader(stream.chunks(clientLimits.backupSilenceMs));
-      const reason = stream.broken();
+      const timer = new ReaderTimer();
+      const defect = yield* checkingEnd(timer.passOn(stream.chunks(clientLimits.backupSilenceMs)));
+      const reason = stream.broken() ?? defect;
       if (reason === undefined) return;
-      const advice = isReaderSlow ? slowReaderAdvice : "That node's log may say why. Take it again.";
+      const advice = timer.isReaderSlow ? slowReaderAdvice : "That node's log may say why. Take it again.";
       const detail = `The backup from ${this.#parts.nodes.nameOf(node)} is incomplete (${reason}). ${advice}`;
       throw new FlotillaError({ code: 'backup_failed', detail, outcome: 'not_applied', retryable: true });
     } catch (error) {
@@ -114,7 +116,7 @@ export class Backups {
           continue;
         }
         last = explained(verdict.refusal, node);
-        if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(last);
+        if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError({ ...last, outcome: 'not_applied' });
       }
       tried.add(node);
       probeWaitMs = Math.min(backOffMsMax, 2 * probeWaitMs);
@@ -138,16 +140,22 @@ export async function confirmBackup(caller: Caller, limits: CallLimits): Promise
   }
 }
 
-/** Passes the chunks on, and returns whether their reader took most of the time. */
-async function* timingReader(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, boolean> {
-  const startedAtMs = performance.now();
-  let readerMs = 0;
-  for await (const chunk of chunks) {
-    const yieldedAtMs = performance.now();
-    yield chunk;
-    readerMs += performance.now() - yieldedAtMs;
+/** Finds out whether the reader of a download takes most of its time. */
+class ReaderTimer {
+  readonly #startedAtMs = performance.now();
+  #readerMs = 0;
+
+  get isReaderSlow(): boolean {
+    return this.#readerMs >= Math.max(slowReaderMsMin, (performance.now() - this.#startedAtMs) / 2);
   }
-  return readerMs >= Math.max(slowReaderMsMin, (performance.now() - startedAtMs) / 2);
+
+  async *passOn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    for await (const chunk of chunks) {
+      const yieldedAtMs = performance.now();
+      yield chunk;
+      this.#readerMs += performance.now() - yieldedAtMs;
+    }
+  }
 }
 
 function pathOf({ credentials, maxPauseMs, since, holdMs, stored, confirm }: BackupOptions): string {

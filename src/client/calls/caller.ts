@@ -502,8 +502,10 @@ export class Caller {
 }
 
 function verdictOf({ call, target }: CallState, response: NodeResponse): ResponseKind {
-  const problem = response.status === 200 ? call.problemIn?.(response, target.node) : undefined;
-  return problem === undefined ? classifyResponse(response, target.node) : refusedWith(problem);
+  const kind = classifyResponse(response, target.node);
+  const problem =
+    kind.type === 'result' && response.status === 200 ? call.problemIn?.(response, target.node) : undefined;
+  return problem === undefined ? kind : refusedWith(problem);
 }
 
 /** Whether the request was refused for its token and can be resent with a new one. An upload cannot be resent. */

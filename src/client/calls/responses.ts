@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { asSentence, type Outcome, type Problem } from '../../api/errors.ts';
 import { FlotillaError, type FlotillaErrorDetails } from '../flotilla-error.ts';
+import { contentCodingOf } from '../http/codings.ts';
 import { exceedsProxyLimit, foreignReason, isProxyStatus } from '../http/foreign-response.ts';
 import type { NodeResponse } from '../http/exchange.ts';
 import { numberHeader, parseJson } from '../http/response-parts.ts';
@@ -23,6 +24,8 @@ export type ResponseKind =
 export function classifyResponse(response: NodeResponse, node: string): ResponseKind {
   const { status, headers } = response;
   if (headers['flotilla-node'] === undefined) return classifyForeign(response, node);
+  const coding = contentCodingOf(headers);
+  if (coding !== undefined && status !== 204 && status !== 304) return compressed(node, status, coding);
   if ((status >= 200 && status < 300) || status === 304) return { type: 'result' };
   const problem = problemOf(response);
   if (problem === undefined) return unrecognizedError(node, status);
@@ -140,6 +143,14 @@ function classifyForeign({ status }: NodeResponse, node: string): ResponseKind {
   const outcome = exceedsProxyLimit(status) ? 'not_applied' : 'unknown';
   const refusal: Refusal = { code: 'unexpected_answer', detail, outcome, retryable: false, status };
   return { type: 'refused', again: status === 502 || status === 503 || status === 504, refusal };
+}
+
+function compressed(node: string, status: number, coding: string): ResponseKind {
+  const detail =
+    `${node} responded with Content-Encoding: ${coding}, although the client asked for identity. ` +
+    "Turn off the proxy's compression.";
+  const refusal: Refusal = { code: 'unexpected_answer', detail, outcome: 'unknown', retryable: false, status };
+  return { type: 'refused', again: false, refusal };
 }
 
 function unrecognizedError(node: string, status: number): ResponseKind {

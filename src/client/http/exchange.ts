@@ -34,6 +34,8 @@ export interface NodeResponse {
   /** Names in lower case. */
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
+  /** Only the end of the connection delimited the body, which may therefore be incomplete. Only a proxy does that. */
+  readonly endedAtClose?: true;
 }
 
 export interface HttpFailure {
@@ -95,6 +97,9 @@ export function connectionLost(): Error {
   return Object.assign(new Error('socket hang up'), { code: 'ECONNRESET' });
 }
 
-export function invalidResponse(): Error {
+export function invalidResponse(transferCoding?: string): Error {
+  if (transferCoding !== undefined) {
+    return new Error(`responded with Transfer-Encoding: ${transferCoding}; turn off the proxy's compression`);
+  }
   return Object.assign(new Error('invalid HTTP response'), { code: 'HPE_INVALID' });
 }

@@ -4,10 +4,13 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { StringDecoder } from 'node:string_decoder';
+import { binaryPageType, decodeBinaryPage } from '../../api/binary-page.ts';
 import type { HttpAttempt } from './attempt.ts';
+import { contentCodingOf, identityHeaderText } from './codings.ts';
 import type { HttpFailure, HttpRequest, NodeResponse, WholeReceiver, WholeSender } from './exchange.ts';
 import { connectionLost, invalidResponse } from './exchange.ts';
 import type { PooledConnection, Receiver } from './pooled-connections.ts';
+import { parseJson } from './response-parts.ts';
 import { ResponseParser, type ResponseSink } from './response-parser.ts';
 
 /** Safety: a line break in a path or a header would start another header or request. The names are constants. */
@@ -50,7 +53,7 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
   onBytes(bytes: Buffer): void {
     const progress = this.#parser.read(bytes);
     if (progress === 'done') this.#complete();
-    else if (progress === 'invalid') this.#connection.destroy(invalidResponse());
+    else if (progress === 'invalid') this.#connection.destroy(invalidResponse(this.#parser.refusedCoding));
   }
 
   onEnd(): void {
@@ -69,6 +72,7 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     const { onLine, headers: sent } = this.#attempt.request;
     // Lines take effect before `ClusterPin` sees the response, so its check of the sender is repeated here.
     if (onLine === undefined || status !== 200 || !('flotilla-node' in headers)) return;
+    if (contentCodingOf(headers) !== undefined) return;
     if (headers['flotilla-cluster'] === sent['Flotilla-Cluster']) this.#readLines = lineReader(onLine);
   }
 
@@ -93,6 +97,7 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     const length = body?.length ?? 0;
     if (length > 0 || method === 'PUT' || method === 'POST') headerText += `\r\nContent-Length: ${length}`;
     if ((socket as Partial<WholeSender>).maybeSendWhole?.(this.#attempt.request, headerText, this) === true) return;
+    headerText += identityHeaderText;
     const head = `${method} ${address.prefix}${path} HTTP/1.1${headerText}\r\nConnection: keep-alive\r\n\r\n`;
     if (body === undefined || length === 0) return void socket.write(head, 'latin1');
     // One write, because a node's fast path takes only a request that arrives whole.
@@ -106,6 +111,9 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     const [connection, chunks] = [this.#connection, this.#chunks];
     // The handler of a line may have closed the store.
     if (connection.receiver !== this) return;
+    const body = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
+    const response: NodeResponse = { type: 'answer', status: this.#status, headers: this.#headers, body };
+    if (isCutShort(this.#attempt.request, response)) return connection.destroy(connectionLost());
     connection.receiver = undefined;
     this.#attempt.end();
     // After an early refusal, the server may read the rest of the body as a request.
@@ -113,9 +121,23 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     // A node that is stopping responds with 503 and closes the connection, and another server may take its address.
     else if (this.#status === 503) connection.destroy();
     else connection.retire();
-    const body = chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks);
-    this.#finish({ type: 'answer', status: this.#status, headers: this.#headers, body });
+    this.#finish(this.#parser.endsAtClose ? { ...response, endedAtClose: true } : response);
   }
+}
+
+/**
+ * A node sends large JSON without a length, and a proxy may drop the length of any body. If the node stops midway, the
+ * proxy may still end the response properly. Only the body's own format then shows that the connection was lost.
+ */
+function isCutShort({ method, path }: HttpRequest, { status, headers, body }: NodeResponse): boolean {
+  if (headers['content-length'] !== undefined || headers['flotilla-node'] === undefined) return false;
+  if (status === 204 || status === 304 || method === 'HEAD') return false;
+  // A key's value has no format, whatever its content type. Its reader checks `endedAtClose` instead.
+  const isValue = status === 200 && method === 'GET' && path.startsWith('/v1/kv/');
+  if (isValue || contentCodingOf(headers) !== undefined) return false;
+  const type = headers['content-type'] ?? '';
+  if (type.startsWith(binaryPageType)) return decodeBinaryPage(body) === undefined;
+  return /^application\/(?:problem\+)?json\b/.test(type) && parseJson(body) === undefined;
 }
 
 function lineReader(onLine: (line: string) => void): (bytes: Buffer) => void {

@@ -39,6 +39,8 @@ const singleHeaders: ReadonlySet<string> = new Set([
 export class ResponseParser {
   /** Whether the connection may carry another request after this response. */
   keepsAlive = false;
+  /** The response's `Transfer-Encoding`, if it is invalid because that names a compression. */
+  refusedCoding: string | undefined;
   readonly #method: string;
   readonly #sink: ResponseSink;
   #state: State = 'head';
@@ -113,6 +115,7 @@ export class ResponseParser {
     if (headers === undefined) return 'invalid';
     const [status, isHttp10] = [Number(head.slice(9, 12)), head[7] === '0'];
     const { 'content-length': length, 'transfer-encoding': coding, connection = '' } = headers;
+    if (/gzip|deflate|compress|br|zstd/i.test(coding ?? '')) this.refusedCoding = coding;
     // Repeated ones have been joined, and so fail here too.
     if (length !== undefined && (coding !== undefined || !/^0*\d{1,15}$/.test(length))) return 'invalid';
     const isChunked = coding?.toLowerCase() === 'chunked';

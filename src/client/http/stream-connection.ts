@@ -9,6 +9,7 @@ import { Readable } from 'node:stream';
 import { hostNames } from '../../base/host-names.ts';
 import { addressOf } from './addresses.ts';
 import { HttpAttempt, type Carrier } from './attempt.ts';
+import { identityHeaderText } from './codings.ts';
 import type { HttpFailure, HttpRequest, NodeResponse } from './exchange.ts';
 import { connectionLost, invalidResponse, turnsAway } from './exchange.ts';
 import { ResponseParser, type ResponseSink } from './response-parser.ts';
@@ -54,7 +55,7 @@ export class StreamConnection implements Carrier, ResponseSink {
       .on('close', () => this.destroy(connectionLost()));
     const fields = Object.entries({ Host: address.authority, Connection: 'close', ...headers });
     const lines = fields.map(([name, value]) => `${name}: ${value}\r\n`).join('');
-    const head = `${method} ${address.prefix}${path} HTTP/1.1\r\n${lines}\r\n`;
+    const head = `${method} ${address.prefix}${path} HTTP/1.1${identityHeaderText}\r\n${lines}\r\n`;
     this.attempt.start(this.socket, () => this.socket.write(head, 'latin1'));
   }
 
@@ -96,7 +97,7 @@ export class StreamConnection implements Carrier, ResponseSink {
     if (this.#isClosed) return;
     const progress = this.#parser.read(bytes);
     if (progress === 'done') this.#complete();
-    else if (progress === 'invalid') this.destroy(invalidResponse());
+    else if (progress === 'invalid') this.destroy(invalidResponse(this.#parser.refusedCoding));
   }
 
   #complete(): void {

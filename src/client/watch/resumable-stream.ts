@@ -213,6 +213,7 @@ export class ResumableStream {
       this.#begun = true;
       return response;
     }
+    if (response.type === 'stream') response.close();
     if (verdict.type === 'result') throw new FlotillaError(invalidStream(node, response.status));
     if (this.#isListing() && rejectsInitial(verdict.refusal)) {
       // During a rolling upgrade, another node may support it.
@@ -220,7 +221,9 @@ export class ResumableStream {
       this.#last = cannotList(node);
       return { type: 'refused', retryAfterMs: 0 };
     }
-    if (verdict.type === 'refused' && !verdict.again) throw new FlotillaError(verdict.refusal);
+    if (verdict.type === 'refused' && !verdict.again) {
+      throw new FlotillaError({ ...verdict.refusal, outcome: 'not_applied' });
+    }
     const { refusal } = verdict;
     this.#last = moreInformative(this.#last, refusal);
     nodes.refused(node, refusal.code);

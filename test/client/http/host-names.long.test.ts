@@ -2,11 +2,12 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { FakeDns } from '../../network/sockets/fake-dns.ts';
-import { ok, put, startStub, watched, written } from '../support/stub-node.ts';
+import { backedUp, ok, put, startStub, watched, written } from '../support/stub-node.ts';
 
 async function storeAt(hosts: readonly string[], options: ConnectOptions): Promise<Store> {
   const node = await startStub(({ url, method }) => {
     if (url.pathname === '/v1/watch') return watched([put('k', 'v', 'c1')]);
+    if (url.pathname === '/v1/backup') return backedUp;
     const answer = method === 'PUT' ? written : ok({});
     return { ...answer, headers: { ...answer.headers, Connection: 'close' } };
   });

@@ -3,9 +3,20 @@ import { expect, it, onTestFinished } from 'vitest';
 import { parseServers } from '../../../src/client/http/addresses.ts';
 import { connect, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { all } from '../support/intercepted.ts';
 import { startPrefixProxy } from '../support/prefix-proxy.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
-import { put, redirectRule, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
+import {
+  backedUp,
+  backupFile,
+  put,
+  redirectRule,
+  refusal,
+  startStub,
+  watched,
+  written,
+  type Script,
+} from '../support/stub-node.ts';
 
 function storeOf(servers: string | string[], options: ConnectOptions = {}): Store {
   const store = connect(servers, { timeoutMs: 30_000, ...options });
@@ -29,6 +40,7 @@ it.each([
 it('stays under the path prefix for calls, watches, backups and rewritten redirects', async () => {
   const redirects = redirectRule();
   const { node, proxy } = await proxied(({ url, headers }) => {
+    if (url.pathname === '/v1/backup') return backedUp;
     if (!url.pathname.startsWith('/v1/kv/')) return watched([put('k', 'v', 'c1')], (response) => response.end());
     const redirect = refusal('not_leader', { Location: `http://leader${url.pathname}` });
     return redirects(headers) ? redirect : written;
@@ -36,7 +48,7 @@ it('stays under the path prefix for calls, watches, backups and rewritten redire
   const store = storeOf(`${proxy.url}/`, { token: 'flt_secret' });
   await store.set('k', 'v');
   for await (const event of store.watch({ prefix: 'k' })) if (event.type === 'put') break;
-  for await (const chunk of store.backup()) expect(chunk.length).toBeGreaterThan(0);
+  expect(Buffer.concat(await all(store.backup()))).toEqual(backupFile);
   expect(proxy.strays).toEqual([]);
   expect(new Set(node.requests.map(({ headers }) => headers.authorization))).toEqual(new Set(['Bearer flt_secret']));
 });

@@ -1,10 +1,11 @@
 /** Watches, backups and restores have connections of their own, which the store opens like those of its other calls. */
+import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../../src/client/connect.ts';
 import { createCa, issueNodeCertificate } from '../../../src/network/pki/certificates.ts';
 import { all } from '../support/intercepted.ts';
 import { replaceAgents } from '../support/replaced-agents.ts';
-import { bookmark, ok, put, startStub, watched, type Script } from '../support/stub-node.ts';
+import { backedUp, backupFile, bookmark, ok, put, startStub, watched, type Script } from '../support/stub-node.ts';
 
 async function start(script: Script, isTls = false) {
   const ca = isTls ? await createCa() : undefined;
@@ -20,10 +21,10 @@ describe.each([false, true])('while a library replaces the agents of node:http, 
     replaceAgents();
     const { store } = await start(({ url, body }) => {
       if (url.pathname === '/v1/watch') return watched([bookmark('c1'), put('k', 'v', 'c2')]);
-      return url.pathname === '/v1/restore' ? ok({ createdAt: 0, keys: body.length }) : ok('backup');
+      return url.pathname === '/v1/restore' ? ok({ createdAt: 0, keys: body.length }) : backedUp;
     }, isTls);
     expect((await store.watch()[Symbol.asyncIterator]().next()).value).toMatchObject({ key: 'k' });
-    expect(Buffer.concat(await all(store.backup())).toString()).toBe('"backup"');
+    expect(Buffer.concat(await all(store.backup()))).toEqual(backupFile);
     expect(await store.restore(Buffer.alloc(200_000))).toMatchObject({ keys: 200_000 });
   });
 });
@@ -36,14 +37,17 @@ it('an empty chunk does not end an upload', async () => {
 
 it('a backup that ends before its last chunk is incomplete', async () => {
   const { store } = await start(() => (response) => {
-    response.writeHead(200, { 'Flotilla-Node': 'stub' }).write('half', () => response.socket?.end());
+    response
+      .writeHead(200, { 'Flotilla-Node': 'stub' })
+      .write(backupFile.subarray(0, 15), () => response.socket?.end());
   });
   await expect(all(store.backup())).rejects.toMatchObject({ code: 'backup_failed' });
 });
 
 it('a slow reader of a backup holds back the node', async () => {
-  const total = 64 * 2 ** 20;
-  const chunk = Buffer.alloc(2 ** 16);
+  // Gzip files can be concatenated.
+  const chunk = gzipSync(Buffer.alloc(2 ** 16), { level: 0 });
+  const total = 1024 * chunk.length;
   let sent = 0;
   const { store } = await start(({ url }) => (response) => {
     response.writeHead(200, { 'Flotilla-Node': 'stub' });

@@ -9,7 +9,7 @@ import { HttpExchanger } from '../../../src/client/http/exchanger.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { RequestsSeen } from '../support/requests-seen.ts';
-import { put, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
+import { backedUp, put, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
 
 const caller = new AsyncLocalStorage<number>();
 let cluster: TestCluster;
@@ -153,6 +153,7 @@ it("a subscriber's headers go with every request of that call, also when it has 
     if (url.pathname.startsWith('/v1/cluster')) return written;
     seen.push(`${url.pathname} ${String(headers['traceparent'])}`);
     if (url.pathname.startsWith('/v1/kv/')) return count === 1 ? refusal('no_leader') : written;
+    if (url.pathname === '/v1/backup') return backedUp;
     return watched([put('k', 'v', 'c1')], (response) => response.end());
   });
   await caller.run(1, () => stub.set('retried', 'v'));

@@ -6,7 +6,7 @@ import { ClusterPin } from '../../../src/client/routing/cluster-pin.ts';
 import { Nodes } from '../../../src/client/routing/nodes.ts';
 import { run } from '../../cli/program.ts';
 import { all } from '../support/intercepted.ts';
-import { bookmark, ok, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
+import { backedUp, bookmark, ok, refusal, startStub, watched, written, type Script } from '../support/stub-node.ts';
 
 async function listen(accept: (socket: Socket) => void) {
   const sockets: Socket[] = [];
@@ -37,6 +37,7 @@ function serving(advertised: readonly string[]): Script {
   };
   return ({ url: { pathname } }) => {
     if (pathname === '/v1/watch') return watched([bookmark('c')]);
+    if (pathname === '/v1/backup') return backedUp;
     return pathname in bodies ? ok(bodies[pathname]) : written;
   };
 }

@@ -2,6 +2,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { gzipSync } from 'node:zlib';
 import { problem, type ErrorCode } from '../../../src/api/errors.ts';
 
 export interface StubRequest {
@@ -104,6 +105,10 @@ export function watched(
     then(response);
   };
 }
+
+/** The client checks only the gzip framing of a backup. */
+export const backupFile = gzipSync('backup');
+export const backedUp: StubStream = (response) => void response.writeHead(200, node).end(backupFile);
 
 /**
  * Decides which requests a follower redirects. A store without a map asks it to forward, so it also redirects the first

@@ -1,5 +1,6 @@
 /** The client behind nginx, which ends TLS, rewrites redirects, frames responses anew and closes pooled connections. */
 import { spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -17,6 +18,8 @@ const locations = {
   chunked: 'sub_filter_types *; sub_filter absent absent;',
   closing: 'sub_filter_types *; sub_filter absent absent; chunked_transfer_encoding off;',
   brief: 'keepalive_requests 3; keepalive_timeout 20ms;',
+  // The default of nginx, in which only the end of the node's connection ends a streamed response.
+  old: 'proxy_http_version 1.0;',
   small: 'client_max_body_size 1k;',
 };
 
@@ -114,5 +117,18 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('the client behi
     startNginx();
     await added;
     expect((await store.get('count'))?.text()).toBe('20');
+  });
+
+  it('fails a backup whose node stops, although nginx ends the response properly', async () => {
+    const store = storeAt('old');
+    for (let n = 0; n < 40; n += 1) await store.set(`large/${n}`, randomBytes(1_000_000));
+    const download = async (): Promise<void> => {
+      let stopped: Promise<void> | undefined;
+      for await (const _ of store.backup()) await (stopped ??= cluster.nodes[0]!.kill());
+    };
+    await expect(download()).rejects.toMatchObject({
+      code: 'backup_failed',
+      message: expect.stringContaining('its end is missing') as string,
+    });
   });
 });
