@@ -52,7 +52,10 @@ describe.each(pages)('%s', (page) => {
 });
 
 test('the index links to every page, and each is in one of its sections', () => {
-  const listed = captures(read('docs/README.md'), /\]\(((?:guides|operations|reference|internals)\/[\w-]+\.md)\)/g);
+  const listed = captures(
+    read('docs/README.md'),
+    /\]\(((?:(?:guides|operations|reference|internals)\/[\w-]+|changelog)\.md)\)/g,
+  );
   expect(manual.filter((page) => !listed.includes(page.slice('docs/'.length)))).toEqual([]);
 });
 

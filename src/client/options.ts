@@ -89,7 +89,7 @@ export interface SetOptions extends WriteOptions {
   readonly ttl?: number | string;
   /** An existing key keeps its expiry time. Cannot be combined with `ttl`. Default false. */
   readonly keepTtl?: boolean;
-  /** Deletes the key when this lease ends. A later write without it or `keepLease` detaches the key. */
+  /** Deletes the key when this lease ends. A later `set` without it or `keepLease` detaches the key. */
   readonly lease?: LeaseRef;
   /** An existing key stays attached to its lease. Cannot be combined with `lease`. Default false. */
   readonly keepLease?: boolean;
@@ -124,9 +124,9 @@ export interface DeletePrefixResult {
 export interface IncrementOptions extends WriteOptions {
   /** The amount to add, which may be negative: a safe integer, or a bigint within 64 bits. Default 1. */
   readonly by?: number | bigint;
-  /** Time to live, as in `set`. Applies only if this call creates the counter. */
+  /** Time to live, as in `set`. Applies only if the counter is new or has no TTL. */
   readonly ttl?: number | string;
-  /** An existing counter stays attached to its lease. Default false: an increment detaches the key. */
+  /** An existing counter stays attached to its lease. Default true. */
   readonly keepLease?: boolean;
 }
 
@@ -207,7 +207,7 @@ export interface UpdateOptions extends CallOptions {
   readonly keepTtl?: boolean;
   /** Attaches the key to this lease, as in `set`. With `keepLease: true`, it applies only if the key is created. */
   readonly lease?: LeaseRef;
-  /** An existing key stays attached to its lease. Default false: an update detaches the key. */
+  /** An existing key stays attached to its lease. Default: true unless `lease` is set. */
   readonly keepLease?: boolean;
   /** Default: the content type of the current value. */
   readonly contentType?: string;

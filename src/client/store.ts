@@ -247,7 +247,7 @@ export class Store {
 
   /**
    * Like `set`, but stores `JSON.stringify(value)`, by default as `application/json`. Read it with `entry.json()`. A
-   * field that JSON cannot hold, such as a `Set` or `NaN`, causes one warning.
+   * field that JSON cannot hold, such as a `Set` or `NaN`, is refused.
    *
    * @example
    * ```ts
@@ -264,8 +264,8 @@ export class Store {
 
   /**
    * Atomically replaces a value with the result of `updater`, and returns the resulting entry. If another writer
-   * changes the key first, waits briefly and calls `updater` again. Keeps the TTL and content type by default. After an
-   * error with outcome `unknown`, the last result of `updater` may have been stored.
+   * changes the key first, waits briefly and calls `updater` again. Keeps the TTL, lease and content type by default.
+   * After an error with outcome `unknown`, the last result of `updater` may have been stored.
    *
    * @example
    * ```ts
@@ -306,10 +306,11 @@ export class Store {
   /**
    * Atomically adds to a counter, which starts at 0 if the key does not exist. A number in place of the options is the
    * amount. Automatic retries apply at most once. Fails with `not_an_integer` or `integer_overflow`, changing nothing.
+   * It keeps the key's TTL and lease.
    *
    * @example
    * ```ts
-   * await store.increment('requests/ada', { ttl: '1h' }); // The TTL applies only when the counter is created.
+   * await store.increment('requests/ada', { ttl: '1h' }); // The TTL applies only if the counter has none.
    * const { value } = await store.increment('requests/ada', 5);
    * console.log(Number(value)); // => 6
    * ```
@@ -347,6 +348,7 @@ export class Store {
   /**
    * Deletes every key with a non-empty prefix. `timeoutMs` applies to each request, not to the whole call. Not atomic:
    * a key written meanwhile may survive, and after an error with outcome `unknown` some keys may be deleted.
+   * The count is exact unless the result has `atLeast`.
    *
    * @example
    * ```ts
@@ -389,7 +391,9 @@ export class Store {
    * Runs up to 1,000 operations in one request and returns their results in order. Each operation is atomic, but the
    * batch is not: some may fail while others succeed. Operations on one key run in order.
    *
-   * If a response is lost, the batch is retried. Writes are not applied twice, and each key keeps its order.
+   * Operations without a result are retried until the deadline. Writes are not applied twice, and each key keeps its
+   * order. A failed condition or increment, and a get beyond the read limit, are `failed` results. Any other failure
+   * rejects the call with an error that has the `results`.
    *
    * @example
    * ```ts
@@ -397,7 +401,7 @@ export class Store {
    *   { op: 'put', key: 'person/7', value: 'Ada' },
    *   { op: 'put', key: 'person/8', value: 'Grace', ifMatch: '*' },
    * ]);
-   * // A failed operation does not make the call reject, so check each result.
+   * // A failed condition does not make the call reject, so check each result.
    * console.log(results.map((result) => result.type)); // => [ 'put', 'failed' ]
    * ```
    */
@@ -662,7 +666,7 @@ export class Store {
    * ```ts
    * const lease = await store.lease({ ttl: '30s' });
    * await store.set('workers/1', 'idle', { lease });
-   * await store.set('workers/1', 'busy', { keepLease: true }); // A plain write would detach the key.
+   * await store.set('workers/1', 'busy', { keepLease: true }); // A plain `set` would detach the key.
    * await lease.revoke();
    * console.log(await store.has('workers/1')); // => false
    * ```

@@ -130,11 +130,25 @@ export async function closing(): Promise<void> {
   await store.close({ drainMs: 1000 });
   // @ts-expect-error The time is a number.
   await store.close({ drainMs: '1s' });
-  // These pass another argument.
+  // This passes another argument.
   // oxlint-disable-next-line typescript/no-misused-promises -- Applications do this.
   process.on('SIGTERM', store.close.bind(store));
-  await store.set('k', 'v').then(store.close.bind(store));
   is<(signal: string) => Promise<void>>(store.close.bind(store));
   is<Parameters<Store['close']>>([]);
   is<Pick<Store, 'close'>>({ close: () => Promise.resolve() });
+}
+
+export async function unsetVariables(prefix: string | undefined, amount: number | undefined): Promise<void> {
+  store.scan();
+  await store.increment('k');
+  // @ts-expect-error It would select all keys.
+  store.scan(undefined);
+  // @ts-expect-error It may select all keys.
+  store.watch(prefix);
+  // @ts-expect-error It may select all keys.
+  await store.count(prefix);
+  // @ts-expect-error It may select all keys.
+  await store.page(prefix);
+  // @ts-expect-error It may add 1.
+  await store.increment('k', amount);
 }
