@@ -143,6 +143,7 @@ it.each([
   [['add', 'mail', '{to: ada}'], 'must be JSON'],
   [['add', 'mail', '1', '--delay', '2030-02-31T09:00Z'], 'Expected a duration'],
   [['add', 'mail', '1', '--delay', '2030-01-01T09:00'], 'Expected a duration'],
+  [['add', 'mail', '1', '--delay', '5000'], '"5000ms" or "5000s"'],
   [['add', 'mail', '1', '--replace'], '--replace needs --id'],
   [['add', 'mail/', '1'], "A queue's name"],
   [['retry', 'mail'], 'either the ids'],
@@ -208,6 +209,14 @@ it('clears the delayed jobs only once it knows what to do with those that wait f
   expect(await json([...clear, '--no-retries'])).toMatchObject([{ cleared: 1 }]);
   expect(await jobs.get('failed')).toMatchObject({ state: 'delayed' });
   expect(await json([...clear, '--retries'])).toMatchObject([{ cleared: 1 }]);
+});
+
+it('reaches a queue in a namespace that ends in a digit', async () => {
+  const jobs = queue(store.namespace('tenant1', { overlapping: true }), 'mail');
+  await jobs.add(1, { id: 'a' });
+  expect(await json(['queue', 'list', 'tenant1'])).toMatchObject([[{ queue: 'tenant1mail', counts: { waiting: 1 } }]]);
+  expect(await json(['queue', 'cancel', 'tenant1mail', 'a'])).toMatchObject([{ cancelled: 1 }]);
+  expect(await jobs.get('a')).toBeUndefined();
 });
 
 it('removes schedules, and continues after a missing one', async () => {

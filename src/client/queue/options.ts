@@ -2,6 +2,7 @@
 import { isDate } from 'node:util/types';
 import { leaseTtlMsMax, leaseTtlMsMin } from '../../api/limits.ts';
 import type { Rule } from '../arguments/option-checker.ts';
+import { checkSeconds } from '../arguments/seconds.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { durationMs, is, optionsOf } from '../library/arguments.ts';
 import { nextTime, type Timing } from './jobs/timing.ts';
@@ -14,33 +15,36 @@ const jobsPerPageMax = 1000;
 /** `Intl` accepts some thirty abbreviations, which all end in T. These are the ones with a single meaning. */
 const clearAbbreviations = /^(?:GMT|UCT|CET|EET|MET|WET|CAT|EAT|HST|JST)$/i;
 
-const timeout = durationRule('a duration from 1 ms to 24 days', 1, timeoutMsMax);
+const timeout = durationRule('timeout', 'a duration from 1 ms to 24 days', 1, timeoutMsMax);
 const listed = stateRule('waiting', 'delayed', 'active', 'dead', 'completed');
 
 export const queue = optionsOf('queue', {
   schema: is.schema,
-  attempts: is.whole(1, 'retries'),
-  backoff: is.rule('seconds, a duration or a function', (it) => typeof it === 'function' || isWait(it)),
+  attempts: is.whole(1),
+  backoff: is.rule('seconds, a duration or a function', (it) => typeof it === 'function' || isWait('backoff', it)),
   timeout,
-  keepFor: durationRule('a duration such as "1h"', 1, Infinity),
+  keepFor: durationRule('keepFor', 'a duration such as "1h"', 1, Infinity),
 });
 
 export const add = optionsOf('add', {
-  id: is.any('jobId'),
-  delay: is.rule('seconds, a duration or a date', isDelay, 'delayMs'),
-  key: is.rule('a well-formed string that is not empty', isKey),
+  id: { ...is.any(), ifUndefined: () => 'The job could then be added twice. To have an id generated, omit it.' },
+  delay: is.rule('seconds, a duration or a date', isDelay),
+  key: {
+    ...is.rule('a well-formed string that is not empty', isKey),
+    ifUndefined: () => 'The job would not wait for the earlier jobs of its key. If it has no key, omit it.',
+  },
   replace: is.type('boolean'),
   ...is.call,
 });
 
 export const work = optionsOf('work', {
   concurrency: is.whole(1),
-  ttl: durationRule('from 1 s to 24 h', leaseTtlMsMin, leaseTtlMsMax),
+  ttl: durationRule('ttl', 'from 1 s to 24 h', leaseTtlMsMin, leaseTtlMsMax),
   timeout,
   onError: is.type('function'),
 });
 
-export const stop = optionsOf('stop', { timeoutMs: is.whole(0, 'timeout') });
+export const stop = optionsOf('stop', { timeoutMs: is.whole(0) });
 
 export const list = optionsOf('list', { state: listed, ...is.call });
 
@@ -57,12 +61,16 @@ export const clear = optionsOf('clear', {
   ...is.call,
 });
 
-export const result = optionsOf('result', { ...is.call, timeoutMs: is.whole(0, 'timeout') });
+export const result = optionsOf('result', { ...is.call, timeoutMs: is.whole(0) });
 
 export const schedule = optionsOf('schedule', {
-  cron: is.type('string', 'pattern'),
-  every: durationRule('a duration such as "5m"', 1, Infinity),
-  timeZone: is.type('string', 'tz'),
+  cron: is.type('string'),
+  every: durationRule('every', 'a duration such as "5m"', 1, Infinity),
+  timeZone: {
+    ...is.type('string'),
+    ifUndefined: ({ cron }) =>
+      cron === undefined ? undefined : 'The schedule would run in UTC. If you mean that, omit it.',
+  },
   data: is.any(),
   ...is.call,
 });
@@ -93,24 +101,31 @@ function checkNotAmbiguous(timeZone: string): void {
   );
 }
 
-function durationRule(expected: string, msMin: number, msMax: number): Rule {
+function durationRule(name: string, expected: string, msMin: number, msMax: number): Rule {
   return is.rule(expected, (value) => {
-    const ms = durationMs(value);
+    const ms = checkedMs(name, value);
     return ms !== undefined && ms >= msMin && ms <= msMax;
   });
 }
 
+/** Undefined unless it is a duration. Throws for seconds that may be meant as milliseconds, also if they are a text. */
+function checkedMs(name: string, value: unknown): number | undefined {
+  const ms = durationMs(value);
+  if (ms !== undefined && Number.isFinite(Number(value))) checkSeconds(name, Number(value));
+  return ms;
+}
+
 function stateRule(...states: string[]): Rule {
-  const rule = is.rule(`one of ${states.join(', ')}`, (value) => states.includes(value as string), 'status');
+  const rule = is.rule(`one of ${states.join(', ')}`, (value) => states.includes(value as string));
   return { ...rule, required: true };
 }
 
-function isWait(value: unknown): boolean {
-  return durationMs(value) !== undefined;
+function isWait(name: string, value: unknown): boolean {
+  return checkedMs(name, value) !== undefined;
 }
 
 function isDelay(value: unknown): boolean {
-  return isDate(value) ? !Number.isNaN(value.getTime()) : isWait(value);
+  return isDate(value) ? !Number.isNaN(value.getTime()) : isWait('delay', value);
 }
 
 function isKey(value: unknown): boolean {

@@ -6,7 +6,7 @@ import { checkedId, checkOwner, durationMs, plainCall } from '../library/argumen
 import { encode, maybeDecode } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import type { Schema } from '../library/schema.ts';
-import { insideTransaction, outsideTransaction } from '../library/transactions.ts';
+import { hooksOf, insideTransaction, outsideTransaction } from '../library/transactions.ts';
 import { asWholeCalls } from '../library/whole-calls.ts';
 import { QueueAdmin } from './jobs/admin.ts';
 import { QueueKeys } from './jobs/layout.ts';
@@ -65,8 +65,8 @@ export function queue<Input = unknown, Data = Input>(
   const producer = new Producer(store, declaration.keys, schema);
   const rules = { ...declaration, attempts, backoff, timeoutMs: durationMs(timeout), keepMs: durationMs(keepFor) };
   return {
-    ...asWholeCalls(store, readsOf(declaration)),
-    ...outsideTransaction(store, name)(asWholeCalls(store, writesOf<Input>(declaration, producer))),
+    ...refusedInTransaction(declaration, asWholeCalls(store, readsOf(declaration))),
+    ...outsideTransaction(store, name)(writesOf<Input>(declaration, producer)),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
       return guard<Pick<Queue<Input>, 'add' | 'cancel'>>({
@@ -137,6 +137,20 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
   };
 }
 
+/** No commit validates these reads, so a transaction must not depend on them by accident. */
+function refusedInTransaction<Data>({ store, keys }: Declaration<Data>, reads: Reads<Data>): Reads<Data> {
+  const guarded = Object.entries(reads).map(([method, read]: [string, (...words: never[]) => unknown]) => {
+    const checkedRead = (...words: never[]): unknown => {
+      hooksOf(store)?.checkOutside(`${keys.name}.${method}`, `the result of ${keys.name}.in(tx).add or cancel`);
+      return read(...words);
+    };
+    // A listing is checked when it is created, and any other read rejects.
+    const isListing = method === 'list' || method === 'deadLetters';
+    return [method, isListing ? checkedRead : async (...words: never[]) => checkedRead(...words)];
+  });
+  return Object.fromEntries(guarded) as Reads<Data>;
+}
+
 function writesOf<Input>(declaration: Declaration<unknown>, producer: Producer): Writes<Input> {
   const { store, keys, schema } = declaration;
   const admin = (given: CallOptions = {}): QueueAdmin<unknown> => adminOf(declaration, new Deadline(plainCall(given)));
@@ -196,14 +210,16 @@ function startWorker(
 ): Worker {
   if (typeof handler !== 'function') throw invalidArgument('Pass a function, as in work(async (job) => { … }).');
   check.work(options);
-  const worker = new QueueWorker({
+  const work: Work = {
     ...rules,
     handler,
     concurrency: options.concurrency ?? 1,
     ttlMs: durationMs(options.ttl) ?? ttlMsDefault,
     timeoutMs: durationMs(options.timeout) ?? rules.timeoutMs,
     report: reporter(rules.keys.name, options.onError),
-  });
+  };
+  // The worker and its handlers are no part of a transaction whose function starts it.
+  const worker = work.store.outsideTransaction(() => new QueueWorker(work));
   const stop = async (given = {}): Promise<void> => worker.stop(check.stop(given).timeoutMs);
   return { stop, [Symbol.asyncDispose]: () => stop() };
 }

@@ -14,7 +14,7 @@ import type {
 
 export type * from './jobs/records.ts';
 
-/** A number of seconds, or a text such as `500ms`, `30s` or `1h30m`. */
+/** A text such as `500ms`, `30s` or `1h30m`, or seconds. A number that looks like milliseconds, as 5000, is refused. */
 export type Duration = number | string;
 
 export interface QueueOptions<Input, Data> {

@@ -124,7 +124,7 @@ describe('jobs', () => {
     const calls: [string, () => unknown][] = [
       ['delay must be', () => jobs.add(1, { delay: -1 })],
       ['delay must be', () => jobs.add(1, { delay: new Date(Number.NaN) })],
-      ['Use id', () => jobs.add(1, { jobId: 'a' } as object)],
+      ['Use any of: id', () => jobs.add(1, { jobId: 'a' } as object)],
       ['An id must be', () => jobs.add(1, { id: '' })],
       ['concurrency must be', () => jobs.work(() => 1, { concurrency: 0 })],
       ['ttl must be', () => jobs.work(() => 1, { ttl: '10ms' })],

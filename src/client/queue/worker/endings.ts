@@ -4,6 +4,7 @@
  * Safety: each compares the ETag of the claim. So it applies at most once however often it is sent, and a worker that
  * was paused cannot end a job that has passed to another attempt. No rule here depends on a clock.
  */
+import { checkSeconds } from '../../arguments/seconds.ts';
 import type { Tx } from '../../connect.ts';
 import { invalidArgument } from '../../flotilla-error.ts';
 import { jsonText } from '../../keys/json-text.ts';
@@ -162,6 +163,8 @@ function backoffMs({ backoff, report }: Work, attempt: number, cause: unknown): 
   try {
     const wait = typeof backoff === 'function' ? backoff(attempt, cause) : backoff;
     const waitMs = wait === null ? null : durationMs(wait);
+    // A formula in seconds soon reaches large numbers, such as 2 ** 10, but it neither starts there nor hits round ones.
+    if (attempt === 1 || Number(wait) % 500 === 0) checkSeconds('The result of backoff', wait);
     if (waitMs !== undefined) return waitMs;
     report(invalidArgument('backoff must return seconds, a duration such as "30s", or null.'));
   } catch (error) {

@@ -58,6 +58,7 @@ export class SimulatedStore {
         this.#request(() => this.#apply(new Map([[key, JSON.stringify(value)]]))),
       txn: (transaction: PlainTransaction) => this.#request(() => this.#txn(transaction, onCommit)),
       transaction: (run: (tx: object) => unknown) => this.#transaction(run, onCommit),
+      outsideTransaction: (start: () => unknown) => start(),
       watch: (prefix: string, { signal }: { signal: AbortSignal }) => this.#watch(prefix, signal),
       lease: () => this.#request(() => this.#lease()),
     };
