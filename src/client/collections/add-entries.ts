@@ -106,7 +106,7 @@ function nextGroup(wanted: readonly WantedEntry[], sizeMax: number): { group: Wa
 
 async function missingOf(step: BuildStep, group: readonly WantedEntry[]): Promise<MissingEntry[]> {
   const keys = group.map(({ key }) => key);
-  const held = await step.definition.store.getMany(keys, step.call);
+  const held = await step.definition.store.getMany(keys, { ...step.call, atomic: false });
   const missing = group.map((entry, at) => ({ ...entry, held: held[at] })).filter(isMissing);
   if (missing.every((entry) => entry.held === undefined)) return missing;
 

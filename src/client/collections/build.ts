@@ -29,7 +29,6 @@ import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
 import { normalizeRecords } from './normalize.ts';
 import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
-import { warn } from './warnings.ts';
 
 /** What a call has found in indexes that were already in use. It goes on past a problem there. */
 interface Findings {
@@ -43,9 +42,7 @@ const recordsPerStepMax = 200;
 export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
   const findings: Findings = { repaired: 0 };
   for (const index of definition.indexes) await new IndexBuild(definition, index, call, findings).finish();
-  // A program that calls this at every start must still start.
-  if (findings.firstProblem === undefined) return;
-  warn('FLOTILLA_INDEX_INCOMPLETE', `${findings.firstProblem.message} Correct it, and call repairIndexes().`);
+  if (findings.firstProblem !== undefined) throw findings.firstProblem;
 }
 
 export async function repairIndexes(definition: Definition, call: CallOptions): Promise<{ repaired: number }> {

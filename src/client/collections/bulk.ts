@@ -1,4 +1,5 @@
 /** Writes many records. Outside a transaction that takes several commits, so an error says how far the call came. */
+import { operationsMax } from '../../api/limits.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
 import { isRecord } from '../arguments/option-checker.ts';
 import type { CallOptions } from '../connect.ts';
@@ -15,7 +16,7 @@ import type { IndexKeys } from './layout.ts';
 import { writeCall } from './options.ts';
 import { isPlainData } from './plain-data.ts';
 import type { Scope } from './scope.ts';
-import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
+import { deleteUnchanged, entriesPerSweepMax, sweepEntries } from './sweep.ts';
 import type { Item, RecordOptions, Records } from './types.ts';
 import { recordDelete, recordPut, writeRecord, writeRecords, type RecordPut, type RecordWrite } from './writes.ts';
 
@@ -24,8 +25,8 @@ type BulkWrites<Input, Value> = Pick<Records<Input, Value, unknown>, 'insertMany
 /** It can join the caller's transaction, or a group that commits by itself. */
 type BulkWrite<Result> = RecordWrite<Result> & GroupedWrite<Result>;
 
-/** The largest page. It holds only keys. */
-const idsPerPage = 10_000;
+/** The event of a watch is an item too. */
+const itemProperties: ReadonlySet<string> = new Set(['id', 'value', 'type', 'cursor']);
 /** The writes of a group wait only for reads, which have the limits of the group's transaction. */
 const unlimited = new Deadline({});
 
@@ -75,13 +76,18 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
 /** Each record goes together with its entries, so the indexes are correct throughout, whatever else is written. */
 export async function clear(definition: Definition, call: CallOptions): Promise<number> {
   const { store, records, indexes } = definition;
-  if (indexes.length === 0) return (await store.deletePrefix(records.prefix, call)).deleted;
   let deleted = 0;
   let cursor: string | undefined;
   try {
     do {
-      const size = { limit: idsPerPage, ...flexibleSize };
+      const size = { limit: operationsMax, ...flexibleSize };
       const page = await store.page({ ...call, ...size, prefix: records.prefix, cursor, keysOnly: true });
+      cursor = page.cursor;
+      if (indexes.length === 0) {
+        // A prefix delete would not always know its count.
+        deleted += (await deleteUnchanged(store, page.entries, call)).length;
+        continue;
+      }
       const ids = page.entries
         .filter(({ keyText }) => records.isKey(keyText))
         .map(({ keyText }) => records.idOf(keyText));
@@ -92,7 +98,6 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
       );
       deleted += outcome.results.filter(Boolean).length;
       if (outcome.type === 'failed') throw outcome.error;
-      cursor = page.cursor;
     } while (cursor !== undefined);
     for (const index of indexes) await sweepAll(definition, index, call);
     return deleted;
@@ -173,6 +178,12 @@ function listOf<Element>(given: Iterable<Element>, elements: string): Element[] 
 }
 
 function checkedItem<Input>(item: Item<Input>): Item<Input> {
-  if (isRecord(item) && 'value' in item) return { id: checkedId(item.id), value: item.value };
-  throw invalidArgument('Each item needs an id and a value, as in [{ id, value }].');
+  if (!isRecord(item) || !('value' in item)) {
+    throw invalidArgument('Each item needs an id and a value, as in [{ id, value }].');
+  }
+  const unknown = Object.keys(item).find((name) => !itemProperties.has(name));
+  if (unknown === undefined) return { id: checkedId(item.id), value: item.value };
+  throw invalidArgument(
+    `Unknown property ${JSON.stringify(unknown)} in an item. Pass only { id, value }, and options after the items.`,
+  );
 }

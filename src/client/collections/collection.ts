@@ -4,7 +4,6 @@ import { invalidArgument } from '../flotilla-error.ts';
 import { checkOwner, plainCall } from '../library/arguments.ts';
 import { insideTransaction, outsideTransaction, type WriteGuard } from '../library/transactions.ts';
 import { asWholeCalls } from '../library/whole-calls.ts';
-import { boundCheck } from './bound-check.ts';
 import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
 import { bulkWrites, clear } from './bulk.ts';
@@ -46,22 +45,19 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   const declared = Object.entries<IndexDefinition>(options.indexes ?? {});
   const indexes = declared.map(([indexName, index]) => checkedIndex(name, indexName, index));
   const definition = { store, name, schema: options.schema, records: recordKeys(name), indexes };
-  const lookups = indexes.map((index) => ({
-    index,
-    checkBuilt: builtCheck(definition, index),
-    checkBound: boundCheck(definition, index),
-  }));
+  const lookups = indexes.map((index) => ({ index, checkBuilt: builtCheck(definition, index) }));
+  const outside = outsideTransaction(store, name);
+  type Calls = Collection<Input, Value, Indexes>;
   return {
-    ...recordCalls(definition, lookups, storeScope(store), outsideTransaction(store, name)),
-    ...asWholeCalls<Pick<Collection<Input, Value, Indexes>, 'clear' | 'buildIndexes' | 'repairIndexes' | 'dropIndex'>>(
-      store,
-      {
-        clear: async (given = {}) => clear(definition, plainCall(given)),
-        buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
-        repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
-        dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
-      },
-    ),
+    ...recordCalls(definition, lookups, storeScope(store, name), outside),
+    ...outside<Pick<Calls, 'clear' | 'dropIndex'>>({
+      clear: async (given = {}) => clear(definition, plainCall(given)),
+      dropIndex: async (index, given = {}) => dropIndex(store, checkedIndex(name, '', index), plainCall(given)),
+    }),
+    ...asWholeCalls<Pick<Calls, 'buildIndexes' | 'repairIndexes'>>(store, {
+      buildIndexes: async (given = {}) => buildIndexes(definition, plainCall(given)),
+      repairIndexes: async (given = {}) => repairIndexes(definition, plainCall(given)),
+    }),
     in(tx) {
       const guard = insideTransaction(store, name, tx);
       return recordCalls(definition, lookups, transactionScope(tx), guard);
@@ -87,8 +83,8 @@ function recordCalls<Input, Value, Indexes>(
   return {
     ...whole(listings(definition, scope)),
     ...whole(recordReads(definition, scope)),
-    ...guard(whole(recordWrites<Input, Value>(definition, scope))),
-    ...guard(whole(bulkWrites<Input, Value>(definition, scope))),
+    ...guard(recordWrites<Input, Value>(definition, scope)),
+    ...guard(bulkWrites<Input, Value>(definition, scope)),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
       if (lookup !== undefined) return whole(indexCalls(definition, scope, lookup)) as never;

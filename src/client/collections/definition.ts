@@ -5,10 +5,8 @@ import { hasCode } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import { invalid, type Issues } from '../library/errors.ts';
-import { omittedSizeOf } from './fields.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
-import { warnOnce } from './warnings.ts';
 
 export interface Definition<Value = unknown> {
   readonly store: Store;
@@ -38,7 +36,6 @@ export async function encodeRecord<Value>(
 
 /** Why a record cannot be in an index. */
 export function indexIssuesOf(definition: Definition, index: IndexKeys, id: string, value: unknown): Issues {
-  warnIfOmitted(definition, index, value);
   const issues = index.issuesOf(id, value);
   if (issues.length > 0 || !index.multiEntry) return issues;
   // One transaction must be able to replace or delete all of a record's entries.
@@ -47,19 +44,6 @@ export function indexIssuesOf(definition: Definition, index: IndexKeys, id: stri
   return [
     { path: [index.fields.join(',')], message: `All indexes together take ${elementsMax} elements of a record.` },
   ];
-}
-
-function warnIfOmitted(definition: Definition, index: IndexKeys, value: unknown): void {
-  const warn = (which: string): void =>
-    warnOnce(definition, 'FLOTILLA_NOT_INDEXED', `The index "${index.name}" of ${definition.name} omits ${which}`);
-  const container = index.omittedFieldOf(value);
-  if (container !== undefined) {
-    warn(`records whose ${container} is an object or array. To index an array's elements, declare multiEntry: true.`);
-  }
-  const path = omittedSizeOf(value, index);
-  if (path !== undefined) {
-    warn(`records in which no element has ${path}. If you mean the array's size, index it as a field of its own.`);
-  }
 }
 
 /** Fails with `invalid_record`. */

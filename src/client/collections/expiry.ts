@@ -105,7 +105,7 @@ export async function withoutExpired(
   const suspects = entries.filter(({ etag, metadata }) => etag !== '' && (metadata?.ttlMs ?? Infinity) <= entryGraceMs);
   if (suspects.length === 0) return entries;
   const keys = suspects.map((entry) => records.keyOf(entry.json<string>()));
-  const found = await store.outsideTransaction(() => store.getMany(keys, call));
+  const found = await store.outsideTransaction(() => store.getMany(keys, { ...call, atomic: false }));
   const expired = new Set(suspects.filter((_, at) => found[at] === undefined));
   return entries.filter((entry) => !expired.has(entry));
 }

@@ -50,6 +50,18 @@ export function withFieldOf(source: unknown, target: unknown, field: string): un
   return withValueAt(source, target, stepsOf(source, field));
 }
 
+/** Returns a copy of the record with another value in a field that it has. An array there gets it as its only element. */
+export function withValue(record: unknown, field: string, value: unknown): unknown {
+  function replaced(holder: unknown, steps: readonly string[]): unknown {
+    const [step, ...rest] = steps;
+    if (step === undefined) return Array.isArray(holder) ? [value] : value;
+    if (Array.isArray(holder)) return holder.map((element) => replaced(element, steps));
+    const inner = ownValue(holder, step);
+    return inner === undefined ? holder : { ...(holder as object), [step]: replaced(inner, rest) };
+  }
+  return replaced(record, stepsOf(record, field));
+}
+
 function stepsOf(record: unknown, field: string): string[] {
   return isObject(record) && Object.hasOwn(record, field) ? [field] : field.split('.');
 }

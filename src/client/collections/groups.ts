@@ -4,6 +4,7 @@ import type { CallOptions, Tx } from '../connect.ts';
 import { hasCode } from '../flotilla-error.ts';
 import { allOf } from './change.ts';
 import type { Definition } from './definition.ts';
+import { ownTransaction } from './scope.ts';
 
 export interface GroupedWrite<Result> {
   readonly id: string;
@@ -95,14 +96,18 @@ async function maybeCommit<Result>(
   call: CallOptions,
 ): Promise<Result[] | undefined> {
   let runs = 0;
-  return store.transaction(async (tx) => {
-    runs += 1;
-    if (runs > 1 && group.length > 1) return undefined;
-    const reading = tx.getMany(group.map(({ id }) => records.keyOf(id)));
-    const [stored, results] = await Promise.all([reading, allOf(group.map(({ run }) => run(tx)))]);
-    pace.hasRead(stored);
-    return results;
-  }, call);
+  return ownTransaction(
+    store,
+    async (tx) => {
+      runs += 1;
+      if (runs > 1 && group.length > 1) return undefined;
+      const reading = tx.getMany(group.map(({ id }) => records.keyOf(id)));
+      const [stored, results] = await Promise.all([reading, allOf(group.map(({ run }) => run(tx)))]);
+      pace.hasRead(stored);
+      return results;
+    },
+    call,
+  );
 }
 
 /** A transaction refuses too many keys with `invalid_argument`. */

@@ -3,12 +3,10 @@
  * function of the record's stored JSON, so it can be found and deleted even if the record no longer fits the
  * schema.
  */
-import { isDate } from 'node:util/types';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId } from '../library/arguments.ts';
 import type { Issues } from '../library/errors.ts';
-import { isObject } from '../library/json.ts';
-import { fieldValues, isNested } from './fields.ts';
+import { fieldValues } from './fields.ts';
 import { afterTerminator, escape, maybePartOf, terminator, typeOfPart, unescape } from './key-parts.ts';
 import type { IndexDefinition } from './types.ts';
 
@@ -27,12 +25,8 @@ export interface RecordKeys {
 /** The entries that a lookup selects. */
 export interface IndexSelection {
   readonly range: KeyRange;
-  /** The start of all entries with the values of `equals`. */
-  readonly head: string;
-  /** The field after those values, if there is one. */
+  /** The field after those of `equals`, if there is one. */
   readonly nextField: string | undefined;
-  /** One of the bounds for that field, as a part of a key. */
-  readonly bound: string | undefined;
 }
 
 export interface IndexKeys {
@@ -51,8 +45,6 @@ export interface IndexKeys {
   readonly valuesOf: (id: string, json: unknown, entry: string) => unknown[];
   /** Objects to a record that has all the fields, but would be missing from the index. */
   readonly issuesOf: (id: string, value: unknown) => Issues;
-  /** A nested field that holds an object or array. Released programs store such records, so they are only omitted. */
-  readonly omittedFieldOf: (value: unknown) => string | undefined;
   readonly select: (query: Query) => IndexSelection;
   readonly rangeOf: (query: Query) => KeyRange;
 }
@@ -104,18 +96,14 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     return keys.size > elementsMax ? [] : [...keys];
   }
 
-  function omittedFieldOf(record: unknown): string | undefined {
-    if (multiEntry) return undefined;
-    const isContainer = (value: unknown): boolean => isObject(value) && !isDate(value);
-    const values = fieldValues(record, { fields, multiEntry });
-    return fields.find((field, at) => isNested(record, field) && isContainer(values[at]));
-  }
-
   function issuesOf(id: string, value: unknown): Issues {
     const keys = new Set(rowsOf(value).map((row) => maybeKeyOf(id, row)));
     const issue = (takes: string): Issues => [{ path: [fields.join(',')], message: `The index "${name}" ${takes}.` }];
     if (keys.size > elementsMax) return issue(`takes up to ${elementsMax} elements of a record`);
-    if (!keys.has(undefined) || omittedFieldOf(value) !== undefined) return [];
+    if (!keys.has(undefined)) return [];
+    if (!multiEntry && rowsOf(value).some((row) => row.some(Array.isArray))) {
+      return issue('takes no array. To index its elements, declare multiEntry: true');
+    }
     const arrays = multiEntry ? ', and one array of them' : '';
     return issue(`takes ${indexable}${arrays}, in a key of up to ${entryBytesMax} bytes`);
   }
@@ -132,7 +120,6 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     entryOf: (id, json) => entriesOf(id, json)[0],
     valuesOf: (id, json, entry) => rowsOf(json).find((row) => maybeKeyOf(id, row) === entry) ?? [],
     issuesOf,
-    omittedFieldOf,
     select,
     rangeOf: (query) => select(query).range,
   };
@@ -149,6 +136,9 @@ function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, que
 
   // An `equals` that is undefined is refused, because ignoring it would select the records of every value.
   const equal = 'equals' in query ? [query.equals].flat().map(partOf) : [];
+  if ('equals' in query && equal.length === 0) {
+    throw invalidArgument(`The array in equals is empty. To list all of the index "${name}", omit equals.`);
+  }
   const given = firstBound(query);
   const valueCount = equal.length + (given === undefined ? 0 : 1);
   if (valueCount > fields.length) {
@@ -156,15 +146,11 @@ function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, que
   }
   const nextField = fields[equal.length];
   const head = prefix + equal.map((part) => part + terminator).join('');
-  if (Buffer.byteLength(head) > entryBytesMax) {
-    // No entry has such a long value, or starts with the terminator.
-    const nothing = prefix + terminator;
-    return { range: { prefix: nothing }, head: nothing, nextField, bound: undefined };
-  }
-  const bound = given === undefined ? undefined : partOf(given);
+  // No entry has such a long value, or starts with the terminator.
+  if (Buffer.byteLength(head) > entryBytesMax) return { range: { prefix: prefix + terminator }, nextField };
   // An open range ends where the type of its bound does.
-  const type = bound === undefined ? '' : typeOfPart(bound);
-  return { range: boundedRange(head, query, partOf, type), head, nextField, bound };
+  const type = given === undefined ? '' : typeOfPart(partOf(given));
+  return { range: boundedRange(head, query, partOf, type), nextField };
 }
 
 /** The store orders keys by their bytes, and JavaScript orders some texts differently. */

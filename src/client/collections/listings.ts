@@ -8,16 +8,15 @@ import { flexibleSize } from '../library-hooks.ts';
 import { maybeItemOf, type Definition, type StoredRecord } from './definition.ts';
 import { withoutExpired } from './expiry.ts';
 import { isAmbiguous } from './fields.ts';
-import { compareKeys, isInRange, type IndexKeys, type IndexSelection, type KeyRange, type Query } from './layout.ts';
-import { listCall } from './options.ts';
+import { compareKeys, isInRange, type IndexKeys, type KeyRange, type Query } from './layout.ts';
+import { convertedQuery } from './lookup-values.ts';
+import { countCall, listCall, pageCall } from './options.ts';
 import { collect, type Reader, type Scope } from './scope.ts';
 import type { Item, Listings, ListOptions } from './types.ts';
 
 export interface Lookup {
   readonly index: IndexKeys;
   readonly checkBuilt: (call: CallOptions) => Promise<void>;
-  /** Call it when a lookup has found nothing. */
-  readonly checkBound: (selection: IndexSelection, call: CallOptions) => Promise<void>;
 }
 
 interface Selection {
@@ -27,7 +26,6 @@ interface Selection {
   readonly reader: Reader;
   /** A record can have several entries in the range. */
   readonly mayRepeat: boolean;
-  readonly checkBound: (call?: CallOptions) => Promise<void>;
 }
 
 const recordsPerRead = 100;
@@ -39,22 +37,18 @@ const keysPerCount = 1000;
 export function listings<Value>(definition: Definition<Value>, scope: Scope, lookup?: Lookup): Listings<Value, Query> {
   const { store, records } = definition;
 
-  async function select(query: Query & ListOptions): Promise<Selection> {
-    const call = listCall(query);
+  async function select(query: Query & ListOptions, call: CallOptions): Promise<Selection> {
     const common = { call, reverse: query.reverse ?? false, reader: scope.reader(call) };
     if (lookup === undefined) {
       if ('equals' in query) throw invalidArgument('To look up a value, call by(index) first.');
-      return { ...common, range: records.rangeOf(query), mayRepeat: false, checkBound: () => Promise.resolve() };
+      return { ...common, range: records.rangeOf(query), mayRepeat: false };
     }
-    const selected = lookup.index.select(query);
+    const { index } = lookup;
+    const { nextField } = index.select(query);
+    const deadline = new Deadline(call);
     await lookup.checkBuilt(call);
-    const mayRepeat = lookup.index.multiEntry && selected.nextField !== undefined;
-    return {
-      ...common,
-      range: selected.range,
-      mayRepeat,
-      checkBound: (rest = call) => lookup.checkBound(selected, rest),
-    };
+    const range = index.rangeOf(await deadline.wait(convertedQuery(definition, index, query, deadline)));
+    return { ...common, range, mayRepeat: index.multiEntry && nextField !== undefined };
   }
 
   /** A record may change or expire after its entry was read, so each is checked against its entry. */
@@ -83,7 +77,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
 
   return {
     async *list(options = {}) {
-      const selection = await select(options);
+      const selection = await select(options, listCall(options));
       const { limit = Infinity } = options;
       if (limit === 0) return;
       let listed = 0;
@@ -105,20 +99,18 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
           if (listed === limit) return;
         }
       }
-      if (listed === 0) await selection.checkBound();
     },
 
     async page(options = {}) {
       if (scope.isTransaction) throw invalidArgument('A transaction has no pages. Use list with a limit.');
-      const deadline = new Deadline(listCall(options));
-      const selection = await select(options);
+      const deadline = new Deadline(pageCall(options));
+      const selection = await select(options, deadline.call);
       const { range, reverse } = selection;
       const { limit } = options;
       const size = limit === undefined ? { limit: recordsPerRead, ...flexibleSize } : { limit };
       const call = deadline.rest();
       const { entries, cursor } = await store.page({ ...range, ...call, ...size, reverse, cursor: options.cursor });
       const rest = lookup === undefined ? call : deadline.rest();
-      if (entries.length === 0) await selection.checkBound(rest);
       const items: Item<Value>[] = [];
       for (const record of await recordsOf({ ...selection, reader: scope.reader(rest) }, entries)) {
         if (isTurnOver()) await waitForTurn();
@@ -129,7 +121,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
     },
 
     async count(options = {}) {
-      const selection = await select(options);
+      const selection = await select(options, countCall(options));
       const { call, range, reader, mayRepeat } = selection;
       if (lookup === undefined && !scope.isTransaction) return store.count({ ...range, ...call });
       const scanned = reader.scan({ ...range, pageSize: keysPerCount, ...flexibleSize, metadata: scope.isTransaction });
@@ -142,7 +134,6 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
         const confirmed = await recordsOf(selection, uncertain);
         count += entries.length - uncertain.length + confirmed.length;
       }
-      if (count === 0) await selection.checkBound();
       return count;
     },
   };

@@ -7,7 +7,6 @@ import { maybeJson } from '../library/json.ts';
 import type { Definition } from './definition.ts';
 import { omittedSizeOf } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
-import { warnOnce } from './warnings.ts';
 
 interface SuspectIndex {
   readonly definition: Definition;
@@ -25,14 +24,14 @@ interface SharedSearch {
   readonly result: Promise<boolean>;
 }
 
-/** A lookup waits for the search, so it ends with a warning after this many records and entries, or bytes. */
+/** A lookup waits for the search, so beyond this many records and entries, or bytes, it is left to a build. */
 const searchKeysMax = 10_000;
 const searchBytesMax = 16 * 1024 * 1024;
 
 /** By store and build key, because an application may declare one collection again for each request. */
 const searches = new WeakMap<Store, Map<string, SharedSearch>>();
 
-/** Concurrent lookups share a search. One that finds nothing counts until the build's key changes. */
+/** Also true if the index is too large to check. Concurrent lookups share a search. One that finds nothing counts until the build's key changes. */
 export async function lacksRecords(suspect: SuspectIndex): Promise<boolean> {
   const { definition, index, etag } = suspect;
   const known = searches.get(definition.store) ?? new Map<string, SharedSearch>();
@@ -65,17 +64,12 @@ async function search(suspect: SuspectIndex): Promise<boolean> {
     for (const entry of index.entriesOf(records.idOf(record.keyText), json)) wanted.set(entry, record);
   }
 
-  if (await isAnyMissing(store, wanted)) return true;
-  if (isExhausted()) {
-    const problem = `An earlier version built the index "${index.name}" of ${definition.name}, which may lack records.`;
-    warnOnce(definition, 'FLOTILLA_INDEX_INCOMPLETE', `${problem} Call buildIndexes() to check all of them.`);
-  }
-  return false;
+  return isExhausted() || isAnyMissing(store, wanted);
 }
 
 /** `wanted` maps entries to their records. A record that has changed since it was read may rightly have lost one. */
 async function isAnyMissing(store: Store, wanted: ReadonlyMap<string, ScanEntry>): Promise<boolean> {
-  const entries = await store.getMany([...wanted.keys()]);
+  const entries = await store.getMany([...wanted.keys()], { atomic: false });
   const unindexed = new Set([...wanted.values()].filter((_, at) => entries[at] === undefined));
   for (const { keyText, etag } of unindexed) if ((await store.get(keyText))?.etag === etag) return true;
   return false;

@@ -13,6 +13,7 @@ import { applyChange, planChange, type RecordChange } from './change.ts';
 import { indexIssuesOf, type StoredRecord } from './definition.ts';
 import { withFieldOf } from './fields.ts';
 import { writeInGroups, type GroupedWrite } from './groups.ts';
+import { mergeRecord } from './merge.ts';
 
 type Rewrite = 'rewritten' | 'unchanged' | FlotillaError;
 
@@ -48,10 +49,12 @@ function maybeNormalText({ index }: BuildStep, { id, text }: StoredRecord, decod
   const json = maybeJson(text);
   const normal = index.fields.reduce((record, field) => withFieldOf(decoded, record, field), json);
   const isSame = JSON.stringify(index.entriesOf(id, normal)) === JSON.stringify(index.entriesOf(id, json));
-  return isSame ? undefined : JSON.stringify(normal);
+  return isSame
+    ? undefined
+    : mergeRecord({ stored: text, read: JSON.stringify(json), changed: JSON.stringify(normal) });
 }
 
-/** Every other write stores the schema's output too, so after a conflict there is nothing left to do. */
+/** It reads the record again, because a writer may have changed it since the build's scan. */
 async function rewrite(step: BuildStep, tx: Tx, id: string): Promise<Rewrite> {
   const { definition } = step;
   const stored = await tx.get(definition.records.keyOf(id));

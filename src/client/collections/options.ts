@@ -1,51 +1,71 @@
 /** The options of a collection's calls. Each function checks them, and returns those that go on to the store. */
-import { isRecord } from '../arguments/option-checker.ts';
+import { isRecord, type Rule } from '../arguments/option-checker.ts';
 import { durationMs, is, optionsOf } from '../library/arguments.ts';
 
 export const checkCollection = optionsOf('collection', {
   schema: { ...is.schema, required: true },
-  indexes: is.rule('an object, as in { email: { fields: ["email"] } }', isRecord, 'index', 'indices'),
+  indexes: is.rule('an object, as in { email: { fields: ["email"] } }', isRecord),
 });
 
 export const checkIndex = optionsOf('an index', {
-  fields: { ...is.rule('an array of field names', isFieldList, 'on'), required: true },
-  unique: is.type('boolean'),
-  multiEntry: is.type('boolean', 'multikey'),
+  fields: { ...is.rule('an array of field names', isFieldList), required: true },
+  unique: { ...is.type('boolean'), ifUndefined: () => 'The index would admit duplicates. Pass true or false.' },
+  multiEntry: is.type('boolean'),
 });
 
-export const writeCall = optionsOf('a write', {
-  ttl: is.rule('seconds, or a duration such as "60s"', (it) => Boolean(durationMs(it)), 'expiresIn'),
-  ifMatch: {
-    accepts: () => false,
-    problem: 'is not supported: use insert or update',
-    aliases: ['ifNoneMatch'],
-    unsupported: true,
-  },
+const noCondition: Rule = {
+  accepts: () => false,
+  problem: 'is not supported: use insert or update',
+  unsupported: true,
+  ifUndefined: () => 'A collection takes no conditions: use insert or update.',
+};
+
+const writeRules = {
+  ttl: is.rule('seconds, or a duration such as "60s"', (it) => Boolean(durationMs(it))),
+  ifMatch: noCondition,
+  ifNoneMatch: noCondition,
   ...is.call,
+};
+
+export const writeCall = optionsOf('a write', writeRules);
+
+export const updateCall = optionsOf('update', {
+  ...writeRules,
+  undefinedFields: is.rule('"keep" or "remove"', (it) => it === 'keep' || it === 'remove'),
 });
 
-export const listCall = optionsOf('a listing', {
-  equals: is.any('eq', 'where', 'filter'),
-  gt: is.any('after'),
-  gte: is.any('start'),
-  lt: is.any('end', 'before'),
-  lte: is.any(),
-  startsWith: is.type('string', 'prefix'),
-  limit: is.whole(0),
-  reverse: is.type('boolean', 'desc'),
+export const getManyCall = optionsOf('getMany', { atomic: is.type('boolean'), ...is.call });
+
+const notUndefined = { ifUndefined: () => 'The range would be wider than intended. For an open range, omit it.' };
+/** The key layout checks the values. */
+const bound: Rule = { ...is.any(), ...notUndefined };
+
+const rangeRules = {
+  equals: is.any(),
+  gt: bound,
+  gte: bound,
+  lt: bound,
+  lte: bound,
+  startsWith: { ...is.type('string'), ...notUndefined },
+  // These two cannot change a count, so a listing's options can be passed on to it.
+  reverse: is.type('boolean'),
   onInvalid: is.type('function'),
-  cursor: is.any(),
   ...is.call,
-});
+};
+
+export const countCall = optionsOf('count', rangeRules);
+export const listCall = optionsOf('list', { ...rangeRules, limit: is.whole(0) });
+export const pageCall = optionsOf('page', { ...rangeRules, limit: is.whole(0), cursor: is.any() });
 
 export const watchCall = optionsOf('watch', {
-  id: is.any('key'),
+  id: { ...is.any(), ifUndefined: () => 'That would watch every record. If that is meant, omit it.' },
   initial: is.type('boolean'),
-  from: is.type('string', 'cursor'),
+  from: is.type('string'),
   onInvalid: is.type('function'),
   ...is.call,
 });
 
 function isFieldList(fields: unknown): boolean {
-  return Array.isArray(fields) && fields.length > 0 && fields.every((field) => typeof field === 'string');
+  const isName = (field: unknown): boolean => typeof field === 'string' && field !== '';
+  return Array.isArray(fields) && fields.length > 0 && Array.from(fields).every(isName);
 }

@@ -4,6 +4,7 @@ import { invalidArgument } from '../flotilla-error.ts';
 import { plainCall } from '../library/arguments.ts';
 import { Deadline } from '../library/deadline.ts';
 import { decodeRecord, type Definition } from './definition.ts';
+import { getManyCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import type { Records } from './types.ts';
 
@@ -30,8 +31,8 @@ export function recordReads<Value>(definition: Definition<Value>, scope: Scope):
     async getMany(given, options = {}) {
       if (!Array.isArray(given)) throw invalidArgument('Pass an array of ids.');
       const ids = Array.from<string>(given);
-      const deadline = new Deadline(plainCall(options));
-      const entries = await scope.reader(deadline.call).getMany(ids.map(records.keyOf));
+      const deadline = new Deadline(getManyCall(options));
+      const entries = await scope.reader(deadline.call, options.atomic ?? true).getMany(ids.map(records.keyOf));
       return deadline.wait(Promise.all(ids.map((id, at) => valueOf(id, entries[at]))));
     },
   };

@@ -1,7 +1,7 @@
 /** Where a collection's calls read and write: directly on the store, or within the caller's transaction. */
 import type { CallOptions, ScanEntry, Store, Tx } from '../connect.ts';
 import { Deadline } from '../library/deadline.ts';
-import { abandonable } from '../library/transactions.ts';
+import { abandonable, hooksOf } from '../library/transactions.ts';
 import type { TxScanOptions } from '../options.ts';
 
 /** A transaction, or a store with the options of one call. */
@@ -11,21 +11,35 @@ export interface Reader extends Pick<Tx, 'get' | 'getMany'> {
 
 export interface Scope {
   readonly isTransaction: boolean;
-  readonly reader: (call: CallOptions) => Reader;
+  /** Its `getMany` reads one moment only with `atomic`, or within a transaction. */
+  readonly reader: (call: CallOptions, atomic?: boolean) => Reader;
   /** Runs a function in the caller's transaction, or else in a new one. */
   readonly transact: <Result>(run: (tx: Tx) => Promise<Result>, call: CallOptions) => Promise<Result>;
 }
 
-export function storeScope(store: Store): Scope {
+export function storeScope(store: Store, name: string): Scope {
+  const hooks = hooksOf(store);
   return {
     isTransaction: false,
-    reader: (call) => ({
-      get: (key) => store.get(key, call),
-      getMany: (keys) => store.getMany(keys, call),
-      scan: (range) => store.scan({ ...range, ...call }),
-    }),
-    transact: (run, call) => store.transaction(run, call),
+    reader(call, atomic = false) {
+      hooks?.checkOutside(`A read of ${name}`, `${name}.in(tx)`);
+      return {
+        get: (key) => store.get(key, call),
+        getMany: (keys) => store.getMany(keys, atomic ? call : { ...call, atomic }),
+        scan: (range) => store.scan({ ...range, ...call }),
+      };
+    },
+    transact: (run, call) => ownTransaction(store, run, call),
   };
+}
+
+/** The application has no `tx` for such a transaction, so its schema and the function of an update may call the store. */
+export function ownTransaction<Result>(
+  store: Store,
+  run: (tx: Tx) => Promise<Result>,
+  call: CallOptions,
+): Promise<Result> {
+  return store.transaction((tx) => store.outsideTransaction(() => run(tx)), call);
 }
 
 export function transactionScope(tx: Tx): Scope {

@@ -5,7 +5,7 @@
  * the record that value since has also written the entry.
  */
 import { operationsMax } from '../../api/limits.ts';
-import type { CallOptions, Entry, ScanEntry } from '../connect.ts';
+import type { CallOptions, Entry, ScanKey, Store } from '../connect.ts';
 import { hasCode } from '../flotilla-error.ts';
 import { isId } from '../library/arguments.ts';
 import { maybeJson } from '../library/json.ts';
@@ -44,7 +44,7 @@ export async function sweepEntries(sweep: Sweep, pace: GroupPace, after: string 
     const record = records[at];
     return record === undefined || !index.entriesOf(record.id, maybeJson(record.text)).includes(keyText);
   });
-  const deleted = await deleteUnchanged(sweep, stale);
+  const deleted = await deleteUnchanged(definition.store, stale, call);
   return {
     deleted: deleted.filter(({ expiresAt }) => expiresAt === undefined).length,
     last: entries[limit - 1]?.keyText,
@@ -59,7 +59,7 @@ export async function recordsOfEntries(
 ): Promise<((StoredRecord & Pick<Entry, 'value'>) | undefined)[]> {
   const named = entries.map((entry) => maybeJson(entry?.text()));
   const ids = [...new Set(named.filter(isId))];
-  const stored = await store.getMany(ids.map(records.keyOf), call);
+  const stored = await store.getMany(ids.map(records.keyOf), { ...call, atomic: false });
   const found = new Map<unknown, StoredRecord & Pick<Entry, 'value'>>();
   for (const [at, id] of ids.entries()) {
     const record = stored[at];
@@ -68,24 +68,18 @@ export async function recordsOfEntries(
   return named.map((id) => found.get(id));
 }
 
-async function deleteUnchanged(sweep: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
+/** Returns the keys that it has deleted. One batch must be able to hold them. */
+export async function deleteUnchanged(store: Store, keys: ScanKey[], call: CallOptions): Promise<ScanKey[]> {
+  if (keys.length === 0) return [];
   try {
-    return await deleteInOneBatch(sweep, entries);
+    const deletes = keys.map(({ key, etag }) => ({ op: 'delete', key, ifMatch: etag }) as const);
+    const results = await store.batch(deletes, call);
+    return keys.filter((_, at) => results[at]?.type === 'delete');
   } catch (error) {
     // A node may accept only smaller requests.
-    if (entries.length === 1 || !hasCode(error, 'value_too_large')) throw error;
-    const half = Math.ceil(entries.length / 2);
-    const first = await deleteUnchanged(sweep, entries.slice(0, half));
-    return [...first, ...(await deleteUnchanged(sweep, entries.slice(half)))];
+    if (keys.length === 1 || !hasCode(error, 'value_too_large')) throw error;
+    const half = Math.ceil(keys.length / 2);
+    const first = await deleteUnchanged(store, keys.slice(0, half), call);
+    return [...first, ...(await deleteUnchanged(store, keys.slice(half), call))];
   }
-}
-
-async function deleteInOneBatch({ definition, call }: Sweep, entries: ScanEntry[]): Promise<ScanEntry[]> {
-  if (entries.length === 0) return [];
-  const deletes = entries.map(({ key, etag }) => ({ op: 'delete', key, ifMatch: etag }) as const);
-  const results = await definition.store.batch(deletes, call);
-  for (const result of results) {
-    if (result.type === 'failed' && result.error.code !== 'precondition_failed') throw result.error;
-  }
-  return entries.filter((_, at) => results[at]?.type === 'delete');
 }

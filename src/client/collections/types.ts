@@ -65,6 +65,11 @@ export interface RecordOptions extends CallOptions {
   readonly ttl?: number | string;
 }
 
+export interface UpdateOptions extends RecordOptions {
+  /** What a field means that is passed as undefined. Without this option, such a field is refused. */
+  readonly undefinedFields?: 'keep' | 'remove';
+}
+
 export interface ListOptions extends CallOptions {
   /** Default: no limit, or 100 for a page. */
   readonly limit?: number;
@@ -74,8 +79,8 @@ export interface ListOptions extends CallOptions {
 }
 
 /** Strings are ordered by code point, and false comes before true. */
-export type Bounds<Type> = { readonly [Name in 'gt' | 'gte' | 'lt' | 'lte']?: Type | undefined } & {
-  readonly startsWith?: (Type extends string ? string : never) | undefined;
+export type Bounds<Type> = { readonly [Name in 'gt' | 'gte' | 'lt' | 'lte']?: Type } & {
+  readonly startsWith?: Type extends string ? string : never;
 };
 
 /** The values of an index's fields, as an array. A single value needs none. */
@@ -130,7 +135,8 @@ export interface Listings<Value, Range> {
 
 export interface Index<Value, Types> extends Listings<Value, IndexRange<Types>> {
   /**
-   * Returns the record with this value. If the index is not unique, it is the first by id.
+   * Returns the record with this value. If the index is not unique, it is the first by id. The schema's transform of
+   * the field, such as `toLowerCase`, applies to the value.
    *
    * @example
    * ```ts
@@ -158,7 +164,8 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    */
   get(id: string, options?: CallOptions): Promise<Value | undefined>;
   /**
-   * Reads several records and returns them in order, with undefined for a missing one.
+   * Reads several records and returns them in order, with undefined for a missing one. They are of one moment, as
+   * with `store.getMany`, unless you pass `atomic: false`.
    *
    * @example
    * ```ts
@@ -167,7 +174,10 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    * console.log(found.map((user) => user?.name)); // => [ 'Ada', undefined ]
    * ```
    */
-  getMany(ids: readonly string[], options?: CallOptions): Promise<(Value | undefined)[]>;
+  getMany(
+    ids: readonly string[],
+    options?: CallOptions & { readonly atomic?: boolean },
+  ): Promise<(Value | undefined)[]>;
   /**
    * Returns the stored entry without checking it against the schema.
    *
@@ -205,9 +215,9 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    */
   set(id: string, value: Input, options?: RecordOptions): Promise<Value>;
   /**
-   * Atomically replaces the given fields, or the record with the result of a function, which may run several times. A
-   * field that is given as undefined is removed. Keeps the TTL by default. Returns the new value, or undefined if the
-   * record does not exist.
+   * Atomically replaces the given fields, or the record with the result of a function, which may run several times.
+   * Everything else stays as it is stored, including the TTL and the fields that the schema does not know. Returns the
+   * new value, or undefined if the record does not exist.
    *
    * @example
    * ```ts
@@ -218,7 +228,12 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    * console.log(await users.update('bob', { age: 10 })); // => undefined
    * ```
    */
-  update(id: string, change: Change<Input, Value>, options?: RecordOptions): Promise<Value | undefined>;
+  update(id: string, change: Change<Input, Value>, options?: UpdateOptions): Promise<Value | undefined>;
+  update(
+    id: string,
+    fields: { [Field in keyof Input]?: Input[Field] | undefined },
+    options: UpdateOptions & Required<Pick<UpdateOptions, 'undefinedFields'>>,
+  ): Promise<Value | undefined>;
   /**
    * Like `update` with a function, but if the record does not exist, the function gets undefined and creates it.
    *
@@ -299,7 +314,9 @@ export interface Records<Input, Value, Indexes> extends Listings<Value, Bounds<s
    */
   by<Name extends keyof Indexes>(index: Name): IndexOf<Value, Indexes[Name]>;
 }
-type Change<Input, Value> = Partial<Input> | ((value: Value) => Input | PromiseLike<Input>);
+type Change<Input, Value> =
+  | { [Field in keyof Input]?: Exclude<Input[Field], undefined> }
+  | ((value: Value) => Input | PromiseLike<Input>);
 
 export interface Collection<Input, Value = Input, Indexes = unknown> extends Records<Input, Value, Indexes> {
   /**

@@ -3,7 +3,6 @@
  *
  * Safety: a deadline interrupts only the steps before a draft is applied, so a call that it ends never writes later.
  */
-import { isRecord } from '../arguments/option-checker.ts';
 import type { Entry, Tx } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId, durationMs, plainCall } from '../library/arguments.ts';
@@ -11,15 +10,16 @@ import type { Encoded } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import { refusal } from '../library/errors.ts';
 import { inOrderUntil } from '../library/in-order.ts';
-import { isObject, isThenable, maybeJson } from '../library/json.ts';
+import { isThenable, maybeJson } from '../library/json.ts';
 import { draftChange, planChange, type RecordChange } from './change.ts';
-import { decodeRecord, encodeRecord, type Definition } from './definition.ts';
+import { encodeRecord, type Definition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
-import { writeCall } from './options.ts';
+import { updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inTurn } from './turns.ts';
-import type { RecordOptions, Records } from './types.ts';
-import { warnOnce } from './warnings.ts';
+import type { RecordOptions, Records, UpdateOptions } from './types.ts';
+import { givenFields, withFields, type Fields } from './update-fields.ts';
+import { encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
 
 type RecordWrites<Input, Value> = Pick<
   Records<Input, Value, unknown>,
@@ -45,6 +45,8 @@ interface RecordUpdate<Value> {
   readonly id: string;
   /** Returns the new input, or a promise of it. */
   readonly change: (old: Value) => unknown;
+  /** The fields that `change` replaces, unless it is the application's function. */
+  readonly fields?: Fields | undefined;
   /** Takes the place of `change` if the record does not exist. Without it, nothing is written then. */
   readonly create?: () => unknown;
   /** `change` has no effects, so it may also run early to show which keys the write will need. */
@@ -69,13 +71,13 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
   return {
     insert: (id, input, options = {}) => put('insert', id, input, options),
     set: (id, input, options = {}) => put('set', id, input, options),
-    async update(id, given, options = {}) {
-      const isFunction = typeof given === 'function';
-      if (!isFunction && !isRecord(given)) throw invalidArgument('Pass the fields to replace, or a function.');
-      const deadline = new Deadline(writeCall(options));
-      const change = isFunction ? given : mergerOf(definition, { ...given });
-      const isPure = !isFunction && scope.isTransaction;
-      const update = { id: checkedId(id), change, isPure, ttlMs: durationMs(options.ttl), deadline };
+    async update(id: string, given: unknown, options: UpdateOptions = {}) {
+      const deadline = new Deadline(updateCall(options));
+      const fields = typeof given === 'function' ? undefined : givenFields(given, options);
+      const change =
+        fields === undefined ? (given as (old: Value) => unknown) : (old: Value) => withFields(old, fields);
+      const isPure = fields !== undefined && scope.isTransaction;
+      const update = { id: checkedId(id), change, fields, isPure, ttlMs: durationMs(options.ttl), deadline };
       return scope.transact((tx) => updateRecord(definition, tx, update), deadline.call);
     },
     async upsert(id, change, options = {}) {
@@ -158,14 +160,16 @@ export function recordDelete(definition: Definition, id: string): RecordWrite<bo
 async function updateRecord<Value>(
   definition: Definition<Value>,
   tx: Tx,
-  { id, change, create, isPure, ttlMs, deadline }: RecordUpdate<Value>,
+  { id, change, fields, create, isPure, ttlMs, deadline }: RecordUpdate<Value>,
 ): Promise<Value | undefined> {
   const key = definition.records.keyOf(id);
-  const oldValueOf = (stored: Entry): Promise<Value> =>
-    deadline.wait(decodeRecord(definition, { id, text: stored.text() }));
+  const oldOf = (stored: Entry): Promise<OldRecord<Value>> =>
+    deadline.wait(oldRecordOf(definition, { id, text: stored.text() }));
 
-  async function write(stored: Entry | undefined, input: unknown): Promise<Value> {
-    const { value, text } = await deadline.wait(encodeRecord(definition, id, input));
+  async function write(stored: Entry | undefined, old: OldRecord<Value> | undefined, input: unknown): Promise<Value> {
+    const encoding =
+      old === undefined ? encodeRecord(definition, id, input) : encodeUpdate(definition, old, input, fields);
+    const { value, text } = await deadline.wait(encoding);
     const draft = new WriteDraft(tx);
     const newTtlMs = stored === undefined ? ttlMs : (ttlMs ?? 'keep');
     await deadline.wait(draftChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
@@ -175,7 +179,8 @@ async function updateRecord<Value>(
 
   const reading = tx.get(key).then(async (stored) => {
     if (stored === undefined || !isPure || !hasUniqueIndex(definition)) return;
-    const { text } = await encodeRecord(definition, id, change(await oldValueOf(stored)));
+    const old = await oldOf(stored);
+    const { text } = await encodeUpdate(definition, old, change(old.value), fields);
     await readAhead(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
   });
   const turn = { tx, keys: [key], deadline, reading };
@@ -183,11 +188,12 @@ async function updateRecord<Value>(
   const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
     const stored = await deadline.wait(tx.get(key));
     if (stored === undefined && create === undefined) return {};
-    const input = stored === undefined ? create?.() : change(await oldValueOf(stored));
-    if (!isThenable(input)) return { result: await write(stored, input) };
+    const old = stored === undefined ? undefined : await oldOf(stored);
+    const input = old === undefined ? create?.() : change(old.value);
+    if (!isThenable(input)) return { result: await write(stored, old, input) };
     const writing = deadline
       .wait(Promise.resolve(input))
-      .then((awaited) => inOrderUntil(tx, deadline, reading, () => write(stored, awaited)));
+      .then((awaited) => inOrderUntil(tx, deadline, reading, () => write(stored, old, awaited)));
     holdRecord(tx, key, writing);
     return { result: writing };
   });
@@ -201,18 +207,4 @@ async function readAhead(definition: Definition, tx: Tx, change: RecordChange): 
 
 function hasUniqueIndex({ indexes }: Definition): boolean {
   return indexes.some(({ unique }) => unique);
-}
-
-/** Released programs may remove a field by passing undefined, but a handler of a PATCH request rarely means to. */
-function mergerOf<Value>(definition: Definition<Value>, fields: Record<string, unknown>): (old: Value) => unknown {
-  return (old) => {
-    const isErased = (name: string): boolean => fields[name] === undefined && isObject(old) && old[name] !== undefined;
-    const erased = Object.keys(fields).find(isErased);
-    if (erased !== undefined) {
-      const effect = `An update of ${definition.name} passed undefined for ${JSON.stringify(erased)}, which removes it.`;
-      const advice = 'To keep a field, omit it. To remove one without this warning, pass a function.';
-      warnOnce(definition, 'FLOTILLA_UNDEFINED_FIELD', `${effect} ${advice}`);
-    }
-    return { ...old, ...fields };
-  };
 }

@@ -1,6 +1,6 @@
 /** Builds and repairs of indexes, beside writers that lack the index or never pause. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import type { Store, Transaction, TransactionFunction } from '../../../src/client/connect.ts';
@@ -226,14 +226,12 @@ describe('a build finishes', () => {
     expect([await teams.by('team').count(), (await plain.get('u7'))?.['text']]).toEqual([8, 'x'.repeat(700_000)]);
   });
 
-  it('with a warning, if it finds a duplicate in an index that is already in use', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
+  it('before it reports a duplicate in an index that is already in use', async () => {
     for (const id of ['ada', 'bob', 'cy']) await plain.insert(id, { email: id === 'cy' ? 'c' : 'same' });
     await markBuiltAsReleased();
-    await users.buildIndexes();
+    await expect(users.buildIndexes()).rejects.toThrow('The record "bob" cannot be indexed.');
     expect(await entries()).toEqual(['unique/email/s:c! cy', 'unique/email/s:same! ada']);
-    expect(warn.mock.calls).toMatchObject([[expect.stringContaining('"bob"'), { code: 'FLOTILLA_INDEX_INCOMPLETE' }]]);
+    await users.buildIndexes();
   });
 
   it('without erasing an indexed field that the schema does not know', async () => {

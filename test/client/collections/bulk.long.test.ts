@@ -1,6 +1,6 @@
 /** Indexes on paths and arrays, and the writes of many records. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection, type Item } from '../../../src/client/collections/collection.ts';
 import { FlotillaError, type Store, type TransactionFunction } from '../../../src/client/connect.ts';
@@ -51,14 +51,6 @@ describe('an index on a path', () => {
     await posts.repairIndexes();
     const json = { profile: { email: 'ada@x', unknown: 1 }, lines: [{ sku: 1, more: 2 }] };
     expect([(await posts.getRaw('a'))?.json(), (await entries()).length]).toEqual([json, 2]);
-  });
-
-  it('warns once if the path leads through an array', async () => {
-    const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-    onTestFinished(() => warn.mockRestore());
-    const plain = collection(store, 'posts', { schema, indexes: { sku: { fields: ['lines.sku'] } } as never });
-    for (const id of ['a', 'b']) await plain.insert(id, { lines: [{ sku: 1 }] });
-    expect(warn.mock.calls).toMatchObject([[expect.stringContaining('multiEntry'), { code: 'FLOTILLA_NOT_INDEXED' }]]);
   });
 });
 

@@ -214,17 +214,6 @@ describe('promises', () => {
   });
 });
 
-it('an update that erases a field with undefined warns once', async () => {
-  const codes = warningCodes();
-  const people = collection(store, 'people', { schema: z.object({ name: z.string(), phone: z.string() }).partial() });
-  for (const id of ['a', 'b', 'c']) await people.insert(id, { phone: '1' });
-  await people.update('a', { name: undefined });
-  await people.update('a', ({ phone: _, ...rest }) => rest);
-  expect(codes).toEqual([]);
-  for (const id of ['b', 'c']) await people.update(id, { name: id, phone: undefined });
-  expect([await people.get('c'), codes]).toEqual([{ name: 'c' }, ['FLOTILLA_UNDEFINED_FIELD']]);
-});
-
 describe('many records with TTLs', () => {
   const member = (n: number) => ({ email: `e${n}`, team: 'red', age: 1 });
   const insertAll = (numbers: number[], ttlOf: (n: number) => string) =>
@@ -364,21 +353,6 @@ describe('indexes', () => {
       const second = await listing.page({ reverse: true, cursor: first.cursor });
       expect([...first.entries, ...second.entries].map(({ id }) => id)).toEqual(['c', 'b', 'a']);
     }
-  });
-
-  it('refuse a number as the bound of a date, and warn of other bounds that can match nothing', async () => {
-    const codes = warningCodes();
-    const joined = users.by('joined');
-    const teamAge = users.by('teamAge');
-    expect(await joined.count({ gte: 0 as never })).toBe(0);
-    await users.insert('ada', { email: 'a', team: 'red', age: 1, joined: new Date() });
-    await expect(joined.count({ gte: 0 as never })).rejects.toThrow('holds dates in joined');
-    await expect(joined.page({ lt: Date.now() as never })).rejects.toThrow('holds dates in joined');
-    await expect(all(teamAge.list({ equals: 'red', lt: new Date() as never }))).rejects.toThrow('holds numbers in age');
-    expect([await joined.count({ lt: new Date(0) }), await teamAge.count({ equals: 'red', gt: 5 })]).toEqual([0, 0]);
-    expect(codes).toEqual([]);
-    for (const _ of range(2)) expect(await teamAge.count({ equals: 'red', gte: '0' as never })).toBe(0);
-    expect(codes).toEqual(['FLOTILLA_BOUND_TYPE']);
   });
 
   it('give a unique value to one of many claimants, and name the index and the value to the others', async () => {

@@ -25,7 +25,8 @@ it.each(['get', 'page'])('gives the later requests of a %s only the time that is
   const index = usersOf(intercepted(store, { get: slow, getMany: slow, page: slow, transaction: slow })).by('email');
   const call = { timeoutMs: 60_000 };
   await (method === 'get' ? index.get('absent', call) : index.page(call));
-  expect(timeouts).toHaveLength(3);
+  // A get that finds nothing also reads a record, to see whether the schema would transform the value.
+  expect(timeouts).toHaveLength(method === 'get' ? 4 : 3);
   expect(timeouts).toEqual([...new Set(timeouts)].sort((one, other) => other - one));
 });
 

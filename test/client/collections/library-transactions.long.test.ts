@@ -6,6 +6,7 @@ import { collection } from '../../../src/client/collections/collection.ts';
 import { connect, type Store, type Tx } from '../../../src/client/connect.ts';
 import { queue } from '../../../src/client/queue/queue.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
+import { all, intercepted } from '../support/intercepted.ts';
 import { useStore } from '../support/store-setup.ts';
 
 interface Writer {
@@ -102,5 +103,50 @@ describe.each(Object.entries(writers))('a write of a %s', (_, writerOf) => {
       'another cluster',
     );
     expect(await other.count()).toBe(0);
+  });
+});
+
+describe('a collection', () => {
+  const declare = (store: Store) =>
+    collection(store, 'own', { schema, indexes: { n: { fields: ['n'], unique: true } } });
+  let store: Store;
+  let records: ReturnType<typeof declare>;
+  beforeEach(async () => {
+    store = root.namespace(`${randomUUID()}/`);
+    records = declare(store);
+    await records.buildIndexes();
+    await records.insertMany([1, 2].map((n) => ({ id: `r${n}`, value: { n: 100 * n } })));
+  });
+
+  it('refuses every read that lacks in(tx)', async () => {
+    const reads: (() => Promise<unknown>)[] = [
+      () => records.get('r1'),
+      () => records.getRaw('r1'),
+      () => records.getMany(['r1']),
+      () => all(records.list()),
+      () => records.page(),
+      () => records.count(),
+      () => records.by('n').get(100),
+      () => records.by('n').count(),
+    ];
+    for (const read of reads) {
+      await expect(store.transaction(read)).rejects.toThrow('Use own.in(tx).');
+      await store.transaction(() => store.outsideTransaction(read));
+    }
+  });
+
+  it("lets update's function read the store, because it has no tx", async () => {
+    const added = async ({ n }: { n: number }) => ({ n: n + (await records.get('r2'))!.n });
+    expect(await records.update('r1', added)).toEqual({ n: 300 });
+  });
+
+  it('reads several records at one moment, unless that is not wanted', async () => {
+    const given: unknown[] = [];
+    const getMany = (send: () => unknown, _: unknown, { atomic }: { atomic?: boolean }) => (given.push(atomic), send());
+    const watched = declare(intercepted(store, { getMany }));
+    await watched.getMany(['r1', 'r2']);
+    await watched.getMany(['r1', 'r2'], { atomic: false });
+    await all(watched.by('n').list());
+    expect(given).toEqual([undefined, false, false]);
   });
 });

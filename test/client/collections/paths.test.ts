@@ -1,6 +1,6 @@
 /** Indexed fields that are named like a property of an array, a string or every object. */
 import { randomUUID } from 'node:crypto';
-import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
 import { withFieldOf } from '../../../src/client/collections/fields.ts';
@@ -14,12 +14,6 @@ let root: Store;
 let store: Store;
 useTemporaryStore((own) => (root = own));
 beforeEach(() => void (store = root.namespace(`${randomUUID()}/`)));
-
-function spyOnWarnings() {
-  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  return warn.mock;
-}
 
 function indexed(field: string, record: unknown, { multiEntry }: { multiEntry: boolean }): unknown[] {
   const index = indexKeys('albums', 'index', { fields: [field], multiEntry });
@@ -92,12 +86,9 @@ it.each([
   { fields: ['tags', 't.length'], t: [] },
   { fields: ['tags', 't.length'], t: [{ a: 1 }, { a: 2 }] },
   { fields: ['t.length'], t: [] },
-] as const)('warns that $fields omits the size of $t', async ({ fields, t }) => {
-  const { calls } = spyOnWarnings();
-  const schema = z.record(z.string(), z.any());
-  await store.setJson('posts/records/a', { tags: 'js', t });
-  await collection(store, 'posts', { schema, indexes: { size: { fields, multiEntry: true } } }).buildIndexes();
-  expect(calls).toMatchObject([[expect.stringContaining('field of its own'), { code: 'FLOTILLA_NOT_INDEXED' }]]);
+] as const)('omits from $fields the size of $t', ({ fields, t }) => {
+  const index = indexKeys('posts', 'size', { fields, multiEntry: true });
+  expect([index.issuesOf('a', { tags: 'js', t }), index.entriesOf('a', { tags: 'js', t })]).toEqual([[], []]);
 });
 
 it('does not replace a stored field with an inherited property in a build', () => {
@@ -136,19 +127,18 @@ describe('an index that version 0.4 has built', () => {
     await albums.insert('b', { tracks: [{ length: 1 }] });
   });
 
-  it('lets a program start although the real values are not unique', async () => {
+  it('is built again before it reports that the real values are not unique', async () => {
     const { albums } = await released([{ length: 200 }], { unique: true });
     await store.setJson('albums/records/b', { tracks: [{ length: 200 }, { length: 300 }] });
-    await albums.buildIndexes();
+    await expect(albums.buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
     expect((await albums.by('length').get(300))?.id).toBe('b');
   });
 
-  it('does not silently lose the size of the array that it expands', async () => {
-    const { calls } = spyOnWarnings();
+  it('is refused until a build if it holds the size of the array that it expands', async () => {
     const { albums } = await released([{}]);
     await expect(albums.by('length').get(1)).rejects.toMatchObject({ code: 'index_not_built' });
     await albums.buildIndexes();
-    expect(calls).toMatchObject([[expect.stringContaining('field of its own'), { code: 'FLOTILLA_NOT_INDEXED' }]]);
+    expect(await albums.by('length').get(1)).toBeUndefined();
   });
 
   it('stays usable if its path leads through no array', async () => {
@@ -171,11 +161,11 @@ describe.each([{}, { ownFields: 'built' }])('a released index of sizes with the 
   });
 
   it('works without a build if it is complete, and is checked once', async () => {
-    const scan = vi.fn<(send: () => unknown) => unknown>((send) => send());
+    const scan = vi.fn<(send: () => unknown, range: { prefix: string }) => unknown>((send) => send());
     const own = intercepted(store, { scan });
     const pages = await Promise.all([0, 1].map((equals) => declare(own).by('size').page({ equals })));
     expect(pages).toMatchObject([{ entries: [{ id: 'a' }] }, { entries: [{ id: 'b' }] }]);
-    expect(scan).toHaveBeenCalledOnce();
+    expect(scan.mock.calls.filter(([, { prefix }]) => prefix === 'albums/records/')).toHaveLength(1);
   });
 
   it('is refused until the next build if it lacks a record', async () => {
@@ -192,13 +182,12 @@ describe.each([{}, { ownFields: 'built' }])('a released index of sizes with the 
     expect(await declare(intercepted(store, { getMany })).by('size').count({ equals: 0 })).toBe(2);
   });
 
-  it('causes a warning if it is too large to check', async () => {
-    const { calls } = spyOnWarnings();
+  it('is refused until the next build if it is too large to check', async () => {
     await store.setJson('albums/records/0', {});
     const { entries } = await store.page({ prefix: 'albums/records/0' });
     const own = intercepted(store, { scan: () => Array.from({ length: 20_000 }, () => entries[0]) });
-    const albums = collection(own, 'albums', { schema: schema.clone(), indexes: { size } });
-    expect((await albums.by('size').page()).entries).toHaveLength(2);
-    expect(calls).toMatchObject([[expect.stringContaining('buildIndexes'), { code: 'FLOTILLA_INDEX_INCOMPLETE' }]]);
+    await expect(declare(own).by('size').page()).rejects.toMatchObject({ code: 'index_not_built' });
+    await declare().buildIndexes();
+    expect((await declare().by('size').page()).entries).toHaveLength(2);
   });
 });

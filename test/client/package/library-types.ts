@@ -41,6 +41,9 @@ export async function records(): Promise<void> {
   await notes.set('a', { text: 'a', at: 'today' });
   // @ts-expect-error A field is misspelled.
   await users.update('ada', { mail: 'a' });
+  await users.update('ada', { email: undefined }, { undefinedFields: 'keep' });
+  // @ts-expect-error A path is not a field.
+  await users.update('ada', { 'tags.0': 'a' });
   await users.update('ada', (user) => Promise.resolve(user));
   // @ts-expect-error The promise must be of a record.
   await users.update('ada', (user) => Promise.resolve(user.email));

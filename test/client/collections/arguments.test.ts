@@ -1,0 +1,63 @@
+/** An argument that a collection would have to ignore or guess at is refused. */
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { collection } from '../../../src/client/collections/collection.ts';
+import type { Store } from '../../../src/client/connect.ts';
+import { all } from '../support/intercepted.ts';
+import { useTemporaryStore } from '../support/temporary-store.ts';
+
+let store: Store;
+useTemporaryStore((own) => (store = own));
+
+const schema = z.looseObject({ team: z.string().optional() });
+const declare = (more: object = {}) =>
+  collection(store, 'users', { schema, indexes: { team: { fields: ['team'], ...more } } });
+
+it.each<[string, () => unknown]>([
+  ['"isUnique"', () => declare({ isUnique: true })],
+  ['"sparse"', () => declare({ sparse: true })],
+  ['unique is undefined', () => declare({ unique: undefined })],
+  ['fields must be', () => declare({ fields: [''] })],
+  ['"unique"', () => collection(store, 'users', { schema, unique: ['email'] } as never)],
+  ['startsWith is undefined', () => all(declare().list({ startsWith: undefined } as never))],
+  [
+    'startsWith is undefined',
+    () =>
+      declare()
+        .by('team')
+        .count({ startsWith: undefined } as never),
+  ],
+  [
+    'lt is undefined',
+    () =>
+      declare()
+        .by('team')
+        .page({ lt: undefined } as never),
+  ],
+  [
+    'in equals is empty',
+    () =>
+      declare()
+        .by('team')
+        .page({ equals: [] } as never),
+  ],
+  ['id is undefined', () => all(declare().watch({ id: undefined, signal: AbortSignal.abort() } as never))],
+  ['ifMatch', () => declare().set('a', {}, { ifMatch: undefined } as never)],
+  ['"ifMatch"', () => declare().delete('a', { ifMatch: '"1"' } as never)],
+  ['"startsWith"', () => declare().clear({ startsWith: 'a' } as never)],
+  ['"cursor"', () => all(declare().list({ cursor: 'next' } as never))],
+  ['"limit"', () => declare().count({ limit: 1 } as never)],
+  ['"ttl"', () => declare().insertMany([{ id: 'a', value: {}, ttl: '1h' } as never])],
+  ['"undefinedFields"', () => declare().set('a', {}, { undefinedFields: 'keep' } as never)],
+])('says %s (case %#)', async (text, call) => {
+  const refused = { code: 'invalid_argument', message: expect.stringContaining(text) as string };
+  await expect(Promise.resolve().then(call)).rejects.toMatchObject(refused);
+  expect(await store.count()).toBe(0);
+});
+
+it.each([new Set([1]), new Map([[1, 2]]), Number.NaN, [undefined], new Error('lost'), new URLSearchParams('a=1')])(
+  'refuses to store %o',
+  async (field) => {
+    await expect(declare().set('a', { field })).rejects.toMatchObject({ code: 'invalid_value' });
+  },
+);
