@@ -6,6 +6,7 @@
 import { isDate } from 'node:util/types';
 import { errorMessage } from '../../base/errors.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isLossy } from '../keys/json-text.ts';
 import { invalid } from './errors.ts';
 import { isObject, isThenable } from './json.ts';
 import { issuesOf, parse, type Path } from './parse.ts';
@@ -35,6 +36,8 @@ export async function encode<Value>(
   const given = copyOf(key, result.value);
   const promise = firstPromise(input, given.value, []);
   if (promise !== undefined) throw notAwaited(key, promise);
+  const opaque = firstOpaque(result.value);
+  if (opaque !== undefined) throw notReadBack(key, opaque);
 
   const stored = await parse(schema, given.text);
   if (stored.issues !== undefined) throw notReadBack(key, issuesOf(stored)[0]?.path ?? []);
@@ -81,6 +84,19 @@ function firstPromise(input: unknown, output: unknown, path: Path): Path | undef
     if (!isObject(input[name])) continue;
     const found = firstPromise(input[name], output[name], [...path, name]);
     if (found !== undefined) return found;
+  }
+  return undefined;
+}
+
+/** A copy of an object with only private content, such as `URLSearchParams`, is `{}`, so no comparison shows the loss. */
+function firstOpaque(value: unknown): Path | undefined {
+  if (!isObject(value) || isDate(value)) return undefined;
+  const isArray = Array.isArray(value);
+  const names = Object.keys(value);
+  if (names.length === 0) return !isArray && isLossy(value) ? [] : undefined;
+  for (const name of names) {
+    const rest = firstOpaque(value[name]);
+    if (rest !== undefined) return [isArray ? Number(name) : name, ...rest];
   }
   return undefined;
 }
