@@ -125,7 +125,7 @@ const modules = {
     packages: ['node:'],
   },
   'client/queue': {
-    values: ['client/library', 'client/leases/lease-signal', 'api/limits', ...library],
+    values: ['client/library', 'client/arguments/seconds', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:', 'croner', '@noble/hashes'],
   },
