@@ -29,7 +29,10 @@ export function attemptTimes(call: Timeouts, { leftMs, isOnlyNode, isFirst }: Ci
   return { timeoutMs, silenceMs: Math.min(timeoutMs, silenceMs) };
 }
 
-/** Whether the call cannot be resent or may need all its time. A batch's operations that time out are not retried. */
+/**
+ * Whether the call cannot be resent or may need all its time. A retry of a long batch would first replay all that the
+ * node had applied.
+ */
 export function hasOneAttempt(call: Call, isOnlyNode: boolean): boolean {
   const isLongBatch = call.path === '/v1/batch' && (call.body?.length ?? 0) > clientLimits.shortBatchBytesMax;
   return call.once === true || (isOnlyNode && (isLongBatch || hasLargeBody(call)));
