@@ -12,8 +12,11 @@ let hasWarned = false;
 export function usableHeaders(given: Readonly<Record<string, unknown>>): Record<string, string> {
   const headers: Record<string, string> = {};
   let leftBytes = bytesMax;
-  for (const [name, value] of Object.entries(given)) {
-    const isValid = allowedName.test(name) && typeof value === 'string' && allowedValue.test(value);
+  for (const [name, content] of Object.entries(given)) {
+    // A tracer has no value to send outside a span.
+    if (content === undefined || content === null) continue;
+    const value = textOf(content);
+    const isValid = allowedName.test(name) && value !== undefined && allowedValue.test(value);
     const bytes = isValid ? `${name}: ${value}\r\n`.length : Infinity;
     if (bytes > leftBytes) {
       warnOnce(name);
@@ -23,6 +26,11 @@ export function usableHeaders(given: Readonly<Record<string, unknown>>): Record<
     leftBytes -= bytes;
   }
   return headers;
+}
+
+function textOf(value: unknown): string | undefined {
+  if (typeof value === 'number' || typeof value === 'bigint' || typeof value === 'boolean') return String(value);
+  return typeof value === 'string' ? value : undefined;
 }
 
 function warnOnce(name: string): void {

@@ -178,7 +178,7 @@ it('a shared request has the headers of its first call', async () => {
 it('a header that could change or break the request is omitted, with one warning', async () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
   onTestFinished(() => warn.mockRestore());
-  const unusable = { authorization: 'x', 'If-Match': '*', 'x-a: b\r\nx-c': 'd', 'x-e': 'f\r\n', 'x-g': 7 };
+  const unusable = { authorization: 'x', 'If-Match': '*', 'x-a: b\r\nx-c': 'd', 'x-e': 'f\r\n', 'x-g': {} };
   const tooLong = { baggage: 'x'.repeat(20_000) };
   onStart(({ headers }) => Object.assign(headers, unusable, tooLong, { 'X-B3-TraceId': 'kept' }));
   const names: string[][] = [];
