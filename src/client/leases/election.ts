@@ -7,6 +7,7 @@ import type { CallOptions } from '../options.ts';
 import type { MirrorOptions } from '../options/watch.ts';
 import type { LockFollower } from './idle-locks.ts';
 import type { Lock } from './lock.ts';
+import { namingGrant } from './missing-grant.ts';
 import { Observation } from './observation.ts';
 import type { LockHolder, LockInfo, LockOptions, WaitOptions } from '../options/leases.ts';
 
@@ -193,7 +194,7 @@ export class Election implements AsyncDisposable {
       const observation = new Observation({ follower, mirror, signal, timeoutMs: options.timeoutMs });
       for (;;) yield await observation.next();
     } catch (error) {
-      if (!stop.signal.aborted) throw error;
+      if (!stop.signal.aborted) throw namingGrant(error, 'read', follower.prefix);
     } finally {
       stop.abort();
     }

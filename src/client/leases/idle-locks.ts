@@ -16,6 +16,8 @@ export type SharedQueue = QueueCopy | 'ask' | 'unknown';
 
 /** A waiter's or observer's view of one lock. */
 export interface LockFollower {
+  /** The prefix of the lock's keys. */
+  readonly prefix: Buffer;
   readonly queue: () => SharedQueue;
   /** Called when the result of `queue` may have changed. */
   onChange: (() => void) | undefined;
@@ -42,6 +44,7 @@ export class IdleLocks {
     const lock = prefix.toString('latin1');
     const followers = this.#followers.get(lock) ?? new Set();
     const follower: LockFollower = {
+      prefix,
       queue: () => this.#queueOf(lock),
       onChange: undefined,
       leave: () => {

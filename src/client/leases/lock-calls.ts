@@ -10,6 +10,7 @@ import { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
 import { lockNameOf, lockNamespaceOf } from './lock-names.ts';
 import { Lock } from './lock.ts';
+import { namingGrant } from './missing-grant.ts';
 import type { ListLocksOptions, LockInfo, LockOptions, TryLockOptions } from '../options/leases.ts';
 import { list, read } from './requests.ts';
 
@@ -42,7 +43,10 @@ export class LockCalls {
     optionCheckers.getLock.check(options);
     const { path, prefix } = lockNameOf(name, this.#keys);
     const routed = { prefix, ...this.#connection.limits(options) };
-    return infoOf(name, await read<LockBody>(this.#connection.caller, path, routed));
+    const body = await read<LockBody>(this.#connection.caller, path, routed).catch((error: unknown) => {
+      throw namingGrant(error, 'read', prefix);
+    });
+    return infoOf(name, body);
   }
 
   /**
@@ -61,7 +65,10 @@ export class LockCalls {
     const namespace = lockNamespaceOf(this.#keys);
     const prefix = namespace + (options.prefix ?? '');
     const query = new URLSearchParams(prefix === '' ? {} : { prefix });
-    const locks = await list<ListedLock>(this.#connection.caller, 'locks', this.#connection.limits(options), query);
+    const limits = this.#connection.limits(options);
+    const locks = await list<ListedLock>(this.#connection.caller, 'locks', limits, query).catch((error: unknown) => {
+      throw namingGrant(error, 'read', `locks/{${prefix}`);
+    });
     return locks.flatMap((lock) => {
       const name = lock.name.slice(namespace.length);
       return name === '' ? [] : infoOf(name, lock);
@@ -118,7 +125,8 @@ export async function takeLock(
         return grant && new Lock(connection, keys, contender, grant);
       } catch (error) {
         // A spare lease may have been revoked to break the lock that last used it. That must not fail this lock.
-        if (!contender.hasUnconfirmedLease || !hasCode(error, 'lease_lost')) throw error;
+        if (contender.hasUnconfirmedLease && hasCode(error, 'lease_lost')) continue;
+        throw namingGrant(error, 'read and write', lockName.prefix);
       }
     }
   } finally {

@@ -18,7 +18,12 @@ function observe(election: { leader: number | undefined; copy: SharedQueue }) {
     values: () => (election.leader === undefined ? [] : [{ revision: election.leader, keyText: '', text: () => '' }]),
     close: async () => undefined,
   };
-  const follower: LockFollower = { queue: () => election.copy, onChange: undefined, leave: () => undefined };
+  const follower: LockFollower = {
+    prefix: Buffer.from('locks/{e}/'),
+    queue: () => election.copy,
+    onChange: undefined,
+    leave: () => undefined,
+  };
   const controller = new AbortController();
   onTestFinished(() => controller.abort());
   const observation = new Observation({
