@@ -165,7 +165,14 @@ const modules = {
   'console/api-viewer': { values: [] },
   /** Reaches the cluster only through the store that it is given. */
   archive: {
-    values: ['api/backup', 'client/library', 'client/held-source', 'api/limits', ...library],
+    values: [
+      'api/backup',
+      'client/library',
+      'client/held-source',
+      'client/arguments/seconds',
+      'api/limits',
+      ...library,
+    ],
     types: ['client'],
     packages: ['node:', 'classic-level', '@aws-sdk/client-s3'],
   },

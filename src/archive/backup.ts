@@ -19,6 +19,7 @@ import { decodePosition } from '../api/backup/position.ts';
 import { openBackup } from '../api/backup/reader.ts';
 import { backupLimits } from '../api/limits.ts';
 import { HeldSource } from '../client/held-source.ts';
+import { checkSeconds } from '../client/arguments/seconds.ts';
 import type { BackupSource, Restored, Store } from '../client/connect.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import { durationMs, is, optionsOf } from '../client/library/arguments.ts';
@@ -35,40 +36,40 @@ export type * from './options.ts';
 
 const { everyMsMin, everyMsMax, everyMsDefault, keepMsMin, keepMsDefault } = followLimits;
 const isBetween = (value: unknown, least: number, most: number): boolean =>
-  Number(value) >= least && Number(value) <= most;
+  typeof value === 'number' && value >= least && value <= most;
 
 const checkFollow = optionsOf('followBackup', {
-  every: is.rule(
-    'a duration from 100ms to 1h',
-    (it) => isBetween(durationMs(it), everyMsMin, everyMsMax),
-    'interval',
-    'everyMs',
-  ),
-  keep: is.rule(
-    'a duration from 1s to 10 years with a unit, such as "30d"',
-    (it) => /[a-z]/i.test(String(it)) && isBetween(durationMs(it), keepMsMin, Infinity),
-    'retention',
-    'keepMs',
-  ),
+  every: is.rule('a duration from 100ms to 1h', (it) => {
+    checkSeconds('every', it);
+    return isBetween(durationMs(it), everyMsMin, everyMsMax);
+  }),
+  keep: {
+    ...is.rule(
+      'a duration from 1s to 10 years with a unit, such as "30d"',
+      (it) => /[a-z]/i.test(String(it)) && isBetween(durationMs(it), keepMsMin, Infinity),
+    ),
+    ifUndefined: () => 'Points older than 7 days would be deleted. If you mean that, omit keep.',
+  },
   credentials: is.type('boolean'),
   maxPauseMs: is.rule('a number from 10 to 2000', (it) =>
     isBetween(it, backupLimits.pauseMsMin, backupLimits.pauseMsMax),
   ),
-  closeTimeoutMs: is.rule(
-    'a number from 1000 to 86400000',
-    (it) => typeof it === 'number' && isBetween(it, 1000, 86_400_000),
-  ),
+  closeTimeoutMs: is.rule('a number from 1000 to 86400000', (it) => isBetween(it, 1000, 86_400_000)),
   onStored: is.type('function'),
   onError: is.type('function'),
 });
 
 const checkRestore = optionsOf('restoreArchive', {
-  at: is.rule('a Date or a string', (it) => isDate(it) || typeof it === 'string', 'time', 'timestamp'),
-  clusterId: is.type('string', 'cluster'),
+  at: {
+    ...is.rule('a Date or a string', (it) => isDate(it) || typeof it === 'string'),
+    ifUndefined: () => 'That would restore the newest point. If you mean that, omit it.',
+  },
+  clusterId: is.type('string'),
   generation: is.whole(2),
   credentials: is.type('boolean'),
   credentialsOnly: is.type('boolean'),
   prefix: is.rule('omitted. Use "flotilla import" to take a part of an archive', () => false),
+  ...is.call,
 });
 
 /**
@@ -87,6 +88,12 @@ const checkRestore = optionsOf('restoreArchive', {
  */
 export function followBackup(store: Store, archive: string | URL, options: FollowOptions = {}): BackupFollower {
   const location = locationOf('followBackup', store, archive);
+  if (/^(?:s3:\/\/)?(?:undefined|null)(?:[/\\]|$)/.test(location)) {
+    const remedy = 'Pass the intended location. For a directory of that name, begin the path with "./".';
+    throw invalidArgument(
+      `The archive is ${JSON.stringify(location)}, which suggests that a setting is missing. ${remedy}`,
+    );
+  }
   checkFollow(options);
   const {
     every,

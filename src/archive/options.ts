@@ -62,7 +62,8 @@ export interface BackupFollower {
   close(): Promise<boolean>;
 }
 
-export interface RestoreArchiveOptions extends Pick<RestoreOptions, 'generation' | 'credentials' | 'credentialsOnly'> {
+/** `timeoutMs` and `signal` apply from the moment that the files have been combined. */
+export interface RestoreArchiveOptions extends RestoreOptions {
   /** A date, ISO 8601 with a zone, or such as `'10m ago'`. Default: the newest point. */
   readonly at?: Date | string;
   /** Needed if the archive holds several clusters. */
