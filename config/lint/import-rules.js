@@ -107,6 +107,7 @@ const modules = {
     values: [
       'client/connect',
       'client/flotilla-error',
+      'client/keys/json-text',
       'client/library-hooks',
       'api/limits',
       'api/ttl',
