@@ -112,6 +112,7 @@ const modules = {
       'api/limits',
       'api/ttl',
       'base/bytes',
+      'base/edit-distance',
       'base/real-timers',
       'base/turns',
     ],
