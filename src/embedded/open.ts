@@ -53,9 +53,7 @@ export type OpenOptions = Pick<ConnectOptions, 'timeoutMs' | 'autoBatch' | 'toke
  */
 // oxlint-disable-next-line typescript/unified-signatures -- An optional directory would accept undefined.
 export function open(directory: string | URL, options?: OpenOptions): Promise<Store>;
-/** Opens a temporary store, which `close` deletes. */
 export function open(): Promise<Store>;
-/** If `directory` is undefined, opens a temporary store with `temporary: true`, and rejects otherwise. */
 export function open(
   directory: string | URL | undefined,
   options: OpenOptions & { readonly temporary: boolean },
