@@ -1,13 +1,13 @@
-/** Addresses for `connect`, or a store. Structural, so that a store from `flotilla` fits an adapter of `flotilla-client`. */
-export type Source = string | readonly string[] | Pick<Store, 'get' | 'getMany' | 'set' | 'delete' | 'txn' | 'scan'>;
-
 /** The client of one adapter. `close` lets its calls in flight finish, as Level and Keyv expect. */
 import { connect, type ConnectOptions, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { libraryHooks, type StoreHooks } from '../library-hooks.ts';
 
+/** Addresses for `connect`, or a store. Structural, so that a store from `flotilla` fits an adapter of `flotilla-client`. */
+export type Source = string | readonly string[] | Pick<Store, 'get' | 'getMany' | 'set' | 'delete' | 'txn' | 'scan'>;
+
 export class AdapterConnection {
-  readonly #store: Store;
+  readonly store: Store;
   /** A store that the application passed stays open. */
   readonly #ownsStore: boolean;
   readonly #inFlight = new Set<Promise<unknown>>();
@@ -22,15 +22,36 @@ export class AdapterConnection {
     if (option !== undefined) {
       throw invalidArgument(`${option} cannot be used with a store. Pass connection options to connect or open.`);
     }
-    this.#store = this.#ownsStore ? connect(source as string, options) : (source as Store);
+    this.store = this.#ownsStore ? connect(source as string, options) : (source as Store);
   }
 
-  async run<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
-    // The call may consist of several, all of which a store that drains must let finish.
-    const end = (Reflect.get(this.#store, libraryHooks) as StoreHooks | undefined)?.beginCall?.();
+  /** Runs a read of the adapter, which may consist of several calls of the store. */
+  read<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
+    return this.#run(call);
+  }
+
+  /** Like `read`, but a store that closes lets all of its calls finish first. */
+  write<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
+    return this.#run(call, 'write');
+  }
+
+  /** No host library knows of transactions, so an adapter's calls are never part of one. */
+  outsideTransaction<Result>(start: () => Result): Result {
+    // A `Source` need not have the method.
+    return 'outsideTransaction' in (this.store as Partial<Store>) ? this.store.outsideTransaction(start) : start();
+  }
+
+  /** Waits only for the calls that have already started, so that a busy caller cannot delay it forever. */
+  async close(): Promise<void> {
+    await Promise.allSettled(this.#inFlight);
+    if (this.#ownsStore) await this.store.close();
+  }
+
+  async #run<Result>(call: (store: Store) => Promise<Result>, kind?: 'write'): Promise<Result> {
+    const end = hooksOf(this.store)?.beginCall?.(kind);
     let result: Promise<Result> | undefined;
     try {
-      result = call(this.#store);
+      result = this.outsideTransaction(() => call(this.store));
       this.#inFlight.add(result);
       return await result;
     } finally {
@@ -38,10 +59,9 @@ export class AdapterConnection {
       end?.();
     }
   }
+}
 
-  /** Waits only for the calls that have already started, so that a busy caller cannot delay it forever. */
-  async close(): Promise<void> {
-    await Promise.allSettled(this.#inFlight);
-    if (this.#ownsStore) await this.#store.close();
-  }
+/** Undefined for an application's test double. */
+export function hooksOf(store: Store): StoreHooks | undefined {
+  return Reflect.get(store, libraryHooks) as StoreHooks | undefined;
 }

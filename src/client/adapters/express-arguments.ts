@@ -1,10 +1,11 @@
 /** Checks the constructor arguments of the stores for Express. */
 import type { Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
+import { AdapterConnection } from './connection.ts';
 
 /** Not `instanceof`: the store may come from another copy of the client. */
-export function checkStore(store: unknown, className: string): asserts store is Pick<Store, 'txn'> {
-  if (typeof (Object(store) as { txn?: unknown }).txn === 'function') return;
+export function connectionOn(store: unknown, className: string): AdapterConnection {
+  if (typeof (Object(store) as { txn?: unknown }).txn === 'function') return new AdapterConnection(store as Store, {});
   throw invalidArgument(
     store instanceof Promise
       ? `The store is a promise. Await it first, as in new ${className}(await open('./data')).`
@@ -18,8 +19,13 @@ export function checkOptions(options: unknown, known: readonly string[]): void {
   if (unknown !== undefined) {
     throw invalidArgument(`There is no option ${JSON.stringify(unknown)}. Use ${known.join(' or ')}.`);
   }
-  const { prefix } = options as { readonly prefix?: unknown };
-  if (prefix !== undefined && (typeof prefix !== 'string' || prefix === '')) {
+  if (!('prefix' in options)) return;
+  if (options.prefix === undefined) {
+    throw invalidArgument(
+      'prefix is undefined, which would select the keys of the default prefix. Pass one, or omit it.',
+    );
+  }
+  if (typeof options.prefix !== 'string' || options.prefix === '') {
     throw invalidArgument('prefix must be a string that is not empty.');
   }
 }

@@ -13,13 +13,18 @@ import { createHash } from 'node:crypto';
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { Entry, Store } from '../connect.ts';
 import { invalidArgument, type FlotillaError } from '../flotilla-error.ts';
-import { checkOptions, checkStore } from './express-arguments.ts';
+import type { AdapterConnection } from './connection.ts';
+import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
 import { PendingWrites } from './pending-writes.ts';
+import { defaultPrefix, PrefixClaim } from './rate-limit-prefixes.ts';
 
 export interface FlotillaRateLimitStoreOptions {
-  /** The start of every key. Limiters with the same prefix share their counts. Default `rate-limit/`. */
-  readonly prefix?: string | undefined;
+  /**
+   * The start of every key. Only one limiter on a store may omit it, and gets `rate-limit/`. Limiters with the same prefix
+   * share their counts, and need the same window.
+   */
+  readonly prefix?: string;
 }
 
 export interface RateLimitHits {
@@ -28,23 +33,29 @@ export interface RateLimitHits {
 }
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
-type Calls = Pick<Store, 'get' | 'increment' | 'delete' | 'deletePrefix'>;
+type Calls = Pick<Store, 'get' | 'increment' | 'delete' | 'scan'>;
 
 /** A longer client key is hashed. It may come from a request, which must not be able to make the store fail. */
 const clientKeyBytesMax = 256;
 /** Stands for `resetAll` among the pending writes. No key is empty, because no prefix is. */
 const allKeys = '';
+/** The limit for `resetAll`. */
+const deletesInFlightMax = 256;
 
 /** Does not close the store that it is given. Methods other than `decrement` reject with a FlotillaError. */
 export class FlotillaRateLimitStore {
   /** The middleware reads these two to detect a request that is counted twice. */
   readonly prefix: string;
   readonly localKeys = false;
-  readonly #store: Calls & Pick<Store, 'txn'>;
+  readonly #connection: AdapterConnection;
+  readonly #store: Store;
+  readonly #claim: PrefixClaim;
   /** Decrements and resets, which the middleware and applications do not await. */
   readonly #pending = new PendingWrites();
   readonly #breaker = new CircuitBreaker((key) => this.#store.get(key));
   #windowMs: number | undefined;
+  /** Version 8 of the middleware only logs an error of `init`, so every hit repeats it. */
+  #initError: FlotillaError | undefined;
 
   /**
    * `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`).
@@ -56,37 +67,44 @@ export class FlotillaRateLimitStore {
    * import { FlotillaRateLimitStore } from 'flotilla/express-rate-limit';
    *
    * const app = express();
-   * // Give each limiter its own prefix, or they share their counts.
    * const hits = new FlotillaRateLimitStore(store, { prefix: 'rate-limit/login/' });
    * app.use('/login', rateLimit({ store: hits, windowMs: 60_000, limit: 5 }));
    * ```
    */
   constructor(store: Calls, options: FlotillaRateLimitStoreOptions = {}) {
-    checkStore(store, 'FlotillaRateLimitStore');
+    this.#connection = connectionOn(store, 'FlotillaRateLimitStore');
     checkOptions(options, ['prefix']);
-    this.#store = store;
-    this.prefix = options.prefix ?? 'rate-limit/';
+    this.#store = this.#connection.store;
+    this.#claim = new PrefixClaim(this.#store, options.prefix);
+    this.prefix = options.prefix ?? defaultPrefix;
   }
 
   /** Called by the middleware. */
   init({ windowMs }: { readonly windowMs: number }): void {
     if (!(windowMs > 0 && windowMs <= ttlMsMax)) throw invalidArgument('windowMs must be between 1 ms and ten years.');
+    try {
+      this.#claim.setWindow(Math.ceil(windowMs));
+    } catch (error) {
+      this.#initError = error as FlotillaError;
+      throw error;
+    }
     this.#windowMs = Math.ceil(windowMs);
   }
 
   async get(client: string): Promise<RateLimitHits | undefined> {
     const key = this.#key(client);
-    const entry = await this.#afterPending(key, () => this.#store.get(key));
+    const entry = await this.#connection.read(() => this.#afterPending(key, () => this.#store.get(key)));
     if (entry === undefined || hasEnded(entry)) return undefined;
     return { totalHits: Math.max(0, Number(entry.text())), resetTime: resetTimeOf(endOf(entry), entry.expiresAt) };
   }
 
   async increment(client: string): Promise<RateLimitHits> {
+    if (this.#initError !== undefined) throw this.#initError;
     const [key, windowMs] = [this.#key(client), this.#windowMs];
     if (windowMs === undefined) {
       throw invalidArgument('The store has no window. Pass it to rateLimit({ store }) with a valid windowMs.');
     }
-    return this.#afterPending(key, () => this.#countHit(key, windowMs));
+    return this.#connection.write(() => this.#afterPending(key, () => this.#countHit(key, windowMs)));
   }
 
   /**
@@ -95,7 +113,7 @@ export class FlotillaRateLimitStore {
    */
   async decrement(client: string): Promise<void> {
     const key = this.#key(client);
-    const done = this.#breaker.run(key, () => this.#undoHit(key)).catch(warn);
+    const done = this.#connection.write(() => this.#breaker.run(key, () => this.#undoHit(key))).catch(warn);
     this.#pending.add(key, done);
     await done;
   }
@@ -105,14 +123,35 @@ export class FlotillaRateLimitStore {
     return this.#reset(key, () => this.#store.delete(key));
   }
 
-  /** Not atomic. */
+  /** Deletes the counters under the prefix, except those of this store's limiters with a longer one. Not atomic. */
   resetAll(): Promise<void> {
-    return this.#reset(allKeys, () => this.#store.deletePrefix(this.prefix));
+    return this.#reset(allKeys, () => this.#deleteCounters());
+  }
+
+  async #deleteCounters(): Promise<void> {
+    const { prefix } = this;
+    if (/[\p{L}\p{N}]$/u.test(prefix)) {
+      const quoted = JSON.stringify(prefix);
+      throw invalidArgument(
+        `resetAll would also reset limiters whose prefix starts with ${quoted}. If that is intended, call ` +
+          `store.deletePrefix(${quoted}). Otherwise end the prefix with a slash, which starts new counts.`,
+      );
+    }
+    const nested = this.#claim.nestedPrefixes();
+    const keys: string[] = [];
+    const deleteListed = (): Promise<unknown> => Promise.all(keys.splice(0).map((key) => this.#store.delete(key)));
+    for await (const { keyText, expiresAt, text } of this.#store.scan(prefix)) {
+      const isCounter = expiresAt !== undefined && /^-?\d+$/.test(text());
+      if (isCounter && !nested.some((other) => keyText.startsWith(other))) keys.push(keyText);
+      if (keys.length === deletesInFlightMax) await deleteListed();
+    }
+    await deleteListed();
   }
 
   async #countHit(key: string, windowMs: number): Promise<RateLimitHits> {
     const ttl = `${windowMs}ms`;
     const entry = await this.#store.get(key);
+    this.#claim.checkHit(windowMs);
     if (entry !== undefined && !hasEnded(entry)) {
       const { value, expiresAt } = await this.#store.increment(key, { ttl });
       return { totalHits: Math.max(1, Number(value)), resetTime: resetTimeOf(endOf(entry), expiresAt) };
@@ -147,7 +186,7 @@ export class FlotillaRateLimitStore {
    * therefore already has a handler, which an `async` method's own promise would not have.
    */
   #reset(key: string, remove: () => Promise<unknown>): Promise<void> {
-    const done = remove().then(() => undefined);
+    const done = this.#connection.write(remove).then(() => undefined);
     this.#pending.add(key, done.catch(warn));
     return done;
   }

@@ -16,14 +16,16 @@ import expressSession, { type Session, type SessionData } from 'express-session'
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Store } from '../connect.ts';
 import { invalidArgument, type FlotillaError } from '../flotilla-error.ts';
-import { checkOptions, checkStore } from './express-arguments.ts';
+import { jsonText } from '../keys/json-text.ts';
+import type { AdapterConnection } from './connection.ts';
+import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
 import { PendingWrites } from './pending-writes.ts';
 import { deadlineOf, SessionRecords, tombstoneTtlMs } from './session-records.ts';
 
 export interface FlotillaSessionStoreOptions {
   /** The start of every key. Default `session/`. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
   /** How long an unused session lasts if its cookie has no expiry: seconds, or a duration such as `2h`. Default `1d`. */
   readonly ttl?: number | string | undefined;
 }
@@ -48,6 +50,7 @@ const destroysInFlightMax = 256;
 
 /** Does not close the store that it is given. Callbacks receive a FlotillaError. */
 export class FlotillaSessionStore extends expressSession.Store {
+  readonly #connection: AdapterConnection;
   readonly #records: SessionRecords;
   /** The middleware sends the headers before it saves, so a browser's next request can overtake the save. */
   readonly #pending = new PendingWrites();
@@ -72,16 +75,16 @@ export class FlotillaSessionStore extends expressSession.Store {
    */
   constructor(store: Calls, options: FlotillaSessionStoreOptions = {}) {
     super();
-    checkStore(store, 'FlotillaSessionStore');
+    this.#connection = connectionOn(store, 'FlotillaSessionStore');
     checkOptions(options, ['prefix', 'ttl']);
     const { prefix = 'session/', ttl = '1d' } = options;
     const ttlMs = parseTtl(typeof ttl === 'string' ? ttl : `${ttl}s`);
     if (ttlMs === undefined) throw invalidArgument(explainDuration('ttl', String(ttl)));
-    this.#records = new SessionRecords(store, prefix, ttlMs);
+    this.#records = new SessionRecords(this.#connection.store, prefix, ttlMs);
   }
 
   get(id: string, callback: Callback<SessionData | null>): void {
-    report(callback, async () => {
+    this.#report('read', callback, async () => {
       const atMs = Date.now();
       const stored = await this.#pending.after([id], () => this.#breaker.run(id, () => this.#records.read(id)));
       return stored === undefined ? null : this.#loaded(id, stored.session, atMs);
@@ -96,10 +99,10 @@ export class FlotillaSessionStore extends expressSession.Store {
     return session;
   }
 
-  /** Succeeds without writing if the session has been destroyed. */
+  /** Succeeds without writing if the session has been destroyed. Fails for a value that JSON cannot hold. */
   set(id: string, session: SessionData, callback?: Callback): void {
-    report(callback, async () => {
-      const [value, deadline] = [JSON.stringify(session), deadlineOf(session)];
+    this.#report('write', callback, async () => {
+      const [value, deadline] = [jsonText(session, 'session'), deadlineOf(session)];
       const save = async (): Promise<void> => {
         const [tracked, atMs] = [this.#tracked.get(session), Date.now()];
         const isKnown = tracked?.id === id;
@@ -121,7 +124,7 @@ export class FlotillaSessionStore extends expressSession.Store {
    * cookie too, so the result is that of this touch followed by that write.
    */
   override touch(id: string, session: SessionData, callback?: Callback): void {
-    report(callback, async () => {
+    this.#report('write', callback, async () => {
       const [copy, deadline] = [JSON.stringify({ cookie: session.cookie }), deadlineOf(session)];
       const renew = async (): Promise<void> => {
         const stored = await this.#records.read(id);
@@ -134,12 +137,12 @@ export class FlotillaSessionStore extends expressSession.Store {
   }
 
   destroy(id: string, callback?: Callback): void {
-    report(callback, () => this.#destroy(id));
+    this.#report('write', callback, () => this.#destroy(id));
   }
 
   /** Returns the sessions by id, as express-session's MemoryStore does. Not a snapshot. */
   override all(callback: Callback<Record<string, SessionData>>): void {
-    this.#reportAfterWrites(callback, async () => {
+    this.#reportAfterWrites('read', callback, async () => {
       const atMs = Date.now();
       const sessions: [string, SessionData][] = [];
       for await (const [id, session] of this.#records.list()) sessions.push([id, this.#loaded(id, session, atMs)]);
@@ -149,7 +152,7 @@ export class FlotillaSessionStore extends expressSession.Store {
 
   /** Reads every session, because a count of the keys would include those that expired during downtime. */
   override length(callback: Callback<number>): void {
-    this.#reportAfterWrites(callback, async () => {
+    this.#reportAfterWrites('read', callback, async () => {
       let count = 0;
       for await (const _ of this.#records.list()) count += 1;
       return count;
@@ -158,7 +161,7 @@ export class FlotillaSessionStore extends expressSession.Store {
 
   /** Destroys every session. Not atomic: a session that is created meanwhile may survive. */
   override clear(callback?: Callback): void {
-    this.#reportAfterWrites(callback, async () => {
+    this.#reportAfterWrites('write', callback, async () => {
       const ids: string[] = [];
       const destroyListed = (): Promise<unknown> => Promise.all(ids.splice(0).map((id) => this.#destroy(id)));
       for await (const id of this.#records.ids()) {
@@ -168,8 +171,23 @@ export class FlotillaSessionStore extends expressSession.Store {
     });
   }
 
-  #reportAfterWrites<Result>(callback: Callback<Result> | undefined, call: () => Promise<Result>): void {
-    report(callback, () => this.#pending.after('all', call));
+  /** Calls back outside the promise, so that an exception in the callback is not mistaken for a failed call. */
+  #report<Result>(kind: 'read' | 'write', callback: Callback<Result> | undefined, call: () => Promise<Result>): void {
+    this.#connection[kind](call).then(
+      (result) => typeof callback === 'function' && process.nextTick(callback, null, result),
+      (error: unknown) => {
+        if (typeof callback === 'function') process.nextTick(callback, error);
+        else warn(error);
+      },
+    );
+  }
+
+  #reportAfterWrites<Result>(
+    kind: 'read' | 'write',
+    callback: Callback<Result> | undefined,
+    call: () => Promise<Result>,
+  ): void {
+    this.#report(kind, callback, () => this.#pending.after('all', call));
   }
 
   #destroy(id: string): Promise<void> {
@@ -186,15 +204,4 @@ export default FlotillaSessionStore;
 
 function hasJustExpired({ atMs, deadline = Infinity }: Tracked): boolean {
   return deadline <= Date.now() && Date.now() - atMs < revivalMsMax;
-}
-
-/** Calls back outside the promise, so that an exception in the callback is not mistaken for a failed call. */
-function report<Result>(callback: Callback<Result> | undefined, call: () => Promise<Result>): void {
-  call().then(
-    (result) => typeof callback === 'function' && process.nextTick(callback, null, result),
-    (error: unknown) => {
-      if (typeof callback === 'function') process.nextTick(callback, error);
-      else warn(error);
-    },
-  );
 }

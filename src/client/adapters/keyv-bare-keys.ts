@@ -6,13 +6,15 @@
  * Safety: a marker is written only after Keyv has made a call that no namespace can cause, and only if the store serves
  * one Keyv. Otherwise `clear` could delete the keys of a namespace.
  */
-import type { SetOptions, Store } from '../connect.ts';
+import type { SetOptions } from '../connect.ts';
 import { FlotillaError } from '../flotilla-error.ts';
+import type { KeyvRecords } from './keyv-records.ts';
 
 /** No namespace has this prefix, because `%` is escaped in their names. */
 const markerPrefix = 'keyv/%/';
 /** A Keyv with a namespace never gives that sign, so only this many of its keys are remembered. */
 const undecidedKeysMax = 10_000;
+const pageKeysMax = 1000;
 
 export class BareKeys {
   /** The keys that were written while it was unknown whether Keyv has a namespace. */
@@ -26,37 +28,39 @@ export class BareKeys {
   }
 
   /** Keyv has made a call that shows that it has no namespace. Marks the keys that it wrote earlier. */
-  async confirm(store: Store): Promise<void> {
+  async confirm(records: KeyvRecords): Promise<void> {
     if (this.#state === 'undecided') this.#state = 'bare';
-    if (this.#undecided.size > 0) await Promise.all([...this.#undecided].map((entry) => this.#mark(store, ...entry)));
+    if (this.#undecided.size > 0) await Promise.all([...this.#undecided].map((entry) => this.#mark(records, ...entry)));
   }
 
   /** Call it before writing the key, so that a crash leaves a marker without a key instead of the opposite. */
-  async add(store: Store, key: string, options: SetOptions): Promise<void> {
-    if (this.#state === 'bare') return this.#mark(store, key, options);
+  async add(records: KeyvRecords, key: string, options: SetOptions): Promise<void> {
+    if (this.#state === 'bare') return this.#mark(records, key, options);
     const hasRoom = this.#undecided.size < undecidedKeysMax || this.#undecided.has(key);
     if (this.#state === 'undecided' && hasRoom) this.#undecided.set(key, options);
   }
 
   /** Call it after deleting the key. */
-  async remove(store: Store, key: string): Promise<void> {
+  async remove(records: KeyvRecords, key: string): Promise<void> {
     this.#undecided.delete(key);
-    if (this.#state === 'bare') await store.delete(markerPrefix + key).catch(allowForbidden);
+    if (this.#state === 'bare') await records.delete(markerPrefix + key).catch(allowForbidden);
   }
 
   /** Yields the marked keys in pages. Some may no longer exist. */
-  async *pages(store: Store): AsyncGenerator<string[]> {
-    let cursor: string | undefined;
-    do {
-      const page = await store.page({ prefix: markerPrefix, keysOnly: true, cursor }).catch(allowForbidden);
-      if (page === undefined) return;
-      yield page.entries.map(({ keyText }) => keyText.slice(markerPrefix.length));
-      cursor = page.cursor;
-    } while (cursor !== undefined);
+  async *pages(records: KeyvRecords): AsyncGenerator<string[]> {
+    const keys: string[] = [];
+    try {
+      for await (const [key] of records.list(markerPrefix)) {
+        if (keys.push(key) === pageKeysMax) yield keys.splice(0);
+      }
+    } catch (error) {
+      allowForbidden(error);
+    }
+    if (keys.length > 0) yield keys;
   }
 
-  async #mark(store: Store, key: string, options: SetOptions): Promise<void> {
-    await store.set(markerPrefix + key, '', options).catch(allowForbidden);
+  async #mark(records: KeyvRecords, key: string, options: SetOptions): Promise<void> {
+    await records.set(markerPrefix + key, '', options).catch(allowForbidden);
     this.#undecided.delete(key);
   }
 }

@@ -1,7 +1,8 @@
 /** Where the Keyv adapter stores a key. Both versions of Keyv use `keyv/NAMESPACE/NAMESPACE:KEY`. */
-import type { Entry, SetOptions, Store } from '../connect.ts';
+import type { SetOptions } from '../connect.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import { BareKeys } from './keyv-bare-keys.ts';
+import type { KeyvRecords } from './keyv-records.ts';
 
 export interface Place {
   /** The key as Keyv passed it. */
@@ -10,64 +11,25 @@ export interface Place {
 }
 
 export interface Layout {
-  /** Called when Keyv makes the call, because the namespace may be reassigned while the call waits. */
-  placeOf(key: string): Place;
-  read(store: Store, places: readonly Place[]): Promise<(string | undefined)[]>;
-  write(store: Store, place: Place, text: string, options: SetOptions): Promise<void>;
+  /** `namespace` is the one that Keyv 5 has assigned. */
+  placeOf(key: string, namespace: string | undefined): Place;
+  read(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]>;
+  write(records: KeyvRecords, place: Place, text: string, options: SetOptions): Promise<void>;
   /** Returns whether the key existed. */
-  delete(store: Store, place: Place): Promise<boolean>;
-  list(store: Store, namespace: string | undefined): AsyncIterable<[key: string, text: string]>;
-  clear(store: Store, namespace: string | undefined): Promise<void>;
+  delete(records: KeyvRecords, place: Place): Promise<boolean>;
+  list(records: KeyvRecords, namespace: string | undefined): AsyncGenerator<[key: string, text: string]>;
+  clear(records: KeyvRecords, namespace: string | undefined): Promise<void>;
 }
 
 /** Keyv 5 assigns its namespace to the store, and passes keys of the form `namespace:key`. */
-export class Keyv5Layout implements Layout {
-  namespace: string | undefined;
-  isAssigned = false;
-  readonly #assigned = new Set<string>();
-
-  assign(namespace: string | undefined): void {
-    this.namespace = namespace;
-    this.isAssigned = true;
-    if (namespace !== undefined) this.#assigned.add(namespace);
-  }
-
-  placeOf(key: string): Place {
-    return { given: key, stored: prefixOf(this.#namespaceOf(key)) + key };
-  }
-
-  async read(store: Store, places: readonly Place[]): Promise<(string | undefined)[]> {
-    return (await store.getMany(places.map(({ stored }) => stored))).map((entry) => entry?.text());
-  }
-
-  async write(store: Store, { stored }: Place, text: string, options: SetOptions): Promise<void> {
-    await store.set(stored, text, options);
-  }
-
-  async delete(store: Store, { stored }: Place): Promise<boolean> {
-    return (await store.delete(stored)).deleted;
-  }
-
-  list(store: Store, namespace: string | undefined): AsyncIterable<[string, string]> {
-    return entriesUnder(store, prefixOf(namespace));
-  }
-
-  async clear(store: Store, namespace: string | undefined): Promise<void> {
-    await store.deletePrefix(prefixOf(namespace));
-  }
-
-  /**
-   * Keyv instances that share a store overwrite each other's `namespace`. Each prefixes its keys with `namespace:`, so
-   * a key still identifies its owner, and is stored where an unshared store would look for it.
-   */
-  #namespaceOf(key: string): string | undefined {
-    if (this.#assigned.size < 2) return this.namespace;
-    for (let end = key.lastIndexOf(':'); end > 0; end = key.lastIndexOf(':', end - 1)) {
-      if (this.#assigned.has(key.slice(0, end))) return key.slice(0, end);
-    }
-    return this.namespace;
-  }
-}
+export const keyv5Layout: Layout = {
+  placeOf: (key, namespace) => ({ given: key, stored: prefixOf(namespace) + key }),
+  read: (records, places) => records.getMany(places.map(({ stored }) => stored)),
+  write: (records, { stored }, text, options) => records.set(stored, text, options),
+  delete: (records, { stored }) => records.delete(stored),
+  list: (records, namespace) => records.list(prefixOf(namespace)),
+  clear: (records, namespace) => records.deletePrefix(prefixOf(namespace)),
+};
 
 const separator = '::';
 /** Keyv 5's default. Keyv 6 has none. */
@@ -91,49 +53,52 @@ export class Keyv6Layout implements Layout {
     return { given: key, stored: `${prefixOf(namespace)}${namespace}:${rest}` };
   }
 
-  async read(store: Store, places: readonly Place[]): Promise<(string | undefined)[]> {
+  async read(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
     const [legacy, current] = await Promise.all([
-      this.#readLegacy(store, places),
-      store.getMany(places.map(({ stored }) => stored)),
+      this.#readLegacy(records, places),
+      records.getMany(places.map(({ stored }) => stored)),
     ]);
-    const texts = current.map((entry, index) => (legacy[index] ?? entry)?.text());
+    const texts = current.map((text, index) => legacy[index] ?? text);
     return texts.map((text) => (text === undefined || hasExpired(text) ? undefined : text));
   }
 
-  async write(store: Store, place: Place, text: string, options: SetOptions): Promise<void> {
+  async write(records: KeyvRecords, place: Place, text: string, options: SetOptions): Promise<void> {
     const [[legacy]] = await Promise.all([
-      this.#readLegacy(store, [place]),
-      looksNamespaced(place.given) ? this.bareKeys.add(store, place.given, options) : this.bareKeys.confirm(store),
+      this.#readLegacy(records, [place]),
+      looksNamespaced(place.given) ? this.bareKeys.add(records, place.given, options) : this.bareKeys.confirm(records),
     ]);
     // An older value must not reappear when the legacy key expires.
-    if (legacy !== undefined) await store.delete(place.stored);
-    await store.set(legacy === undefined ? place.stored : legacyPrefix + place.given, text, options);
+    if (legacy !== undefined) await records.delete(place.stored);
+    await records.set(legacy === undefined ? place.stored : legacyPrefix + place.given, text, options);
   }
 
-  async delete(store: Store, place: Place): Promise<boolean> {
-    const [[legacy], current] = await Promise.all([this.#readLegacy(store, [place]), store.get(place.stored)]);
-    if (current !== undefined) await store.delete(place.stored);
-    if (legacy !== undefined) await store.delete(legacyPrefix + place.given);
-    if (looksNamespaced(place.given)) await this.bareKeys.remove(store, place.given);
-    const entry = legacy ?? current;
-    return entry !== undefined && !hasExpired(entry.text());
+  async delete(records: KeyvRecords, place: Place): Promise<boolean> {
+    const [[legacy], [current]] = await Promise.all([
+      this.#readLegacy(records, [place]),
+      records.getMany([place.stored]),
+    ]);
+    if (current !== undefined) await records.delete(place.stored);
+    if (legacy !== undefined) await records.delete(legacyPrefix + place.given);
+    if (looksNamespaced(place.given)) await this.bareKeys.remove(records, place.given);
+    const text = legacy ?? current;
+    return text !== undefined && !hasExpired(text);
   }
 
-  async *list(store: Store, namespace: string | undefined): AsyncGenerator<[string, string]> {
+  async *list(records: KeyvRecords, namespace: string | undefined): AsyncGenerator<[string, string]> {
     const start = namespace === undefined || namespace === '' ? '' : namespace + separator;
     const listed = new Set<string>();
-    for await (const entry of this.#listLegacy(store, start)) {
+    for await (const entry of this.#listLegacy(records, start)) {
       listed.add(entry[0]);
       yield entry;
     }
-    for await (const [rest, text] of entriesUnder(store, this.placeOf(start).stored)) {
+    for await (const [rest, text] of records.list(this.placeOf(start).stored)) {
       if (!listed.has(start + rest)) yield [start + rest, text];
     }
     if (start !== '') return;
-    await this.bareKeys.confirm(store);
-    for await (const keys of this.bareKeys.pages(store)) {
+    await this.bareKeys.confirm(records);
+    for await (const keys of this.bareKeys.pages(records)) {
       const texts = await this.read(
-        store,
+        records,
         keys.map((key) => this.placeOf(key)),
       );
       for (const [at, text] of texts.entries()) if (text !== undefined) yield [keys[at] as string, text];
@@ -141,18 +106,18 @@ export class Keyv6Layout implements Layout {
   }
 
   /** Keyv 6 clears a namespace itself, by deleting what `list` yields. */
-  async clear(store: Store): Promise<void> {
-    await store.deletePrefix(prefixOf(defaultNamespace));
-    for await (const [key] of this.#listLegacy(store, '')) await store.delete(legacyPrefix + key);
-    await this.bareKeys.confirm(store);
-    for await (const keys of this.bareKeys.pages(store)) {
-      await Promise.all(keys.map((key) => this.delete(store, this.placeOf(key))));
+  async clear(records: KeyvRecords): Promise<void> {
+    await records.deletePrefix(prefixOf(defaultNamespace));
+    for await (const [key] of this.#listLegacy(records, '')) await records.delete(legacyPrefix + key);
+    await this.bareKeys.confirm(records);
+    for await (const keys of this.bareKeys.pages(records)) {
+      await Promise.all(keys.map((key) => this.delete(records, this.placeOf(key))));
     }
   }
 
-  async #readLegacy(store: Store, places: readonly Place[]): Promise<(Entry | undefined)[]> {
+  async #readLegacy(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
     try {
-      if (this.#mayReadLegacy) return await store.getMany(places.map(({ given }) => legacyPrefix + given));
+      if (this.#mayReadLegacy) return await records.getMany(places.map(({ given }) => legacyPrefix + given));
     } catch (error) {
       this.#allowForbidden(error);
     }
@@ -160,10 +125,10 @@ export class Keyv6Layout implements Layout {
   }
 
   /** Safety: without a namespace, it omits the keys of all namespaces, which have the same prefix. */
-  async *#listLegacy(store: Store, start: string): AsyncGenerator<[string, string]> {
+  async *#listLegacy(records: KeyvRecords, start: string): AsyncGenerator<[string, string]> {
     if (!this.#mayReadLegacy) return;
     try {
-      for await (const [rest, text] of entriesUnder(store, legacyPrefix + start)) {
+      for await (const [rest, text] of records.list(legacyPrefix + start)) {
         if (start !== '' || !looksNamespaced(rest)) yield [start + rest, text];
       }
     } catch (error) {
@@ -197,11 +162,4 @@ export function hasExpired(text: string): boolean {
  */
 function prefixOf(namespace = ''): string {
   return `keyv/${namespace.replaceAll(/[%/{}]/g, encodeURIComponent)}/`;
-}
-
-async function* entriesUnder(store: Store, prefix: string): AsyncGenerator<[string, string]> {
-  for await (const { key, text } of store.scan({ prefix })) {
-    // Other clients can write keys that are not UTF-8. Keyv cannot name those.
-    if (typeof key === 'string') yield [key.slice(prefix.length), text()];
-  }
 }

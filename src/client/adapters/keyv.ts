@@ -11,10 +11,13 @@
 import { EventEmitter } from 'node:events';
 import { ttlMsMax } from '../../api/ttl.ts';
 import { isTurnOver, waitForTurn } from '../../base/turns.ts';
-import type { ConnectOptions, Store } from '../connect.ts';
+import { setImmediate } from '../../base/real-timers.ts';
+import type { ConnectOptions } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { AdapterConnection, type Source } from './connection.ts';
-import { hasExpired, Keyv5Layout, Keyv6Layout, type Layout, type Place } from './keyv-layouts.ts';
+import { KeyvInstances } from './keyv-instances.ts';
+import { hasExpired, type Place } from './keyv-layouts.ts';
+import { KeyvRecords } from './keyv-records.ts';
 import { PendingWrites } from './pending-writes.ts';
 
 export type KeyvFlotillaOptions = ConnectOptions;
@@ -35,11 +38,11 @@ const writesInFlightMax = 256;
  */
 export class KeyvFlotilla extends EventEmitter {
   /** Keyv 5 offers `iterator()` only for a fixed list of dialects. It uses the name for nothing else. */
-  readonly opts: Record<string, unknown> = { dialect: 'redis' };
+  readonly #opts: Record<string, unknown> = { dialect: 'redis' };
   readonly #connection: AdapterConnection;
+  readonly #records: KeyvRecords;
   readonly #pending = new PendingWrites();
-  readonly #keyv5 = new Keyv5Layout();
-  #layout: Layout = this.#keyv5;
+  readonly #instances = new KeyvInstances();
 
   /**
    * Takes the arguments of `connect`, or a store, which it does not close.
@@ -61,25 +64,27 @@ export class KeyvFlotilla extends EventEmitter {
       throw invalidArgument('Pass the namespace to Keyv, as in new Keyv(store, { namespace }), and not to the store.');
     }
     this.#connection = new AdapterConnection(servers, options);
+    this.#records = new KeyvRecords(this.#connection.store);
   }
 
   /** Assigned by Keyv 5. */
   get namespace(): string | undefined {
-    return this.#keyv5.namespace;
+    return this.#instances.namespace;
   }
 
   set namespace(namespace: string | undefined) {
-    this.#keyv5.assign(namespace);
-    this.#layout = this.#keyv5;
+    this.#instances.assign(namespace);
   }
 
-  /**
-   * Keyv 6 reads this when it is given the store, and that is the only sign of its version. Keyv 5 always assigns
-   * `namespace`, after which reading this changes nothing.
-   */
+  /** Keyv 5 reads this when it is given the store, but not when it changes its namespace. */
+  get opts(): Record<string, unknown> {
+    this.#instances.addKeyv5();
+    return this.#opts;
+  }
+
+  /** Keyv 6 reads this when it is given the store, and that is the only sign of its version. */
   get capabilities(): undefined {
-    if (this.#layout instanceof Keyv6Layout) this.#layout.bareKeys.share();
-    else if (!this.#keyv5.isAssigned) this.#layout = new Keyv6Layout();
+    this.#instances.addKeyv6();
     return undefined;
   }
 
@@ -88,26 +93,29 @@ export class KeyvFlotilla extends EventEmitter {
       return (await this.getMany<Value>([key]))[0];
     } catch (error) {
       // Keyv 5 emits the errors of other methods, but turns this one into a silent miss.
-      if (this.#layout === this.#keyv5 && this.listenerCount('error') > 0) this.emit('error', error);
+      if (this.#instances.isKeyv5 && this.listenerCount('error') > 0) this.emit('error', error);
       throw error;
     }
   }
 
   async getMany<Value = string>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    const places = keys.map((key) => this.#layout.placeOf(key));
-    const texts = await this.#connection.run((store) =>
+    const places = keys.map((key) => this.#instances.placeOf(key));
+    const texts = await this.#connection.read(() =>
       this.#pending.after(
         places.map(({ stored }) => stored),
-        () => this.#layout.read(store, places),
+        () => this.#instances.layout.read(this.#records, places),
       ),
     );
     return texts as (Value | undefined)[];
   }
 
   async set(key: string, value: unknown, ttlMs?: number): Promise<boolean> {
-    const [place, text] = [this.#layout.placeOf(key), serialized(value)];
-    await this.#connection.run((store) =>
-      this.#pending.overwrite(place.stored, 'set', () => this.#layout.write(store, place, text, ttlOption(ttlMs))),
+    const place = this.#instances.placeOf(key);
+    const text = serialized(value);
+    await this.#connection.write(() =>
+      this.#pending.overwrite(place.stored, 'set', () =>
+        this.#instances.layout.write(this.#records, place, text, ttlOption(ttlMs)),
+      ),
     );
     return true;
   }
@@ -117,8 +125,10 @@ export class KeyvFlotilla extends EventEmitter {
   async setMany(entries: readonly KeyvFlotillaEntry[]): Promise<any> {
     // Concurrent writes have no order, so only the last entry of a key is sent.
     const last = new Map(entries.map(({ key, value, ttl }) => [key, { text: serialized(value), ttl }]));
-    const writes = [...last].map(([key, entry]) => ({ ...this.#layout.placeOf(key), ...entry }));
-    await this.#writeEach(writes, (store, write) => this.#layout.write(store, write, write.text, ttlOption(write.ttl)));
+    const writes = [...last].map(([key, entry]) => ({ ...this.#instances.placeOf(key), ...entry }));
+    await this.#writeEach(writes, (write) =>
+      this.#instances.layout.write(this.#records, write, write.text, ttlOption(write.ttl)),
+    );
     return entries.map(() => true);
   }
 
@@ -129,53 +139,71 @@ export class KeyvFlotilla extends EventEmitter {
   /** Returns whether all the keys existed, as Keyv 5 does for a store without this method. Keyv 6 gets one per key. */
   async deleteMany(keys: readonly string[]): Promise<boolean> {
     const deleted = await this.#deleteEach(keys);
-    if (this.#layout === this.#keyv5) return keys.every((key) => deleted.has(key));
+    if (this.#instances.isKeyv5) return keys.every((key) => deleted.has(key));
     return keys.map((key) => deleted.delete(key)) as unknown as boolean;
   }
 
-  /** Deletes the keys of the current namespace. Not atomic. Keyv 6 calls this only if it has no namespace. */
+  /**
+   * Deletes the keys of the current namespace, and fails if instances of Keyv 5 have assigned several. Not atomic. Keyv 6
+   * calls this only if it has no namespace.
+   */
   async clear(): Promise<void> {
-    const { namespace } = this;
-    await this.#connection.run((store) => this.#pending.after('all', () => this.#layout.clear(store, namespace)));
+    this.#instances.checkClear();
+    const { layout, namespace } = this.#instances;
+    await this.#connection.write(() => this.#pending.after('all', () => layout.clear(this.#records, namespace)));
   }
 
-  /** Yields `[key, value]` in key order. Not a snapshot. */
-  async *iterator(namespace = this.namespace): AsyncGenerator<[string, string], void> {
-    const entries = await this.#connection.run((store) =>
-      this.#pending.after('all', async () => this.#layout.list(store, namespace)),
+  /**
+   * Yields `[key, value]` in key order, except among keys of about 1 KiB or more. Not a snapshot. Keyv 5 reads this
+   * property once, when it is given the store, so the function knows which instance calls it.
+   */
+  get iterator(): (namespace?: string) => AsyncGenerator<[string, string], void> {
+    const { newest } = this.#instances;
+    return (namespace = this.#instances.namespaceOf(newest)) => this.#entries(namespace);
+  }
+
+  /** Waits for calls in flight and closes its own connections, after which calls on them fail with `closed`. */
+  async disconnect(): Promise<void> {
+    // Keyv awaits its serializer and hooks before it passes a write on, so an earlier `set` may not have arrived yet.
+    await new Promise((resolve) => setImmediate(resolve));
+    await this.#connection.close();
+  }
+
+  async *#entries(namespace: string | undefined): AsyncGenerator<[string, string], void> {
+    const { layout } = this.#instances;
+    const entries = await this.#connection.read(() =>
+      this.#pending.after('all', async () => layout.list(this.#records, namespace)),
     );
-    for await (const entry of entries) {
+    // Each step may call the store, and runs in the context of the application's loop.
+    const steps: AsyncIterableIterator<[string, string]> = {
+      [Symbol.asyncIterator]: () => steps,
+      next: () => this.#connection.outsideTransaction(() => entries.next()),
+      return: () => entries.return(undefined),
+    };
+    for await (const entry of steps) {
       if (isTurnOver()) await waitForTurn();
       if (!hasExpired(entry[1])) yield entry;
     }
   }
 
-  /** Waits for calls in flight and closes its own connections, after which calls on them fail with `closed`. */
-  disconnect(): Promise<void> {
-    return this.#connection.close();
-  }
-
   /** Returns the keys that existed. For Keyv 6, an expired key did not. */
   async #deleteEach(keys: readonly string[]): Promise<Set<string>> {
     const deleted = new Set<string>();
-    const places = [...new Set(keys)].map((key) => this.#layout.placeOf(key));
-    await this.#writeEach(places, async (store, place) => {
-      if (await this.#layout.delete(store, place)) deleted.add(place.given);
+    const places = [...new Set(keys)].map((key) => this.#instances.placeOf(key));
+    await this.#writeEach(places, async (place) => {
+      if (await this.#instances.layout.delete(this.#records, place)) deleted.add(place.given);
     });
     return deleted;
   }
 
   /** After a failure, waits for the rest of the slice, so that none of its writes can overtake the caller's next one. */
-  #writeEach<Item extends Place>(
-    places: readonly Item[],
-    write: (store: Store, place: Item) => Promise<void>,
-  ): Promise<void> {
-    return this.#connection.run((store) =>
+  #writeEach<Item extends Place>(places: readonly Item[], write: (place: Item) => Promise<void>): Promise<void> {
+    return this.#connection.write(() =>
       this.#pending.write(
         places.map(({ stored }) => stored),
         async () => {
           for (let at = 0; at < places.length; at += writesInFlightMax) {
-            const writes = places.slice(at, at + writesInFlightMax).map((place) => write(store, place));
+            const writes = places.slice(at, at + writesInFlightMax).map((place) => write(place));
             await Promise.allSettled(writes);
             await Promise.all(writes);
           }

@@ -57,7 +57,7 @@ export class FlotillaIterator<Database> extends AbstractIterator<Database, Buffe
     if (unread === undefined) return [];
     const entries: Entry[] = [];
     try {
-      await this.#connection.run(async (store) => {
+      await this.#connection.read(async (store) => {
         while (entries.length < size) {
           if (!this.#options.values && size <= pageSizeMin && this.#sinceSeek === pageSizeMin) this.#endScan();
           this.#scan ??= readRange(store, this.#unread ?? unread, this.#readOptions(size));

@@ -7,11 +7,12 @@
  */
 import { AbstractChainedBatch, AbstractLevel, type AbstractDatabaseOptions } from 'abstract-level';
 import { operationsMax } from '../../api/limits.ts';
-import { FlotillaError, type ConnectOptions, type Store } from '../connect.ts';
+import { FlotillaError, type ConnectOptions, type Entry, type Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { AdapterConnection, type Source } from './connection.ts';
 import { batchTooLarge, toLevelError } from './level-errors.ts';
 import { FlotillaIterator, type IteratorOptions } from './level-iterator.ts';
+import { divideOptions, unknownOption } from './level-options.ts';
 import { bufferOf, rangeOf, readRange, type RangeOptions } from './level-range.ts';
 
 export interface FlotillaLevelOptions<Key = string, Value = string>
@@ -32,27 +33,11 @@ const manifest = {
   // A cluster keeps no old versions.
   implicitSnapshots: false,
   explicitSnapshots: false,
-  // A namespace is only a prefix, so it cannot be missing.
+  // A namespace is only a prefix, so an empty one cannot be told from a missing one.
   createIfMissing: false,
   errorIfExists: false,
   getSync: false,
 };
-
-/** `connect` gets all other options, so that it reports a misspelled one. */
-const levelOptions = ['namespace', 'keyEncoding', 'valueEncoding', 'createIfMissing', 'errorIfExists', 'passive'];
-/** Withheld from `abstract-level`, which hands its options to hooks. The compiler checks that the list is complete. */
-const clusterOptions = Object.keys({
-  namespace: true,
-  timeoutMs: true,
-  connectionsPerNode: true,
-  autoBatch: true,
-  failFast: true,
-  discovery: true,
-  clusterId: true,
-  tls: true,
-  token: true,
-  allowTokenOverHttp: true,
-} satisfies Record<keyof ConnectOptions | 'namespace', true>);
 
 const namespaceBytesMax = 255;
 /** The key bytes in one transaction of `clear`. It leaves space for JSON escapes within the default request size. */
@@ -61,6 +46,7 @@ const clearBytesMax = 1024 * 1024;
 export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<Buffer, Key, Value> {
   readonly namespace: string;
   readonly #prefix: Buffer;
+  readonly #unknownOptions: readonly string[];
   readonly #connect: () => AdapterConnection;
   /** Replaced on close, because the database can be reopened. */
   #connection: AdapterConnection;
@@ -83,20 +69,26 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     checkLibrary();
     // Arguments are checked first, because the base constructor schedules `open()`.
     const prefix = prefixOf(options);
-    const connectOptions = without(options, levelOptions);
-    const connect = (): AdapterConnection => new AdapterConnection(servers, connectOptions);
+    const { forConnect, forLevel, unknown } = divideOptions(options);
+    const connect = (): AdapterConnection => new AdapterConnection(servers, forConnect);
     const connection = connect();
-    super(manifest, without(options, clusterOptions));
+    super(manifest, forLevel);
     this.namespace = options.namespace;
     this.#prefix = prefix;
+    this.#unknownOptions = unknown;
     this.#connect = connect;
     this.#connection = connection;
   }
 
   /** Reads one key, so that a wrong address or token is reported by `open()`. */
-  protected async _open(): Promise<void> {
+  protected async _open({ errorIfExists }: { readonly errorIfExists?: boolean }): Promise<void> {
+    // Level passes any option to `postopen` hooks, which can only be added after the constructor.
+    const [unknown] = this.#unknownOptions;
+    if (unknown !== undefined && Reflect.get(this.hooks.postopen, 'noop') === true) throw unknownOption(unknown);
     try {
-      await this.#connection.run((store) => store.get(this.#prefix));
+      await this.#connection.read((store) =>
+        errorIfExists === true ? this.#checkEmpty(store) : store.get(this.#prefix),
+      );
     } catch (error) {
       await this._close();
       throw error;
@@ -109,12 +101,13 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   }
 
   protected async _get(key: Buffer): Promise<Buffer | undefined> {
-    const entry = await this.#run((store) => store.get(this.#storedKey(key)));
+    const entry = await this.#run('read', (store) => store.get(this.#storedKey(key)));
     return entry && bufferOf(entry.value);
   }
 
   protected async _getMany(keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-    const entries = await this.#run((store) => store.getMany(keys.map((key) => this.#storedKey(key))));
+    const stored = keys.map((key) => this.#storedKey(key));
+    const entries = await this.#run('read', (store) => readMany(store, stored));
     return entries.map((entry) => entry && bufferOf(entry.value));
   }
 
@@ -127,11 +120,11 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   }
 
   protected async _put(key: Buffer, value: Buffer): Promise<void> {
-    await this.#run((store) => store.set(this.#storedKey(key), value));
+    await this.#run('write', (store) => store.set(this.#storedKey(key), value));
   }
 
   protected async _del(key: Buffer): Promise<void> {
-    await this.#run((store) => store.delete(this.#storedKey(key)));
+    await this.#run('write', (store) => store.delete(this.#storedKey(key)));
   }
 
   /** Safety: a batch is exactly one transaction. One that is too large is refused, and never split. */
@@ -145,7 +138,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
       const key = this.#storedKey(operation.key);
       return operation.type === 'put' ? ({ op: 'put', key, value: operation.value } as const) : deletion(key);
     });
-    await this.#run(async (store) => {
+    await this.#run('write', async (store) => {
       try {
         await store.txn({ then });
       } catch (error) {
@@ -158,7 +151,7 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
   /** Deletes in the order of the range, one transaction at a time. Not atomic. */
   protected async _clear(options: RangeOptions): Promise<void> {
     const read = { limit: options.limit < 0 ? Infinity : options.limit, pageSize: operationsMax, keysOnly: true };
-    await this.#run(async (store) => {
+    await this.#run('write', async (store) => {
       let keys: Buffer[] = [];
       let bytes = 0;
       for await (const { key } of readRange(store, rangeOf(this.#prefix, options), read)) {
@@ -180,13 +173,19 @@ export class FlotillaLevel<Key = string, Value = string> extends AbstractLevel<B
     return new FlotillaIterator(this, this.#connection, this.#prefix, options);
   }
 
+  async #checkEmpty(store: Store): Promise<undefined> {
+    for await (const _ of store.scan({ prefix: this.#prefix, keysOnly: true, limit: 1 })) {
+      throw invalidArgument(`The namespace ${JSON.stringify(this.namespace)} has keys, and errorIfExists is set.`);
+    }
+  }
+
   #storedKey(key: Buffer): Buffer {
     return Buffer.concat([this.#prefix, key]);
   }
 
-  async #run<Result>(call: (store: Store) => Promise<Result>): Promise<Result> {
+  async #run<Result>(kind: 'read' | 'write', call: (store: Store) => Promise<Result>): Promise<Result> {
     try {
-      return await this.#connection.run(call);
+      return await this.#connection[kind](call);
     } catch (error) {
       throw toLevelError(error);
     }
@@ -220,8 +219,14 @@ class ChainedBatch<Database> extends AbstractChainedBatch<Database, Buffer, Buff
   }
 }
 
-function without(options: object, names: readonly string[]): object {
-  return Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name)));
+/** Reads one moment, as `level` does. Beyond the limits of a transaction it reads key by key, since Level has no limit. */
+async function readMany(store: Store, keys: readonly Buffer[]): Promise<(Entry | undefined)[]> {
+  try {
+    if (keys.length <= operationsMax) return await store.getMany(keys);
+  } catch (error) {
+    if (!(error instanceof FlotillaError && error.code === 'txn_conflict')) throw error;
+  }
+  return store.getMany(keys, { atomic: false });
 }
 
 /** Takes several transactions if a node accepts only smaller ones. */

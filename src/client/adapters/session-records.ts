@@ -1,17 +1,20 @@
 /**
  * The keys of sessions. The id is a hash tag, so all keys of one session share a partition and its clock.
  *
- * - `live/{ID}` holds the session as JSON.
+ * - `live/{ID}` holds the session as JSON. Its content type has the time at which the session ends.
  * - `expiry/{ID}` is empty, and is written with the session and the same TTL if the cookie has a deadline.
  * - `destroyed/{ID}` is the tombstone.
  *
- * A TTL can outlast the stored deadline for two reasons. TTLs pause while the cluster is down, and the session must
- * still end with its cookie. And version 0.2 renews the TTL without the cookie, so there the TTL is the true deadline.
- * Downtime moves the TTLs of `live` and `expiry` alike, whereas version 0.2 moves only the first.
+ * The TTL only frees the space. It can outlast the session, because it pauses while the cluster is down and while the key
+ * is in an export.
+ *
+ * A session that was saved before version 0.9 has no end in its content type, and ends with its cookie. The exception is
+ * one of version 0.2, which renewed the TTL without the cookie, so that the TTL is its true deadline. It is recognized by
+ * having no `expiry` key.
  */
 import type { SessionData } from 'express-session';
 import { ttlMsMax } from '../../api/ttl.ts';
-import type { Entry, Store } from '../connect.ts';
+import type { Entry, ScanEntry, Store } from '../connect.ts';
 
 export type SessionCalls = Pick<Store, 'get' | 'txn' | 'scan'>;
 
@@ -23,13 +26,9 @@ export interface StoredSession {
 /** A write happens only if the session has this ETag, if it exists, or if its id has no tombstone. */
 export type Condition = { readonly etag: string } | 'exists' | 'not destroyed';
 
-type SessionEntry = Pick<Entry, 'json' | 'etag' | 'expiresAt'>;
-
 export const tombstoneTtlMs = 86_400_000;
-/** A TTL starts when the leader receives the write, so it normally ends a little after the cookie. */
-const ttlLagMsMax = 1000;
-/** A node converts each TTL in a response to a time of day separately. */
-const conversionErrorMsMax = 100;
+/** An import writes a session's keys at different times, so `live` may outlast `expiry` by about this much. */
+const importGapMsMax = 60_000;
 /** The limit for `list`. */
 const readsInFlightMax = 256;
 
@@ -47,15 +46,21 @@ export class SessionRecords {
 
   async read(id: string): Promise<StoredSession | undefined> {
     const entry = await this.#store.get(this.#key('live', id));
-    return entry && this.#unlessExpired(id, entry);
+    if (entry === undefined) return undefined;
+    const session = entry.json<SessionData>();
+    if (isLive(entry, session)) return { session, etag: entry.etag };
+    return storedEndOf(entry) === undefined ? this.#readWithExpiryKey(id) : undefined;
   }
 
   async *list(): AsyncGenerator<[id: string, session: SessionData]> {
-    const entries: (SessionEntry & { readonly keyText: string })[] = [];
+    const entries: ScanEntry[] = [];
     const checkListed = async (): Promise<[string, SessionData][]> => {
       const checks = entries.splice(0).map(async (entry): Promise<[string, SessionData][]> => {
         const id = this.#idOf(entry.keyText);
-        const stored = await this.#unlessExpired(id, entry);
+        const session = entry.json<SessionData>();
+        if ((deadlineOf(session) ?? 0) > Date.now()) return [[id, session]];
+        // A scan does not return the content type.
+        const stored = await this.read(id);
         return stored === undefined ? [] : [[id, stored.session]];
       });
       return (await Promise.all(checks)).flat();
@@ -74,7 +79,9 @@ export class SessionRecords {
   /** Returns whether the condition held. */
   async write(id: string, value: string, deadline: number | undefined, condition: Condition): Promise<boolean> {
     const key = this.#key('live', id);
-    const ttl = `${deadline === undefined ? this.#ttlMs : Math.min(Math.max(1, deadline - Date.now()), ttlMsMax)}ms`;
+    const nowMs = Date.now();
+    const end = deadline ?? nowMs + this.#ttlMs;
+    const ttl = `${Math.min(Math.max(1, end - nowMs), ttlMsMax)}ms`;
     const { succeeded } = await this.#store.txn({
       compare: [
         condition === 'not destroyed'
@@ -82,7 +89,7 @@ export class SessionRecords {
           : { key, ...(condition === 'exists' ? { exists: true } : condition) },
       ],
       then: [
-        { op: 'put', key, value, ttl, contentType: 'application/json' },
+        { op: 'put', key, value, ttl, contentType: `application/json; expires=${end}` },
         ...(deadline === undefined ? [] : [{ op: 'put', key: this.#key('expiry', id), value: '', ttl } as const]),
       ],
     });
@@ -99,13 +106,6 @@ export class SessionRecords {
     });
   }
 
-  async #unlessExpired(id: string, entry: SessionEntry): Promise<StoredSession | undefined> {
-    const session = entry.json<SessionData>();
-    const deadline = deadlineOf(session) ?? Infinity;
-    const ttlAgrees = (entry.expiresAt?.getTime() ?? deadline) <= deadline + ttlLagMsMax;
-    return deadline > Date.now() && ttlAgrees ? { session, etag: entry.etag } : this.#readWithExpiryKey(id);
-  }
-
   async #readWithExpiryKey(id: string): Promise<StoredSession | undefined> {
     const { results } = await this.#store.txn({
       then: [
@@ -116,12 +116,12 @@ export class SessionRecords {
     const [{ entry }, { entry: expiry }] = results;
     if (entry === undefined) return undefined;
     const session = entry.json<SessionData>();
-    const [deadline, ttlEnd] = [deadlineOf(session), entry.expiresAt];
-    if (deadline === undefined) return { session, etag: entry.etag };
-    const ttlIsDeadline =
-      ttlEnd !== undefined && Math.abs(ttlEnd.getTime() - (expiry?.expiresAt?.getTime() ?? 0)) > conversionErrorMsMax;
-    if (ttlIsDeadline) Object.assign(session.cookie, { expires: ttlEnd.toISOString() });
-    return ttlIsDeadline || deadline > Date.now() ? { session, etag: entry.etag } : undefined;
+    if (isLive(entry, session)) return { session, etag: entry.etag };
+    const ttlEnd = entry.expiresAt?.getTime() ?? 0;
+    const ttlIsDeadline = storedEndOf(entry) === undefined && expiry === undefined;
+    if (!ttlIsDeadline || ttlEnd <= Date.now() + importGapMsMax) return undefined;
+    Object.assign(session.cookie, { expires: new Date(ttlEnd).toISOString() });
+    return { session, etag: entry.etag };
   }
 
   #key(kind: 'live' | 'expiry' | 'destroyed', id: string): string {
@@ -135,6 +135,16 @@ export class SessionRecords {
   #idOf(key: string): string {
     return decodeURIComponent(key.slice(this.#livePrefix.length, -1));
   }
+}
+
+function isLive(entry: Entry, session: SessionData): boolean {
+  return Math.min(storedEndOf(entry) ?? Infinity, deadlineOf(session) ?? Infinity) > Date.now();
+}
+
+/** In ms since the epoch. */
+function storedEndOf({ contentType }: Entry): number | undefined {
+  const end = /; expires=(-?\d+)$/.exec(contentType)?.[1];
+  return end === undefined ? undefined : Number(end);
 }
 
 /** When the cookie expires, in ms since the epoch. */

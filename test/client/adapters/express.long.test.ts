@@ -71,14 +71,14 @@ describe('the session store', () => {
     await expect.poll(() => sessions.get('a')).toBeNull();
   });
 
-  it('ends a session at its deadline although its TTL lasts, unless only that TTL was renewed', async () => {
+  it('ends a session at its deadline although its TTL lasts', async () => {
     const sessions = sessionsAt('paused/');
     await Promise.all(['a', 'b'].map((id) => sessions.set(id, data('ada', inHours(1)))));
     await store.touch('paused/live/{b}', '3h');
     // As after downtime, the stored deadlines have passed and the TTLs have not.
     const overdue = JSON.stringify(data('ada', inHours(-1)));
     for (const id of ['a', 'b']) await store.set(`paused/live/{${id}}`, overdue, { keepTtl: true });
-    expect([await sessions.get('a'), Object.keys((await sessions.all())!)]).toEqual([null, ['b']]);
+    expect([await sessions.get('a'), Object.keys((await sessions.all())!)]).toEqual([null, []]);
   });
 
   it('does not revive a session from a copy in another process, or by a touch', async () => {

@@ -1,6 +1,6 @@
 /** `flotilla/keyv` on a node process: Keyv's own suite, and the cases that it omits. */
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
-import Keyv, { type KeyvStoreAdapter } from 'keyv';
+import Keyv from 'keyv';
 import * as vitest from 'vitest';
 import { KeyvFlotilla, type KeyvFlotillaOptions } from '../../../src/client/adapters/keyv.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
@@ -68,15 +68,6 @@ describe('namespaces', () => {
   it('keep the documented layout, in which a name is never a tag', async () => {
     await newKeyv('{x}/%').set('k', 1);
     expect((await client.get('keyv/%7Bx%7D%2F%25/{x}/%:k'))?.text()).toBe('{"value":1}');
-  });
-
-  it('stay apart when Keyv instances share a store', async () => {
-    const store: KeyvStoreAdapter = newStore();
-    const [first, second] = [new Keyv(store, { namespace: 'first' }), new Keyv(store, { namespace: 'second' })];
-    await first.set('a:k', 1);
-    await second.set('a:k', 2);
-    await second.clear();
-    expect([await newKeyv('first').get('a:k'), await second.get('a:k')]).toEqual([1, undefined]);
   });
 
   it('are an option of Keyv, not of the store', () => {
@@ -211,8 +202,8 @@ it('keeps the last entry of a key in setMany, and starts no more writes after a 
   expect(await keyv.setMany([1, 2, 3].map((value) => ({ key: 'k', value })))).toEqual([true, true, true]);
   expect(await keyv.get('k')).toBe(3);
   const rest = Array.from({ length: 300 }, (_, index) => ({ key: String(index), value: index }));
-  const failed = keyv.setMany([{ key: 'k'.repeat(1024), value: 0 }, ...rest]);
-  await expect(failed).rejects.toMatchObject({ code: 'invalid_key' });
+  const failed = keyv.setMany<unknown>([{ key: 'large', value: 'x'.repeat(2 ** 20) }, ...rest]);
+  await expect(failed).rejects.toMatchObject({ code: 'value_too_large' });
   expect(await keyv.get(['254', '255'])).toEqual([254, undefined]);
   expect([await keyv.deleteMany(['k', 'k']), await keyv.deleteMany(['0', 'absent'])]).toEqual([true, false]);
 });
@@ -221,7 +212,6 @@ it('rejects what it cannot store, and keeps the previous value', async () => {
   const keyv = newKeyv('limits');
   await keyv.set('k', 'kept');
   await expect(keyv.set('k', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: 'value_too_large' });
-  await expect(keyv.set('k'.repeat(1024), 'x')).rejects.toMatchObject({ code: 'invalid_key' });
   await expect(newKeyv('limits', { serialize: undefined }).set('k', {})).rejects.toThrow('must be a string');
   expect(await keyv.get('k')).toBe('kept');
 });

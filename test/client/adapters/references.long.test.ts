@@ -102,7 +102,7 @@ describe.each(packageNames['express-rate-limit'])('%s', (name) => {
   it('agrees with MemoryStore', () =>
     forSequences(step, async (steps) => {
       const memory = new (loadRateLimit(name).MemoryStore)();
-      const ours = [0, 1].map(() => new FlotillaRateLimitStore(simulated.client));
+      const ours = [0, 1].map(() => new FlotillaRateLimitStore(simulated.client, { prefix: 'rate-limit/' }));
       for (const store of [memory, ...ours]) store.init({ windowMs: 4000 } as Options);
       // Version 7 reports a window that has ended until it sweeps it.
       const current = async (key: string) => {

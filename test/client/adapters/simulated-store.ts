@@ -30,9 +30,6 @@ export class SimulatedStore {
     deletePrefix: this.#call('delete', (prefix: string) => this.keys(prefix).map((key) => this.#delete(key))),
     count: this.#call('count', (prefix: string) => this.keys(prefix).length),
     txn: this.#call('txn', this.#txn.bind(this)),
-    page: this.#call('scan', ({ prefix }: { prefix: string }) => ({
-      entries: this.keys(prefix).map((keyText) => ({ keyText })),
-    })),
     scan: this.#scan.bind(this),
     close: async () => {},
   } as unknown as Store;
@@ -108,7 +105,10 @@ export class SimulatedStore {
 
   async *#scan(range: string | { prefix: string }) {
     await this.before('scan');
-    yield* this.keys(typeof range === 'string' ? range : range.prefix).map((key) => this.#get(key));
+    yield* this.keys(typeof range === 'string' ? range : range.prefix).map((key) => ({
+      ...this.#get(key),
+      contentType: undefined,
+    }));
   }
 }
 

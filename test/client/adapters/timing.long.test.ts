@@ -73,11 +73,12 @@ function newSessions() {
 }
 
 function newLimiter(): FlotillaRateLimitStore {
-  const limiter = new FlotillaRateLimitStore(simulated.client);
+  const limiter = new FlotillaRateLimitStore(simulated.client, { prefix: 'rate-limit/' });
   limiter.init({ windowMs: 60_000 });
   return limiter;
 }
 
+const hourMs = 3_600_000;
 const data = (user: string) => ({ user, cookie: { originalMaxAge: 4000, expires: new Date(Date.now() + 4000) } });
 
 describe('sessions', () => {
@@ -95,17 +96,65 @@ describe('sessions', () => {
     expect([await sessions.get('a'), await sessions.length()]).toEqual([null, 0]);
   });
 
-  it.each(['0.2', 'this version'])('saved by %s live on when version 0.2 renews only their TTL', async (writer) => {
-    const sessions = newSessions();
-    if (writer === '0.2') await simulated.client.set('session/live/{a}', JSON.stringify(data('ada')), { ttl: 4 });
-    else await sessions.set('a', data('ada'));
-    for (const afterMs of [500, 3700, 3000, 3000]) {
-      simulated.pass(afterMs);
-      expect(await sessions.get('a')).toMatchObject({ user: 'ada' });
-      await simulated.client.touch('session/live/{a}', 4);
+  /** Writes the keys again with the TTLs that they had, `gapMs` apart, as an import of an old export does. */
+  async function importAfter(ms: number, keys: readonly string[], gapMs: number): Promise<void> {
+    const entries = await simulated.client.getMany(keys);
+    const exportedAt = Date.now();
+    simulated.pass(ms);
+    for (const [index, entry] of entries.entries()) {
+      const ttl = `${entry!.expiresAt!.getTime() - exportedAt}ms`;
+      await simulated.client.set(keys[index]!, entry!.text(), { ttl, contentType: entry!.contentType });
+      simulated.pass(gapMs);
     }
+  }
+
+  const [liveKey, expiryKey] = ['session/live/{a}', 'session/expiry/{a}'];
+  const forAnHour = () => ({ user: 'ada', cookie: { originalMaxAge: hourMs, expires: new Date(Date.now() + hourMs) } });
+
+  it.each([
+    ['this version', [expiryKey, liveKey], 600_000],
+    ['this version', [liveKey, expiryKey], 600_000],
+    ['this version', [liveKey], 0],
+    ['0.8', [expiryKey, liveKey], 30_000],
+    ['0.8', [liveKey, expiryKey], 600_000],
+  ])('that %s saved stay ended after an import of %j, %i ms apart', async (writer, keys, gapMs) => {
+    const sessions = newSessions();
+    if (writer === '0.8') {
+      await simulated.client.set(liveKey, JSON.stringify(forAnHour()), { ttl: '1h', contentType: 'application/json' });
+      await simulated.client.set(expiryKey, '', { ttl: '1h' });
+    } else await sessions.set('a', forAnHour());
+    expect(await sessions.get('a')).toMatchObject({ user: 'ada' });
+    await importAfter(2 * hourMs, keys, gapMs);
+    for (; simulated.keys().length > 0; simulated.pass(10_000)) {
+      await sessions.touch('a', forAnHour());
+      expect([await sessions.get('a'), await sessions.length()]).toEqual([null, 0]);
+    }
+  });
+
+  it.each(['import', 'downtime'])(
+    'whose cookie has no expiry end after a day without use, despite %s',
+    async (cause) => {
+      const sessions = newSessions();
+      const session = { user: 'ada', cookie: { originalMaxAge: null } };
+      await sessions.set('a', session);
+      simulated.pass(23 * hourMs);
+      await sessions.touch('a', session);
+      simulated.pass(23 * hourMs);
+      expect(await sessions.get('a')).toEqual(session);
+      if (cause === 'import') await importAfter(hourMs, [liveKey], 0);
+      else simulated.pass(hourMs, { down: true });
+      expect([await sessions.get('a'), await sessions.length()]).toEqual([null, 0]);
+    },
+  );
+
+  it('that version 0.2 saved last as long as the TTL that it has renewed', async () => {
+    const sessions = newSessions();
+    await simulated.client.set(liveKey, JSON.stringify(forAnHour()), { ttl: '1h' });
+    simulated.pass(hourMs / 2);
+    await simulated.client.touch(liveKey, '1h');
+    simulated.pass(hourMs * 0.75);
     await sessions.set('a', (await sessions.get('a'))!);
-    simulated.pass(3999);
+    simulated.pass(hourMs / 4 - 1);
     expect(await sessions.length()).toBe(1);
     simulated.pass(1);
     expect(await sessions.get('a')).toBeNull();
