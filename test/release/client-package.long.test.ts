@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { workingTree } from './support/builds.js';
+import { deliberateBreaks } from './support/type-breaks.ts';
 import { changesSinceRelease } from './support/type-changes.ts';
 
 const installTimeoutMs = 600_000;
@@ -145,8 +146,12 @@ describe.each(['flotilla-client', 'flotilla'])('%s', (name) => {
     );
   });
 
-  test('has types that are compatible with those of the newest release', () => {
-    expect(changesSinceRelease(name, join(project, 'node_modules', name))).toEqual([]);
+  test('has types that are compatible with those of the newest release, except for the deliberate breaks', () => {
+    const changes = changesSinceRelease(name, join(project, 'node_modules', name));
+    expect(changes.filter((change) => !deliberateBreaks.some((end) => change.endsWith(end)))).toEqual([]);
+    // The full package has every export, so a break that it lacks no longer belongs in the list.
+    if (!isClient)
+      expect(deliberateBreaks.filter((end) => !changes.some((change) => change.endsWith(end)))).toEqual([]);
   });
 
   test('has a Level adapter that runs in an ESM bundle with the documented setting', async () => {

@@ -28,6 +28,8 @@ test('the comparison of types reports each kind of break, and no addition', () =
     RemovedOption: ['(options?: { a?: 1; b?: 1 }): void', '(options?: { a?: 1 }): void'],
     NewRequiredOption: ['(options: { a?: 1 }): void', '(options: { a?: 1; b: 1 }): void'],
     StricterOption: ['(options: { a?: 1 | undefined }): void', '(options: { a?: 1 }): void'],
+    StricterArgument: ['(key?: string): void', '(...key: [] | [string]): void'],
+    StricterVariant: ["(a: { op: 'x'; b?: 1 } | { op: 'y' }): void", "(a: { op: 'x' } | { op: 'y' }): void"],
     WritableList: ['(keys: readonly string[]): void', '(keys: string[]): void'],
     NarrowerConstraint: ['<K extends string | number>(key: K): void', '<K extends string>(key: K): void'],
     RemovedOverload: ['(a: 1): 1; call(a: string): 2', '(a: 1): 1'],
@@ -45,6 +47,7 @@ test('the comparison of types reports each kind of break, and no addition', () =
     NewOption: ['(options: { a?: 1 }): void', '(options: { a?: 1; b?: 1 }): void'],
     NewField: ['(): Promise<{ a: 1 }>', '(): Promise<{ a: 1; b: 1 }>'],
     NewCode: ["(): 'a' | 'b'", "(): 'a' | 'b' | 'c'"],
+    RestParameter: ['(key?: string): void', '(...key: [] | [string | undefined]): void'],
     NewOverload: ['(a: 1): 1', '(a: string): 2; call(a: 1): 1'],
   };
   const others = ['export type Removed = 1; export declare class Value {}', 'export interface Value {}'];

@@ -16,6 +16,14 @@ import { newestRelease, recordedFile, workingTree } from './builds.js';
 /** The program supplies an `input`, and receives an `output`. */
 type Role = 'input' | 'output';
 
+/** One way to call a function. A rest parameter of several tuples gives a signature several forms. */
+interface CallForm {
+  readonly parameters: readonly { readonly name: string; readonly type: ts.Type; readonly isOptional: boolean }[];
+  readonly result: ts.Type;
+}
+
+const refusesUndefined = ': refuses undefined';
+
 /** Compares the package in `directory` with its recording in the newest release. */
 export function changesSinceRelease(name: string, directory: string): string[] {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-types-'));
@@ -145,10 +153,14 @@ class Comparison {
     // A result may no longer be undefined, but a program that compares it with a lost variant does not compile.
     const missed = lost.filter((one) => role === 'input' || kindOf(one) !== undefined);
     const added = role === 'input' ? [] : after.filter((other) => !before.some((one) => fits(one, other)));
-    if (missed.length === 0 && added.every((one) => variants(before, one).length > 1)) return [];
-    const [first] = missed;
-    const successors = first === undefined ? [] : variants(after, first);
-    return successors.length === 1 ? this.#types(first!, successors[0]!, role) : this.#changed(was, is);
+    const changes = missed.flatMap((one) => {
+      if (one.flags & ts.TypeFlags.Undefined) return [refusesUndefined];
+      const successors = isObject(one) ? variants(after, one) : [];
+      return closest(successors.map((other) => this.#types(one, other, role))) ?? this.#changed(was, is);
+    });
+    // An object that has changed is reported as that, and not also as a new variant.
+    const isAllowed = (one: ts.Type) => variants(before, one).length > 1 || (isObject(one) && missed.some(isObject));
+    return added.every(isAllowed) ? changes : [...changes, ...this.#changed(was, is)];
   }
 
   #single(was: ts.Type, is: ts.Type, role: Role): string[] {
@@ -157,7 +169,7 @@ class Comparison {
     const [from, to] = role === 'input' ? [was, is] : [is, was];
     // The `undefined` of an optional property is another type, which stands only for its absence.
     if (role === 'input' && was === checker.getUndefinedType() && is.flags & ts.TypeFlags.Undefined)
-      return [': removed'];
+      return [refusesUndefined];
     if (isList(was) && isList(is)) {
       const isWritable = (type: ts.Type) => type.getProperty('push') !== undefined;
       if (isWritable(to) && !isWritable(from)) return this.#changed(was, is);
@@ -201,34 +213,50 @@ class Comparison {
     return [...changes, ...below('[string]', isIndexed ? this.#types(wasIndexed, isIndexed, role) : [': removed'])];
   }
 
-  /** Each released overload needs one that can take its place. */
+  /** Each released way to call needs one that can take its place. */
   #calls(was: ts.Type, is: ts.Type, role: Role): string[] {
-    return [ts.SignatureKind.Call, ts.SignatureKind.Construct].flatMap((kind) =>
-      this.#checker.getSignaturesOfType(was, kind).flatMap((signature) => {
-        const tried = this.#checker.getSignaturesOfType(is, kind).map((now) => this.#signatures(signature, now, role));
-        return tried.toSorted((one, other) => one.length - other.length)[0] ?? ['(): removed'];
-      }),
-    );
+    return [ts.SignatureKind.Call, ts.SignatureKind.Construct].flatMap((kind) => {
+      const [before, after] = [was, is].map((type) =>
+        this.#checker.getSignaturesOfType(type, kind).flatMap((signature) => this.#formsOf(signature)),
+      ) as [CallForm[], CallForm[]];
+      // Different overloads may take the calls with and without an optional argument.
+      const calls = role === 'output' ? before.flatMap(byArgumentCount) : before;
+      return calls.flatMap((call) => closest(after.map((now) => this.#forms(call, now, role))) ?? ['(): removed']);
+    });
   }
 
-  #signatures(was: ts.Signature, is: ts.Signature, role: Role): string[] {
+  #formsOf(signature: ts.Signature): CallForm[] {
     const checker = this.#checker;
-    const required = ({ parameters }: ts.Signature) =>
-      parameters.filter(
-        ({ valueDeclaration }) => !checker.isOptionalParameter(valueDeclaration as ts.ParameterDeclaration),
-      );
-    const changes = was.parameters.flatMap((parameter, index) => {
+    const result = signature.getReturnType();
+    const declarations = signature.parameters.map((one) => one.valueDeclaration as ts.ParameterDeclaration);
+    const parameters = signature.parameters.map((parameter, index) => ({
+      name: parameter.name,
+      type: checker.getTypeOfSymbol(parameter),
+      isOptional: checker.isOptionalParameter(declarations[index]!),
+    }));
+    const rest = declarations.at(-1)?.dotDotDotToken && parameters.at(-1)!;
+    const tuples = rest && (rest.type.isUnion() ? rest.type.types : [rest.type]);
+    if (!rest || !tuples?.every((type) => checker.isTupleType(type))) return [{ parameters, result }];
+    return (tuples as ts.TupleTypeReference[]).map((tuple) => {
+      const elements = checker
+        .getTypeArguments(tuple)
+        .map((type, index) => ({ name: rest.name, type, isOptional: index >= tuple.target.minLength }));
+      return { parameters: [...parameters.slice(0, -1), ...elements], result };
+    });
+  }
+
+  #forms(was: CallForm, is: CallForm, role: Role): string[] {
+    const changes = was.parameters.flatMap(({ name, type }, index) => {
       const now = is.parameters[index];
-      if (now === undefined) return [`(${parameter.name}): removed`];
-      const [before, after] = [checker.getTypeOfSymbol(parameter), checker.getTypeOfSymbol(now)];
-      return below(`(${parameter.name})`, this.#types(before, after, role === 'input' ? 'output' : 'input'));
+      if (now === undefined) return [`(${name}): removed`];
+      return below(`(${name})`, this.#types(type, now.type, role === 'input' ? 'output' : 'input'));
     });
     // A callback may ignore new arguments.
-    const added = role === 'input' ? [] : required(is).slice(required(was).length);
+    const added = role === 'input' ? [] : is.parameters.slice(was.parameters.length).filter((one) => !one.isOptional);
     return [
       ...changes,
       ...added.map(({ name }) => `(${name}): now required`),
-      ...below('()', this.#types(was.getReturnType(), is.getReturnType(), role)),
+      ...below('()', this.#types(was.result, is.result, role)),
     ];
   }
 
@@ -240,6 +268,21 @@ class Comparison {
   #changed(was: ts.Type, is: ts.Type): string[] {
     return [`: was ${this.#checker.typeToString(was)}, is ${this.#checker.typeToString(is)}`];
   }
+}
+
+/** The calls of a form, from that with only the required arguments to that with all. */
+function byArgumentCount({ parameters, result }: CallForm): CallForm[] {
+  const optional = parameters.filter((parameter) => parameter.isOptional).length;
+  return Array.from({ length: optional + 1 }, (_, given) => ({
+    parameters: parameters.slice(0, parameters.length - optional + given),
+    result,
+  }));
+}
+
+/** The changes of the most similar candidate. One that only refuses `undefined` is closer than one that differs otherwise. */
+function closest(candidates: readonly string[][]): string[] | undefined {
+  const grave = (changes: string[]) => changes.filter((change) => !change.endsWith(refusesUndefined)).length;
+  return candidates.toSorted((one, other) => grave(one) - grave(other) || one.length - other.length)[0];
 }
 
 const below = (path: string, changes: readonly string[]) => changes.map((change) => path + change);

@@ -1,0 +1,27 @@
+/**
+ * The changes of types that deliberately break a program written for the newest release. Each has its upgrade step in
+ * `docs/changelog.md`. An entry is the end of a line that `type-changes.ts` reports, because several paths lead to one
+ * declaration.
+ */
+
+/** A variable that is undefined by mistake used to select everything, or to fall back to a default. */
+const refusingUndefined = [
+  ' open(directory)',
+  '.scan(options)',
+  '.page(options)',
+  '.count(options)',
+  '.watch(options)',
+  '.watchCursor(options)',
+  '.increment(byOrOptions)',
+  '.cancelSplits(options).partition',
+  // The bounds of a collection's listings.
+  ...['list', 'page', 'count'].flatMap((call) =>
+    ['gt', 'gte', 'lt', 'lte', 'startsWith'].map((bound) => `.${call}(options).${bound}`),
+  ),
+];
+
+export const deliberateBreaks: readonly string[] = [
+  ...refusingUndefined.map((path) => `${path}: refuses undefined`),
+  // `console.log` shows the error that stopped a mirror, in place of its outdated entries.
+  '.__@custom(): was ReadonlyMap<Key, MirrorEntry>, is Error | ReadonlyMap<Key, MirrorEntry>',
+];
