@@ -8,7 +8,9 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../src/client/collections/collection.ts';
 import type { SetOptions, Store } from '../../src/client/connect.ts';
-import { intercepted } from '../client/support/intercepted.ts';
+import { queue } from '../../src/client/queue/queue.ts';
+import { work } from '../client/queue/queue-workers.ts';
+import { all, intercepted } from '../client/support/intercepted.ts';
 import { useTemporaryStore } from '../client/support/temporary-store.ts';
 import { recordedFile } from './support/builds.js';
 import { expectAgreement, indexes, schema, sizeCounts, sizedAlbums } from './support/collections.ts';
@@ -69,5 +71,59 @@ describe('indexes on the size of an array', () => {
     expect(await Promise.allSettled(sizeCounts(albums))).toMatchObject(refusals);
     await albums.buildIndexes();
     expect(await Promise.all(sizeCounts(albums))).toEqual([1, 1, 1]);
+  });
+});
+
+describe('df280dc3', () => {
+  test('a namespace without a separator keeps its keys, collections and queues', async () => {
+    const store = await withKeysOf('df280dc3');
+    expect(() => store.namespace('tenant1')).toThrow('overlapping');
+    const tenant = store.namespace('tenant1', { overlapping: true });
+    expect((await tenant.getMany(['/plan', 'owner'])).map((entry) => entry?.text())).toEqual(['pro', 'ada']);
+
+    const users = collection(tenant, 'users', { schema, indexes });
+    expect(await users.by('email').get('ada@example.com')).toMatchObject({ id: 'ada' });
+    const twin = users.insert('twin', { email: 'ada@example.com', team: 'red' });
+    await expect(twin).rejects.toMatchObject({ code: 'duplicate' });
+    await users.insert('bob', { email: 'bob@example.com', team: 'red' });
+    await expectAgreement(tenant);
+
+    const { runs, started } = work(queue<string>(tenant, 'mail'), () => undefined);
+    await started();
+    expect(runs).toMatchObject([{ id: 'welcome' }]);
+  });
+
+  test('schedules in the time zone BST keep running, at the times that the release meant by it', async () => {
+    const jobs = queue<string>(await withKeysOf('df280dc3'), 'scheduled');
+    const { runs, worker } = work(jobs, () => undefined);
+    await expect.poll(() => runs.filter(({ data }) => data === 'often').length).toBeGreaterThan(1);
+    await worker.stop();
+
+    const schedules = await jobs.schedules();
+    expect(schedules).toMatchObject([
+      { name: 'daily', cron: '0 9 * * *', timeZone: 'BST' },
+      { name: 'often', timeZone: 'BST' },
+    ]);
+    // The release read BST as the time of Bangladesh.
+    expect(schedules[0]!.nextAt.getUTCHours()).toBe(3);
+  });
+
+  test('records that share a value of an unbuilt unique index can be read and corrected', async () => {
+    const users = collection(await withKeysOf('df280dc3'), 'unbuilt', { schema, indexes });
+    expect(await all(users.list())).toMatchObject([{ id: 'ada' }, { id: 'twin' }]);
+    await expect(users.buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
+    await users.update('twin', { email: 'twin@example.com' });
+    await users.buildIndexes();
+    expect(await users.by('email').get('ada@example.com')).toMatchObject({ id: 'ada' });
+  });
+
+  test('a record that a unique index on a nested array omitted can be read, and indexed by its elements', async () => {
+    const store = await withKeysOf('df280dc3');
+    const schema = z.object({ contact: z.object({ emails: z.array(z.string()) }) });
+    expect(await collection(store, 'contacts', { schema }).get('ada')).toBeDefined();
+    const emails = { fields: ['contact.emails'], unique: true, multiEntry: true } as const;
+    const contacts = collection(store, 'contacts', { schema, indexes: { emails } });
+    await contacts.buildIndexes();
+    expect(await contacts.by('emails').get('ada@example.org')).toMatchObject({ id: 'ada' });
   });
 });
