@@ -94,7 +94,7 @@ it.each([
 async function touchMany(application: Driven): Promise<string[]> {
   await application.ask(`{ held = Array.from({ length: 500 }, (_, n) => 'key/' + n); }`);
   await application.ask(`{ await Promise.all(held.map((key) => store.set(key, 'x'.repeat(10000)))); }`);
-  const results = `await store.batch(held.map((key) => ({ op: 'touch', key, ttl: '1h' })))`;
+  const results = `await store.batch(held.map((key) => ({ op: 'touch', key, ttl: '1h' }))).catch((error) => error.results)`;
   return (await application.ask(`(${results}).flatMap(({ error }) => error?.message ?? [])`)) as string[];
 }
 

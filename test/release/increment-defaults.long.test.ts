@@ -5,7 +5,7 @@ import type { TestNode } from '../../src/testing/cluster.ts';
 import { workingTree } from './support/builds.js';
 import { replacer, startReleased, useRelease } from './support/upgrade.ts';
 
-const release = useRelease('df280dc3');
+const release = useRelease();
 
 type Increment = (store: Store, key: string) => Promise<unknown>;
 

@@ -258,8 +258,10 @@ export class ClientWorkload {
 async function send(store: Store, { operations, isBatch }: Call, options: BatchOptions): Promise<BatchResult[]> {
   const sent = isBatch ? store.batch(operations, options) : sendSingle(store, operations[0]!, options);
   // The released client has an error class of its own, so `instanceof` would not do.
-  const results = await sent.catch((error: unknown) =>
-    operations.map((): BatchResult => ({ type: 'failed', error: error as FlotillaError })),
+  const results = await sent.catch(
+    (error: unknown) =>
+      ((error as FlotillaError).results as BatchResult[] | undefined) ??
+      operations.map((): BatchResult => ({ type: 'failed', error: error as FlotillaError })),
   );
   for (const result of results) {
     if (result.type === 'failed' && !isDecided(result) && !expectedErrors.has(result.error.code)) throw result.error;
