@@ -15,6 +15,14 @@ export const flexibleSizeMark = Symbol.for('flotilla.flexibleSize');
  */
 export const flexibleSize = { [flexibleSizeMark]: true } as const;
 
+export const verifiedByReaderMark = Symbol.for('flotilla.verifiedByReader');
+
+/**
+ * Spread into the options of `backup` by a reader that verifies the file itself. The store then does not decompress it
+ * to find its end, which would add half to that reader's CPU time.
+ */
+export const verifiedByReader = { [verifiedByReaderMark]: true } as const;
+
 /** Where a store or transaction keeps its keys. */
 export interface KeyHome {
   /** The same object for a store, its namespaces and their transactions. */

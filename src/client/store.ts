@@ -22,7 +22,7 @@ import { lockNameOf } from './leases/lock-names.ts';
 import { Lock, type LockWork } from './leases/lock.ts';
 import { whileHolding } from './leases/while-holding.ts';
 import type { ElectionOptions, LeaseOptions, LockOptions, TryLockOptions } from './options/leases.ts';
-import { libraryHooks, type StoreHooks } from './library-hooks.ts';
+import { libraryHooks, verifiedByReaderMark, type StoreHooks } from './library-hooks.ts';
 import { Mirror } from './watch/mirror.ts';
 import type {
   BackupOptions,
@@ -792,7 +792,8 @@ export class Store {
 
   /**
    * Yields the bytes of a backup file with all keys of the cluster, whatever the namespace, as of one instant. It
-   * starts on the first iteration, and `timeoutMs` applies until the first byte. If it throws, discard the bytes.
+   * starts on the first iteration, and `timeoutMs` applies until the first byte. It ends without an error only if the
+   * whole file has arrived. If it throws, discard the bytes.
    * `flotilla/backup` keeps an archive current with increments.
    *
    * @example
@@ -806,7 +807,8 @@ export class Store {
    */
   backup(given: BackupOptions = {}): AsyncIterable<Uint8Array> {
     const options = optionCheckers.backup.copyOf(given);
-    return this.#connection.backups.download(options, this.#connection.limits(options));
+    const checksEnd = !(verifiedByReaderMark in given);
+    return this.#connection.backups.download({ ...options, checksEnd }, this.#connection.limits(options));
   }
 
   /**
@@ -829,7 +831,8 @@ export class Store {
   /**
    * Restores a backup into an empty cluster, whatever the namespace. Clients get `restoring` until all of it has been
    * verified and stored. If it fails midway, they keep getting it until the restore is repeated or aborted. Fails with
-   * `change_refused` if the cluster holds a key. `timeoutMs` applies until the upload starts.
+   * `change_refused` if the cluster holds a key. `timeoutMs` applies until the upload starts. A stream is closed
+   * however the call ends, and its error becomes the call's.
    *
    * @example
    * ```ts
@@ -842,8 +845,7 @@ export class Store {
    * ```
    */
   async restore(source: BackupSource, options: RestoreOptions = {}): Promise<Restored> {
-    optionCheckers.restore.check(options);
-    return restore(this.#connection.caller, source, options, this.#connection.limits(options));
+    return restore(this.#connection.caller, source, options, (checked) => this.#connection.limits(checked));
   }
 
   /**
@@ -929,6 +931,8 @@ trackMethods(Store, {
   ...{ update: 'compoundWrite', transaction: 'compoundWrite', withLock: 'compound', lock: 'wait' },
   // These count themselves, because the wrapper's promise would add 3% to their CPU time in the client.
   ...{ get: 'untracked', set: 'untracked' },
+  // A restore counts itself, because it must release its source also if it is refused.
+  restore: 'untracked',
   // A scan and a backup count themselves, from their first iteration.
   ...{ scan: 'untracked', backup: 'untracked', watch: 'untracked' },
   ...{ namespace: 'untracked', election: 'untracked', outsideTransaction: 'untracked', close: 'untracked' },

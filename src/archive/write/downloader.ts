@@ -3,7 +3,7 @@ import { decodePosition } from '../../api/backup/position.ts';
 import { openBackup, type OpenBackup } from '../../api/backup/reader.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Store } from '../../client/connect.ts';
-import { libraryHooks, type StoreHooks } from '../../client/library-hooks.ts';
+import { libraryHooks, verifiedByReader, type StoreHooks } from '../../client/library-hooks.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import { refusal } from '../../client/library/errors.ts';
 import { clockErrorMsMax } from '../limits.ts';
@@ -58,6 +58,7 @@ export class BackupDownloader {
     const askedAtMs = clock.wallMs();
     const bytes = store.backup({
       ...{ ...request, credentials, holdMs: everyMs + holdMarginMs, signal },
+      ...verifiedByReader,
       // Without this promise of a report, a node would count a base that is never stored. `stored` implies it.
       ...(request.stored !== true && { confirm: true }),
       ...(maxPauseMs !== undefined && { maxPauseMs }),

@@ -7,6 +7,7 @@ import { openBackup, readBackup, type BackupSummary } from '../../api/backup/rea
 import { isAddress } from '../../archive/stores/open-store.ts';
 import { asError } from '../../base/errors.ts';
 import { FlotillaError, type Store } from '../../client/connect.ts';
+import { verifiedByReader } from '../../client/library-hooks.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
@@ -100,7 +101,8 @@ async function verifyWithProgress(source: AsyncIterable<Uint8Array>): Promise<Ba
 
 function download(store: Store, { credentials, maxPause }: BackupFlags, write: Write): Promise<BackupSummary> {
   async function* copied(): AsyncGenerator<Uint8Array> {
-    for await (const chunk of store.backup(definedOnly({ credentials, maxPauseMs: maxPause, confirm: true }))) {
+    const options = { ...definedOnly({ credentials, maxPauseMs: maxPause }), confirm: true, ...verifiedByReader };
+    for await (const chunk of store.backup(options)) {
       await write(chunk);
       yield chunk;
     }
@@ -126,12 +128,19 @@ async function retrying<Result>(attempt: () => Promise<Result>, mayRetry: () => 
     try {
       return await attempt();
     } catch (error) {
-      const isTransient = error instanceof FlotillaError && ['backup_failed', 'no_leader'].includes(error.code);
-      if (!isTransient || attempts === attemptsMax || !mayRetry()) throw error;
-      printNotice(`attempt ${attempts} of ${attemptsMax} failed: ${error.detail}`);
+      const reason = transientReasonOf(error);
+      if (reason === undefined || attempts === attemptsMax || !mayRetry()) throw error;
+      printNotice(`attempt ${attempts} of ${attemptsMax} failed: ${reason}`);
       await sleep(retryDelayMs);
     }
   }
+}
+
+function transientReasonOf(error: unknown): string | undefined {
+  // Behind some proxies, a lost node shows only in the file's missing end.
+  if (error instanceof BackupError) return error.problem === 'truncated' ? error.message : undefined;
+  const isTransient = error instanceof FlotillaError && ['backup_failed', 'no_leader'].includes(error.code);
+  return isTransient ? error.detail : undefined;
 }
 
 /** Part of a backup is useless, so a reader that has gone is a failure too. */

@@ -18,6 +18,11 @@ const slowReaderAdvice =
   "It spent most of its time waiting for its destination. If it fails again, use a faster one, or raise the node's " +
   'backup.timeoutMs or limits.streamStallTimeoutMs; its log says why the backup ended.';
 
+interface DownloadOptions extends BackupOptions {
+  /** False if the reader verifies the file. */
+  readonly checksEnd: boolean;
+}
+
 export class Backups {
   readonly #parts: StreamParts;
   readonly #calls: OpenCalls;
@@ -29,7 +34,7 @@ export class Backups {
     this.#calls = calls;
   }
 
-  async *download(options: BackupOptions, limits: CallLimits): AsyncGenerator<Uint8Array, void> {
+  async *download(options: DownloadOptions, limits: CallLimits): AsyncGenerator<Uint8Array, void> {
     const endCall = this.#calls.beginCompound();
     const { signal } = limits;
     const stop = new AbortController();
@@ -39,7 +44,8 @@ export class Backups {
     try {
       const { node, stream } = await this.#begin(options, limits, stop.signal);
       const timer = new ReaderTimer();
-      const defect = yield* checkingEnd(timer.passOn(stream.chunks(clientLimits.backupSilenceMs)));
+      const chunks = timer.passOn(stream.chunks(clientLimits.backupSilenceMs));
+      const defect = yield* options.checksEnd ? checkingEnd(chunks) : chunks;
       const reason = stream.broken() ?? defect;
       if (reason === undefined) return;
       const advice = timer.isReaderSlow ? slowReaderAdvice : "That node's log may say why. Take it again.";
@@ -149,7 +155,7 @@ class ReaderTimer {
     return this.#readerMs >= Math.max(slowReaderMsMin, (performance.now() - this.#startedAtMs) / 2);
   }
 
-  async *passOn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  async *passOn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, undefined> {
     for await (const chunk of chunks) {
       const yieldedAtMs = performance.now();
       yield chunk;

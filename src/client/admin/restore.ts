@@ -1,4 +1,5 @@
 import type { Documented } from '../../api/schemas.ts';
+import { optionCheckers } from '../arguments/arguments.ts';
 import { jsonOf } from '../calls/responses.ts';
 import type { Caller, CallLimits } from '../calls/caller.ts';
 import type { BackupSource, Restored, RestoreOptions } from '../options.ts';
@@ -12,11 +13,14 @@ export async function restore(
   caller: Caller,
   source: BackupSource,
   options: RestoreOptions,
-  limits: CallLimits,
+  limitsOf: (options: RestoreOptions) => CallLimits,
 ): Promise<Restored> {
   const held = new HeldSource(source);
   try {
-    return await upload(caller, held, options, limits);
+    optionCheckers.restore.check(options);
+    const limits = limitsOf(options);
+    caller.openCalls.begin();
+    return await upload(caller, held, options, limits).finally(() => caller.openCalls.end());
   } finally {
     held.release();
   }

@@ -53,11 +53,24 @@ describe.each(Object.entries(readers))('%s', (_, read) => {
 });
 
 describe('a restore that fails by itself', () => {
-  it('outlasts the later failure of its source', async () => {
+  it.each([
+    ['aborted', { signal: AbortSignal.abort() }],
+    ['invalid_argument', { credentials: 'yes' }],
+  ])('with %s outlasts the later failure of its source', async (code, options) => {
     const source = missing();
     const isClosed = closed(source);
-    await expect(store.restore(source, { signal: AbortSignal.abort() })).rejects.toMatchObject({ code: 'aborted' });
+    await expect(store.restore(source, options as never)).rejects.toMatchObject({ code });
+    expect(source.destroyed).toBe(true);
     await isClosed;
+  });
+
+  it('releases its source if the store is closing', async () => {
+    const unreachable = await unreachableStore();
+    const closing = unreachable.close({ drainMs: 10_000 });
+    const source = new PassThrough();
+    await expect(unreachable.restore(source)).rejects.toMatchObject({ code: 'closed' });
+    expect(source.destroyed).toBe(true);
+    await closing;
   });
 
   it('releases each kind of source', async () => {

@@ -4,6 +4,7 @@ import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { binaryPageType, encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
+import { verifiedByReader } from '../../../src/client/library-hooks.ts';
 import { cannotBeRedirected } from '../../../src/server/http/parse/redirects.ts';
 import { all } from '../support/intercepted.ts';
 import { bookmark, ok, put, startStub, watched, type Script, type StubStream } from '../support/stub-node.ts';
@@ -55,6 +56,11 @@ describe.each([
     for (const options of [{}, { since: 'position' }]) {
       await expect(all(store.backup(options))).rejects.toMatchObject({ code: 'backup_failed', retryable: true });
     }
+  });
+
+  it('a backup is not decompressed twice for a reader that verifies it', async () => {
+    const { store } = await start(() => respond('any bytes'));
+    expect(Buffer.concat(await all(store.backup({ ...verifiedByReader } as object))).toString()).toBe('any bytes');
   });
 
   it('a watch resumes before a line that lacks its end', async () => {
