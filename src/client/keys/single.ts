@@ -60,7 +60,10 @@ export async function readKey(
   const viaFollower = options.fallback === undefined;
   // A stale read needs no leader: any node serves it, or asks a node that has a replica.
   const response = await unlessAbsent(caller, options.consistency === 'stale' ? call : { key, viaFollower, ...call });
-  return response === undefined ? undefined : entryOf(response);
+  if (response?.endedAtClose !== true) return response && entryOf(response);
+  // Safety: a proxy has dropped the value's length, so nothing shows whether all of it has arrived. In JSON, it does.
+  const again = await runOperation(caller, { op: 'get', key }, policy);
+  return (again as Extract<Success, { type: 'get' }>).entry;
 }
 
 async function unlessAbsent(caller: Caller, call: Call): Promise<NodeResponse | undefined> {

@@ -85,6 +85,16 @@ describe.each([
   });
 });
 
+it('a value that ends with its connection is read again, in a format that has an end', async () => {
+  const result = { status: 200, value: 'whole', revision: 7, etag: '"1-7"' };
+  const { store } = await start(({ method }) =>
+    untilClose(method === 'GET' ? 'who' : JSON.stringify({ succeeded: true, results: [result] })),
+  );
+  for (const options of [{}, { consistency: 'stale' }] as const) {
+    expect((await store.get('k', options))?.text()).toBe('whole');
+  }
+});
+
 it('a value in chunks need not be the JSON that its content type announces', async () => {
   const { store } = await start(() => inChunks('{', { 'Content-Type': 'application/json' }));
   expect((await store.get('k'))?.text()).toBe('{');
