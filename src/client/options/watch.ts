@@ -59,8 +59,8 @@ export type WatchChange = WatchPut | WatchRemoval;
 
 /**
  * A progress notification: every change acknowledged before the node's last progress check has been delivered. With
- * `initial`, that holds from `synced` on. Without `from`, the first bookmark arrives as soon as the watch is established.
- * With `from`, and after a lost connection, the next one arrives once the watch has caught up.
+ * `initial`, that holds from `synced` on. The first bookmark arrives as soon as the watch is established, and with `from`
+ * it only repeats that cursor. After a lost connection, the next one arrives once the watch has caught up.
  */
 export interface WatchBookmark {
   readonly type: 'bookmark';

@@ -104,6 +104,7 @@ export class ResumableStream {
   /** The last cursor that was yielded. */
   #cursor: string | undefined;
   #begun = false;
+  #hasYielded = false;
   /** Attempts since a stream last delivered more than its opening line. */
   #attempts = 0;
   /** When the first of those attempts failed. */
@@ -124,8 +125,8 @@ export class ResumableStream {
   }
 
   /**
-   * Yields every line except `end` and the opening bookmark of a resumed stream. Throws a FlotillaError for a failure
-   * that is not retried.
+   * Yields every line except `end` and the opening bookmark of each stream after the first. Throws a FlotillaError for
+   * a failure that is not retried.
    */
   async *all(): AsyncGenerator<WatchLine, void, undefined> {
     while (!this.#stopped()) {
@@ -242,7 +243,7 @@ export class ResumableStream {
     const staysUntilMs = performance.now() + stayMsMin;
     this.#quieter = undefined;
     let count = 0;
-    const resumes = this.#cursor !== undefined;
+    const resumes = this.#hasYielded;
     const lists = this.#isListing();
     if (!lists) onStarted();
     for await (const text of lines) {
@@ -267,6 +268,7 @@ export class ResumableStream {
       // Safety: a resumed stream opens by repeating its cursor, however many changes lie after that. Unlike every other
       // bookmark, this one does not show that the watch is current.
       const repeatsCursor = resumes && count === 1 && line.event === 'bookmark';
+      this.#hasYielded = true;
       if (!repeatsCursor) yield line;
       if (line.event !== 'bookmark' || line.cursor === undefined || this.#isListing()) continue;
       // Asking early gets the address probed in time.
