@@ -77,6 +77,7 @@ describe('a directory', () => {
     [{ directory: 'data' }],
     [new URL('http://localhost:7001')],
     [undefined, { temporary: true, timeoutMs: 0 }],
+    [undefined, { temporary: true, clusterId: '0'.repeat(32) }],
   ])('or option of the wrong kind is refused: %j', async (...args) => {
     const error: unknown = await open(...(args as unknown as [])).catch((caught: unknown) => caught);
     expect(error).toBeInstanceOf(FlotillaError);

@@ -55,6 +55,15 @@ function defined(
   return { ...base, ifUndefined: (options) => (isHarmless?.(options) === true ? undefined : advice) };
 }
 
+/** A duration that is usually short, so that a large number is likely to be milliseconds. */
+function unambiguous(name: string, base: Rule): Rule {
+  const accepts = (value: unknown): boolean => {
+    checkSeconds(name, value);
+    return base.accepts(value);
+  };
+  return { ...base, accepts };
+}
+
 /** An option that the call lacks, with advice. `false` requests nothing, so it is accepted. */
 function unsupported(advice: string): Rule {
   return { accepts: (value) => value === false, problem: `is not supported: ${advice}`, unsupported: true };
@@ -155,13 +164,7 @@ const waiting = {
   ),
   signal,
 } satisfies Rules<Leases.WaitOptions>;
-const leaseTtl: Rule = {
-  ...ttl,
-  accepts(value) {
-    checkSeconds('ttl', value);
-    return ttl.accepts(value);
-  },
-};
+const leaseTtl = unambiguous('ttl', ttl);
 const lockTtl = { ttl: leaseTtl, lease: unsupported('each lock has a lease of its own, so pass ttl') };
 const held = { ...lockTtl, value: text, shared: unsupported('locks are exclusive') };
 
@@ -193,7 +196,14 @@ const connection = {
 
 export const optionCheckers = {
   connect: optionsOf<Options.ConnectOptions>('connect', connection),
-  open: optionsOf<Options.ConnectOptions>('open', { ...connection, temporary: flag, shared: flag }),
+  open: optionsOf<Pick<Options.ConnectOptions, 'timeoutMs' | 'autoBatch' | 'token'>>('open', {
+    timeoutMs,
+    autoBatch: flag,
+    token: text,
+    namespace: connection.namespace,
+    temporary: flag,
+    shared: flag,
+  }),
   get: optionsOf<Options.GetOptions>('get', read),
   getJson: optionsOf<Options.GetOptions>('getJson', read),
   has: optionsOf<Options.GetOptions>('has', read),
@@ -396,7 +406,7 @@ export const optionCheckers = {
   revokeToken: optionsOf<RevokeOptions>('revokeToken', { force: flag, ...change }),
   rotateToken: optionsOf<RotateOptions>('rotateToken', {
     ttl,
-    overlap: duration('10m'),
+    overlap: unambiguous('overlap', duration('10m')),
     ...change,
   }),
   whoami: optionsOf<Options.CallOptions>('whoami', call),

@@ -4,9 +4,10 @@
  */
 import { invalidArgument } from '../flotilla-error.ts';
 
-/** Throws `invalid_argument` for a number that may be meant as milliseconds, such as 30000. Any other value passes. */
-export function checkSeconds(name: string, value: unknown): void {
-  if (typeof value !== 'number' || value < 1000) return;
+/** Throws `invalid_argument` for a number that may be meant as milliseconds, such as 30000, also if it is a text. */
+export function checkSeconds(name: string, given: unknown): void {
+  const value = typeof given === 'string' ? Number(given) : given;
+  if (typeof value !== 'number' || !Number.isFinite(value) || value < 1000) return;
   // Whole minutes, such as 3600 and 86400, are plainly seconds, unless they are also a round number of milliseconds.
   if (value % 60 === 0 && value % 500 !== 0) return;
   throw invalidArgument(

@@ -111,7 +111,7 @@ function durationRule(name: string, expected: string, msMin: number, msMax: numb
 /** Undefined unless it is a duration. Throws for seconds that may be meant as milliseconds, also if they are a text. */
 function checkedMs(name: string, value: unknown): number | undefined {
   const ms = durationMs(value);
-  if (ms !== undefined && Number.isFinite(Number(value))) checkSeconds(name, Number(value));
+  if (ms !== undefined) checkSeconds(name, value);
   return ms;
 }
 

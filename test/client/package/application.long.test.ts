@@ -165,7 +165,7 @@ it('clear deletes the keys of a namespace, and nothing else does so by accident'
   await Promise.all(['clear/a/1', 'clear/a/b/2', 'clear/ab'].map((key) => store.set(key, 'v')));
   const space = store.namespace('clear/').namespace('a/');
   await expect(space.deletePrefix('')).rejects.toThrow('call clear()');
-  await expect(space.clear({ gte: 'b' } as object)).rejects.toThrow('not supported');
+  await expect(space.clear({ gte: 'b' } as object)).rejects.toThrow('Unknown property "gte"');
   await expect(space.clear('b/' as never)).rejects.toThrow('Expected an object');
   await expect(store.clear()).rejects.toThrow('Only a namespace');
   expect(await space.clear()).toEqual({ deleted: 2 });
