@@ -1,11 +1,13 @@
 /** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
 import { performance } from 'node:perf_hooks';
-import type { CallOptions, Entry } from '../connect.ts';
+import { sleep } from '../../base/real-timers.ts';
+import type { CallOptions, Entry, Store } from '../connect.ts';
 import { Deadline } from '../library/deadline.ts';
 import { refusal } from '../library/errors.ts';
 import { maybeJson } from '../library/json.ts';
 import type { Definition } from './definition.ts';
 import { fieldValues, isAmbiguous, isNested } from './fields.ts';
+import { announcementMs } from './index-list.ts';
 import type { IndexKeys } from './layout.ts';
 import { lacksRecords } from './missing-records.ts';
 
@@ -33,20 +35,45 @@ export interface BuildState {
   readonly after?: string | undefined;
 }
 
+export interface StoredBuild {
+  readonly state: BuildState;
+  readonly etag: string;
+}
+
 export const buildVersion = 2;
-/** How long lookups rely on having seen that an index is built. */
+/** How long lookups rely on having seen that an index is built. Writers rely on their list of indexes for less. */
 export const builtTrustMs = 1000;
 
 /** A finished build is exactly `{"built":true}`, as released, so the version goes into the key's content type. */
 const versionedType = `application/json; version=${buildVersion}`;
 
-export function buildStateOf(stored: Entry): BuildState {
+function buildStateOf(stored: Entry): BuildState {
   const state = stored.json<BuildState>();
   return stored.contentType === versionedType ? { ...state, version: buildVersion } : state;
 }
 
 export function storedFormOf({ version: _, ...state }: BuildState): { value: string; contentType: string } {
   return { value: JSON.stringify(state), contentType: versionedType };
+}
+
+/**
+ * Adds an index to the writers' list if it is missing, and returns once every writer maintains it. Only a process that has waited
+ * here gives the build a position, and it compares the returned ETag. So a state with a position needs no further wait.
+ */
+export async function announce(store: Store, index: IndexKeys, call: CallOptions): Promise<StoredBuild> {
+  const key = index.buildKey;
+  let stored = await store.get(key, call);
+  while (stored === undefined) {
+    const then = [{ op: 'put', key, ...storedFormOf({ built: false }) } as const];
+    await store.txn({ compare: [{ key, etag: null }], then }, call);
+    stored = await store.get(key, call);
+  }
+  const state = buildStateOf(stored);
+  if (!state.built && state.position === undefined) {
+    // The timeout of a build applies to each of its requests.
+    await new Deadline({ ...call, timeoutMs: Infinity }).wait(sleep(announcementMs));
+  }
+  return { state, etag: stored.etag };
 }
 
 export function isFinished({ built, version, position }: BuildState): boolean {
@@ -108,7 +135,7 @@ export function builtCheck(definition: Definition, index: IndexKeys): (call: Cal
     if (nowMs < trustedUntilMs) return;
     // A caller's transaction would lock the key.
     if (!(await definition.store.outsideTransaction(() => isBuilt(call)))) {
-      const detail = `The index "${index.name}" is not built. Call buildIndexes() once every writer declares it.`;
+      const detail = `The index "${index.name}" is not built. Call buildIndexes().`;
       throw refusal('index_not_built', detail, { index: index.name });
     }
     trustedUntilMs = nowMs + builtTrustMs;

@@ -2,10 +2,10 @@
  * Builds, repairs and drops indexes. A build adds the entries that records lack, and then deletes the entries that no
  * record has. Neither pass compares a record, so writers cannot starve it.
  *
- * Safety: every writer already maintains the index, and writes an entry whenever it gives a record that value or another
- * expiry. The first pass may add an entry for a value that has just been replaced, but only while the build's key is
- * unchanged. That key changes before the second pass starts, so the second pass sees every such entry and deletes it.
- * Writers do not read the build's key, which therefore locks none of them.
+ * Safety: a build first announces the index, and waits until every writer maintains it (`index-list.ts`). A writer then
+ * writes an entry whenever it gives a record that value or another expiry. The first pass may add an entry for a value
+ * that has just been replaced, but only while the build's key is unchanged. That key changes before the second pass
+ * starts, so the second pass sees every such entry and deletes it. No writer's commit compares the build's key.
  */
 import { sleep } from '../../base/real-timers.ts';
 import type { CallOptions, Store } from '../connect.ts';
@@ -13,7 +13,7 @@ import type { FlotillaError } from '../flotilla-error.ts';
 import { flexibleSize } from '../library-hooks.ts';
 import { addEntries, type BuildStep } from './add-entries.ts';
 import {
-  buildStateOf,
+  announce,
   buildVersion,
   builtTrustMs,
   isFinished,
@@ -22,7 +22,9 @@ import {
   storedFormOf,
   type BuildPosition,
   type BuildState,
+  type StoredBuild,
 } from './build-state.ts';
+import { allOf } from './change.ts';
 import type { Definition } from './definition.ts';
 import { GroupPace } from './groups.ts';
 import { afterTerminator } from './key-parts.ts';
@@ -40,20 +42,30 @@ interface Findings {
 const recordsPerStepMax = 200;
 
 export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
-  const findings: Findings = { repaired: 0 };
-  for (const index of definition.indexes) await new IndexBuild(definition, index, call, findings).finish();
-  if (findings.firstProblem !== undefined) throw findings.firstProblem;
+  await buildAll(definition, call, (build) => build.maybeBegin());
 }
 
 export async function repairIndexes(definition: Definition, call: CallOptions): Promise<{ repaired: number }> {
+  return buildAll(definition, call, (build) => build.restart().then(() => true));
+}
+
+/** The builds begin together, so that they share the wait for the writers. `begin` returns whether one has work. */
+async function buildAll(
+  definition: Definition,
+  call: CallOptions,
+  begin: (build: IndexBuild) => Promise<boolean>,
+): Promise<{ repaired: number }> {
   const findings: Findings = { repaired: 0 };
-  for (const index of definition.indexes) await new IndexBuild(definition, index, call, findings).restart();
+  const builds = definition.indexes.map((index) => new IndexBuild(definition, index, call, findings));
+  const hasWork = await allOf(builds.map(begin));
+  for (const build of builds.filter((_, at) => hasWork[at])) await build.finish();
   if (findings.firstProblem !== undefined) throw findings.firstProblem;
   return { repaired: findings.repaired };
 }
 
 export async function dropIndex(store: Store, index: IndexKeys, call: CallOptions): Promise<void> {
   await store.delete(index.buildKey, call);
+  // This also outlasts the writers' lists, so none of them still adds entries or refuses a duplicate.
   await sleep(builtTrustMs);
   await store.deletePrefix(index.prefix, call);
   // A build that started meanwhile may have lost entries.
@@ -75,24 +87,36 @@ class IndexBuild {
     this.#findings = findings;
   }
 
-  /** Builds the index from its first record, even if it has been built. */
+  /** Moves the build to its first record, even if the index has been built. */
   async restart(): Promise<void> {
     for (;;) {
       const { state, etag } = await this.#load();
-      if (await this.#maybeSave(await this.#firstState(state), etag)) return this.finish();
+      if (await this.#maybeSave(await this.#firstState(state), etag)) return;
     }
   }
 
+  /** Returns false if the index is already built. */
+  async maybeBegin(): Promise<boolean> {
+    return (await this.#maybeRunning()) !== undefined;
+  }
+
   async finish(): Promise<void> {
-    for (;;) {
-      const { state, etag } = await this.#load();
-      const isCurrent = !isOutdated(this.#index, state);
-      if (isCurrent && isFinished(state)) return;
-      // The key is written before the first step, so that its ETag shows whether the index was dropped during any step.
-      const hasStarted = isCurrent && etag !== null && state.position !== undefined;
-      const next = hasStarted ? await this.#step(state, state.position, etag) : await this.#firstState(state);
+    for (let running = await this.#maybeRunning(); running !== undefined; running = await this.#maybeRunning()) {
+      const { state, position, etag } = running;
       // If this fails, another process is building too, and the next step continues from its progress.
-      await this.#maybeSave(next, etag);
+      await this.#maybeSave(await this.#step(state, position, etag), etag);
+    }
+  }
+
+  /** Begins the build if it has no position. The key's ETag then shows whether the index was dropped during a step. */
+  async #maybeRunning(): Promise<(StoredBuild & { readonly position: BuildPosition }) | undefined> {
+    for (;;) {
+      const stored = await this.#load();
+      const { state, etag } = stored;
+      const isCurrent = !isOutdated(this.#index, state);
+      if (isCurrent && isFinished(state)) return undefined;
+      if (isCurrent && state.position !== undefined) return { ...stored, position: state.position };
+      await this.#maybeSave(await this.#firstState(state), etag);
     }
   }
 
@@ -136,13 +160,11 @@ class IndexBuild {
     return cursor === undefined || last === undefined ? { pass: 'entries' } : { pass: 'records', after: last };
   }
 
-  async #load(): Promise<{ state: BuildState; etag: string | null }> {
-    const stored = await this.#definition.store.get(this.#index.buildKey, this.#call);
-    if (stored === undefined) return { state: { built: false }, etag: null };
-    return { state: buildStateOf(stored), etag: stored.etag };
+  #load(): Promise<StoredBuild> {
+    return announce(this.#definition.store, this.#index, this.#call);
   }
 
-  async #maybeSave(state: BuildState, etag: string | null): Promise<boolean> {
+  async #maybeSave(state: BuildState, etag: string): Promise<boolean> {
     const key = this.#index.buildKey;
     const then = [{ op: 'put', key, ...storedFormOf(state) } as const];
     return (await this.#definition.store.txn({ compare: [{ key, etag }], then }, this.#call)).succeeded;

@@ -10,7 +10,7 @@ import { Deadline } from '../library/deadline.ts';
 import { maybeJson } from '../library/json.ts';
 import { flexibleSize } from '../library-hooks.ts';
 import { allOf } from './change.ts';
-import { encodeRecord, type Definition } from './definition.ts';
+import { encodeRecord, withListedIndexes, type Definition } from './definition.ts';
 import { GroupPace, writeInGroups, type GroupedWrite } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
 import { writeCall } from './options.ts';
@@ -27,7 +27,7 @@ type BulkWrite<Result> = RecordWrite<Result> & GroupedWrite<Result>;
 
 /** The event of a watch is an item too. */
 const itemProperties: ReadonlySet<string> = new Set(['id', 'value', 'type', 'cursor']);
-/** The writes of a group wait only for reads, which have the limits of the group's transaction. */
+/** The limits of the call apply to a group as a whole. */
 const unlimited = new Deadline({});
 
 export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: Scope): BulkWrites<Input, Value> {
@@ -75,7 +75,8 @@ export function bulkWrites<Input, Value>(definition: Definition<Value>, scope: S
 
 /** Each record goes together with its entries, so the indexes are correct throughout, whatever else is written. */
 export async function clear(definition: Definition, call: CallOptions): Promise<number> {
-  const { store, records, indexes } = definition;
+  const { store, records } = definition;
+  const indexes = await currentIndexes(definition, call);
   let deleted = 0;
   let cursor: string | undefined;
   try {
@@ -99,7 +100,8 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
       deleted += outcome.results.filter(Boolean).length;
       if (outcome.type === 'failed') throw outcome.error;
     } while (cursor !== undefined);
-    for (const index of indexes) await sweepAll(definition, index, call);
+    // This includes an index that was added meanwhile.
+    for (const index of await currentIndexes(definition, call)) await sweepAll(definition, index, call);
     return deleted;
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
@@ -107,6 +109,11 @@ export async function clear(definition: Definition, call: CallOptions): Promise<
     const detail = `${error.detail} At least ${deleted} records were deleted.`;
     throw new FlotillaError({ ...detailsOf(error), detail, outcome, deleted });
   }
+}
+
+async function currentIndexes(definition: Definition, call: CallOptions): Promise<readonly IndexKeys[]> {
+  await new Deadline(call).wait(Promise.resolve(definition.indexList.maybeRefresh(definition, 0)));
+  return withListedIndexes(definition).indexes;
 }
 
 /** Deletes the entries that records have left behind, such as those that have just expired. */

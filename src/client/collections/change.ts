@@ -4,14 +4,14 @@
  * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
  * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
  */
-import type { Tx } from '../connect.ts';
 import type { FlotillaError } from '../flotilla-error.ts';
 import { refusal } from '../library/errors.ts';
 import { maybeJson } from '../library/json.ts';
 import type { Definition, StoredRecord } from './definition.ts';
-import { WriteDraft, type EntryReader, type SeenEntry } from './draft.ts';
+import type { EntryReader, SeenEntry, WriteDraft } from './draft.ts';
 import { entryTtlMs, ttlsOf } from './expiry.ts';
 import type { IndexKeys } from './layout.ts';
+import { mayLackEntries, olderOwnerOf } from './older-owners.ts';
 
 export interface RecordChange {
   readonly id: string;
@@ -25,13 +25,6 @@ export interface RecordChange {
 interface EntryChanges {
   readonly added: readonly string[];
   readonly removed: readonly string[];
-}
-
-/** Buffers nothing if it fails. */
-export async function applyChange(definition: Definition, tx: Tx, change: RecordChange): Promise<void> {
-  const draft = new WriteDraft(tx);
-  await draftChange(definition, draft, change);
-  draft.apply();
 }
 
 export async function draftChange(definition: Definition, draft: WriteDraft, change: RecordChange): Promise<void> {
@@ -73,7 +66,10 @@ export async function planChange(
       Promise.all(removed.map((entry) => holderOf(reader, entry))),
     ]);
     for (const [at, entry] of added.entries()) {
-      const owner = owners[at];
+      let owner = owners[at];
+      if (owner === undefined && mayLackEntries(definition, index) && !from.includes(entry)) {
+        owner = await olderOwnerOf(definition, reader, { index, entry, id });
+      }
       if (owner !== undefined && owner.id !== id) throw duplicateValue(definition, index, entry, owner);
     }
     // Until a unique index is built, another record may hold the entry of this one's old value.
@@ -111,7 +107,13 @@ export function duplicateValue(
 ): FlotillaError {
   const values = index.valuesOf(owner.id, maybeJson(owner.text), entry).map((value) => JSON.stringify(value));
   const detail = `The unique index "${index.name}" of ${name} already has the value ${values.join(',')}.`;
-  return refusal('duplicate', detail, { key: records.keyOf(owner.id), index: index.name });
+  const advice = index.isDeclared ? '' : ` ${undeclaredAdvice(index)}`;
+  return refusal('duplicate', detail + advice, { key: records.keyOf(owner.id), index: index.name });
+}
+
+function undeclaredAdvice({ fields, multiEntry }: IndexKeys): string {
+  const definition = `{ fields: ${JSON.stringify(fields)}, unique: true${multiEntry ? ', multiEntry: true' : ''} }`;
+  return `This program does not declare the index, which holds until dropIndex(${definition}) removes it.`;
 }
 
 /** Unlike `Promise.all`, it leaves nothing running when it fails, and fails with the first error in the list. */

@@ -8,6 +8,7 @@ import { builtCheck } from './build-state.ts';
 import { buildIndexes, dropIndex, repairIndexes } from './build.ts';
 import { bulkWrites, clear } from './bulk.ts';
 import type { Definition } from './definition.ts';
+import { indexListOf } from './index-list.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
 import { indexCalls } from './lookups.ts';
@@ -44,7 +45,14 @@ export function collection<Input, Value, const Indexes extends IndexDefinitions<
   checkCollection(options);
   const declared = Object.entries<IndexDefinition>(options.indexes ?? {});
   const indexes = declared.map(([indexName, index]) => checkedIndex(name, indexName, index));
-  const definition = { store, name, schema: options.schema, records: recordKeys(name), indexes };
+  const definition = {
+    store,
+    name,
+    schema: options.schema,
+    records: recordKeys(name),
+    indexes,
+    indexList: indexListOf(store, name),
+  };
   const lookups = indexes.map((index) => ({ index, checkBuilt: builtCheck(definition, index) }));
   const outside = outsideTransaction(store, name);
   type Calls = Collection<Input, Value, Indexes>;

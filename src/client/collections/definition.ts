@@ -5,6 +5,7 @@ import { hasCode } from '../flotilla-error.ts';
 import { decode, encode, type Encoded } from '../library/codec.ts';
 import { Deadline } from '../library/deadline.ts';
 import { invalid, type Issues } from '../library/errors.ts';
+import type { IndexList, ListedIndex } from './index-list.ts';
 import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
 import type { Item, ListOptions, Schema } from './types.ts';
 
@@ -14,6 +15,7 @@ export interface Definition<Value = unknown> {
   readonly schema: Schema<unknown, Value>;
   readonly records: RecordKeys;
   readonly indexes: readonly IndexKeys[];
+  readonly indexList: IndexList;
 }
 
 export interface StoredRecord {
@@ -69,4 +71,16 @@ export async function maybeItemOf<Value>(
     await onInvalid(error, record.id);
     return undefined;
   }
+}
+
+/** The definition, with the indexes of the cached list that it does not declare. */
+export function withListedIndexes<Value>(definition: Definition<Value>): Definition<Value> {
+  const more = unknownIndexes(definition);
+  return more.length === 0 ? definition : { ...definition, indexes: [...definition.indexes, ...more] };
+}
+
+/** The indexes of the cached list that the definition lacks. */
+export function unknownIndexes({ indexes, indexList }: Definition): IndexKeys[] {
+  const isKnown = ({ index }: ListedIndex): boolean => indexes.some(({ buildKey }) => buildKey === index.buildKey);
+  return indexList.indexes.filter((stored) => !isKnown(stored)).map(({ index }) => index);
 }

@@ -29,6 +29,7 @@ export class WriteDraft implements EntryReader {
   readonly tx: Tx;
   readonly #writes: DraftWrite[] = [];
   readonly #latest = new Map<string, DraftWrite>();
+  readonly #listeners: (() => void)[] = [];
 
   constructor(tx: Tx) {
     this.tx = tx;
@@ -47,6 +48,10 @@ export class WriteDraft implements EntryReader {
     this.#latest.set(write.key, write);
   }
 
+  onApplied(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
   /** Throws if the transaction has no room for all the writes. */
   apply(): void {
     const { tx } = this;
@@ -57,5 +62,6 @@ export class WriteDraft implements EntryReader {
       }
     });
     for (const { key, ttlMs } of this.#writes) if (ttlMs !== undefined) ttlsOf(tx).remember(key, ttlMs);
+    for (const listener of this.#listeners) listener();
   }
 }

@@ -2,6 +2,7 @@
 import { operationsMax } from '../../api/limits.ts';
 import type { CallOptions, Tx } from '../connect.ts';
 import { hasCode } from '../flotilla-error.ts';
+import { Deadline } from '../library/deadline.ts';
 import { allOf } from './change.ts';
 import type { Definition } from './definition.ts';
 import { ownTransaction } from './scope.ts';
@@ -102,7 +103,9 @@ async function maybeCommit<Result>(
       runs += 1;
       if (runs > 1 && group.length > 1) return undefined;
       const reading = tx.getMany(group.map(({ id }) => records.keyOf(id)));
-      const [stored, results] = await Promise.all([reading, allOf(group.map(({ run }) => run(tx)))]);
+      // A write may also wait for reads outside the transaction, which lack the limits of this call.
+      const writing = new Deadline(call).wait(allOf(group.map(({ run }) => run(tx))));
+      const [stored, results] = await Promise.all([reading, writing]);
       pace.hasRead(stored);
       return results;
     },

@@ -3,6 +3,7 @@
  * function of the record's stored JSON, so it can be found and deleted even if the record no longer fits the
  * schema.
  */
+import { unescape as unescapeField } from 'node:querystring';
 import { invalidArgument } from '../flotilla-error.ts';
 import { checkedId } from '../library/arguments.ts';
 import type { Issues } from '../library/errors.ts';
@@ -34,6 +35,8 @@ export interface IndexKeys {
   readonly fields: readonly string[];
   readonly unique: boolean;
   readonly multiEntry: boolean;
+  /** False for an index that this process knows only from the store. */
+  readonly isDeclared: boolean;
   readonly prefix: string;
   /** Holds the progress of the index's build. */
   readonly buildKey: string;
@@ -114,8 +117,9 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     fields,
     unique,
     multiEntry,
+    isDeclared: true,
     prefix,
-    buildKey: `${collection}/builds/${path}`,
+    buildKey: buildsPrefix(collection) + path,
     entriesOf,
     entryOf: (id, json) => entriesOf(id, json)[0],
     valuesOf: (id, json, entry) => rowsOf(json).find((row) => maybeKeyOf(id, row) === entry) ?? [],
@@ -123,6 +127,23 @@ export function indexKeys(collection: string, name: string, definition: IndexDef
     select,
     rangeOf: (query) => select(query).range,
   };
+}
+
+export function buildsPrefix(collection: string): string {
+  return `${collection}/builds/`;
+}
+
+/** The index whose build has the given key. Undefined for a key that another program has put among those. */
+export function maybeIndexOf(collection: string, buildKey: string): IndexKeys | undefined {
+  const [, multi, kind, names] = /\/(multi-)?(unique|index)\/([^/]+)$/.exec(buildKey) ?? [];
+  if (names === undefined) return undefined;
+  const fields = names.split(',').map((field) => unescapeField(field)) as [string, ...string[]];
+  const index = indexKeys(collection, fields.join(','), {
+    fields,
+    unique: kind === 'unique',
+    multiEntry: multi !== undefined,
+  });
+  return index.buildKey === buildKey ? { ...index, isDeclared: false } : undefined;
 }
 
 function selectEntries(index: Pick<IndexKeys, 'name' | 'fields' | 'prefix'>, query: Query): IndexSelection {

@@ -9,8 +9,10 @@ import { invalid } from '../library/errors.ts';
 import { inOrder } from '../library/in-order.ts';
 import { maybeJson } from '../library/json.ts';
 import { duplicateIn, readAgain, type BuildStep } from './add-entries.ts';
-import { applyChange, planChange, type RecordChange } from './change.ts';
+import { planChange, type RecordChange } from './change.ts';
+import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
 import { indexIssuesOf, type StoredRecord } from './definition.ts';
+import { WriteDraft } from './draft.ts';
 import { withFieldOf } from './fields.ts';
 import { writeInGroups, type GroupedWrite } from './groups.ts';
 import { mergeRecord } from './merge.ts';
@@ -57,14 +59,18 @@ function maybeNormalText({ index }: BuildStep, { id, text }: StoredRecord, decod
 /** It reads the record again, because a writer may have changed it since the build's scan. */
 async function rewrite(step: BuildStep, tx: Tx, id: string): Promise<Rewrite> {
   const { definition } = step;
-  const stored = await tx.get(definition.records.keyOf(id));
+  const stored = await withFreshIndexes(definition, tx.get(definition.records.keyOf(id)));
   if (stored === undefined) return 'unchanged';
   const decoded = await maybeDecode(definition.schema, stored.text());
   const text = maybeNormalText(step, { id, text: stored.text() }, decoded);
   if (text === undefined) return 'unchanged';
   const change: RecordChange = { id, stored, text, ttlMs: 'keep' };
   try {
-    await inOrder(tx, planChange(definition, tx, change), () => applyChange(definition, tx, change));
+    await inOrder(tx, planChange(definition, tx, change), async () => {
+      const draft = new WriteDraft(tx);
+      await draftGuardedChange(definition, draft, change);
+      draft.apply();
+    });
     return 'rewritten';
   } catch (error) {
     if (!hasCode(error, 'duplicate')) throw error;

@@ -356,7 +356,8 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    */
   watch(options?: RecordWatchOptions): AsyncIterable<RecordEvent<Value>>;
   /**
-   * Makes each index that is not built yet agree with the records. Call it once every writer declares the index.
+   * Makes each index that is not built yet agree with the records. Writes may go on meanwhile. From
+   * then on every writer maintains the index, whether it declares it or not.
    *
    * @example
    * ```ts
@@ -379,11 +380,12 @@ export interface Collection<Input, Value = Input, Indexes = unknown> extends Rec
    */
   repairIndexes(options?: CallOptions): Promise<{ readonly repaired: number }>;
   /**
-   * Deletes the entries of an index that no writer declares any more, or that is to be built again.
+   * Removes an index that no program declares any more, or that is to be built again. Until then it is maintained, and a
+   * unique one refuses duplicates.
    *
    * @example
    * ```ts
-   * // First deploy a collection without the index to every writer. Then pass the index's old definition.
+   * // First deploy a collection without the index everywhere. Then pass the index's old definition.
    * await users.dropIndex({ fields: ['team', 'age'] });
    * ```
    */

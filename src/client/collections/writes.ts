@@ -11,8 +11,9 @@ import { Deadline } from '../library/deadline.ts';
 import { refusal } from '../library/errors.ts';
 import { inOrderUntil } from '../library/in-order.ts';
 import { isThenable, maybeJson } from '../library/json.ts';
-import { draftChange, planChange, type RecordChange } from './change.ts';
-import { encodeRecord, type Definition } from './definition.ts';
+import { planChange, type RecordChange } from './change.ts';
+import { draftGuardedChange, withFreshIndexes } from './commit-guard.ts';
+import { encodeRecord, withListedIndexes, type Definition } from './definition.ts';
 import { WriteDraft } from './draft.ts';
 import { updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
@@ -125,8 +126,9 @@ export function recordPut<Value>(definition: Definition<Value>, put: RecordPut<V
     async read(tx) {
       const { text } = await encoding;
       const json = maybeJson(text);
-      const wanted = definition.indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
-      const [stored] = await tx.getMany([key, ...wanted]);
+      const { indexes } = withListedIndexes(definition);
+      const wanted = indexes.flatMap((index) => (index.unique ? index.entriesOf(id, json) : []));
+      const [stored] = await withFreshIndexes(definition, tx.getMany([key, ...wanted]));
       await readAhead(definition, tx, { id, stored, text, ttlMs });
     },
     async write(draft) {
@@ -135,7 +137,7 @@ export function recordPut<Value>(definition: Definition<Value>, put: RecordPut<V
       if (mode === 'insert' && stored !== undefined) {
         throw refusal('duplicate', `${definition.name} already has a record "${id}".`, { key });
       }
-      await draftChange(definition, draft, { id, stored, text, ttlMs });
+      await draftGuardedChange(definition, draft, { id, stored, text, ttlMs });
       return value;
     },
   };
@@ -146,11 +148,11 @@ export function recordDelete(definition: Definition, id: string): RecordWrite<bo
   const key = definition.records.keyOf(id);
   return {
     key,
-    read: async (tx) => readAhead(definition, tx, { id, stored: await tx.get(key) }),
+    read: async (tx) => readAhead(definition, tx, { id, stored: await withFreshIndexes(definition, tx.get(key)) }),
     async write(draft) {
       const stored = await draft.get(key);
       if (stored === undefined) return false;
-      await draftChange(definition, draft, { id, stored });
+      await draftGuardedChange(definition, draft, { id, stored });
       return true;
     },
   };
@@ -172,13 +174,13 @@ async function updateRecord<Value>(
     const { value, text } = await deadline.wait(encoding);
     const draft = new WriteDraft(tx);
     const newTtlMs = stored === undefined ? ttlMs : (ttlMs ?? 'keep');
-    await deadline.wait(draftChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
+    await deadline.wait(draftGuardedChange(definition, draft, { id, stored, text, ttlMs: newTtlMs }));
     draft.apply();
     return value;
   }
 
-  const reading = tx.get(key).then(async (stored) => {
-    if (stored === undefined || !isPure || !hasUniqueIndex(definition)) return;
+  const reading = withFreshIndexes(definition, tx.get(key)).then(async (stored) => {
+    if (stored === undefined || !isPure || !hasUniqueIndex(withListedIndexes(definition))) return;
     const old = await oldOf(stored);
     const { text } = await encodeUpdate(definition, old, change(old.value), fields);
     await readAhead(definition, tx, { id, stored, text, ttlMs: ttlMs ?? 'keep' });
@@ -201,7 +203,8 @@ async function updateRecord<Value>(
 }
 
 /** Fetches the unique entries and their owners before the write's turn, so that concurrent writes share requests. */
-async function readAhead(definition: Definition, tx: Tx, change: RecordChange): Promise<void> {
+async function readAhead(declared: Definition, tx: Tx, change: RecordChange): Promise<void> {
+  const definition = withListedIndexes(declared);
   if (hasUniqueIndex(definition)) await planChange(definition, tx, change);
 }
 

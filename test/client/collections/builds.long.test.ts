@@ -3,7 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { collection } from '../../../src/client/collections/collection.ts';
-import type { Store, Transaction, TransactionFunction } from '../../../src/client/connect.ts';
+import type { Store, Transaction, TransactionFunction, Tx } from '../../../src/client/connect.ts';
+import { libraryHooks } from '../../../src/client/library-hooks.ts';
 import { all, gate, intercepted } from '../support/intercepted.ts';
 import { libraryCluster, useStore } from '../support/store-setup.ts';
 
@@ -16,14 +17,22 @@ const teamsOf = (own: Store) => collection(own, 'users', { schema, indexes: { te
 let root: Store;
 let store: Store;
 let users: ReturnType<typeof usersOf>;
-/** A writer that does not declare the indexes. */
+/** A writer that does not maintain the indexes. */
 let plain: ReturnType<typeof collection<z.input<typeof schema>, z.output<typeof schema>>>;
 useStore(libraryCluster, (own) => (root = own));
 beforeEach(() => {
   store = root.namespace(`${randomUUID()}/`);
   users = usersOf(store);
-  plain = collection(store, 'users', { schema });
+  plain = collection(withoutIndexList(store), 'users', { schema });
 });
+
+/** A collection on this store finds no indexes there, and shares no list of them, like one of version 0.8. */
+function withoutIndexList(own: Store): Store {
+  const scan = (send: () => unknown, { prefix }: { prefix?: string }) => (prefix === 'users/builds/' ? [] : send());
+  return new Proxy(intercepted(own, { scan }), {
+    get: (target, name) => (name === libraryHooks ? undefined : (Reflect.get(target, name) as unknown)),
+  });
+}
 
 /** Each entry without its collection's name, with the id that it holds. */
 async function entries(): Promise<string[]> {
@@ -164,10 +173,15 @@ it.each(['absent', 'outdated'])(
   async (kind) => {
     if (kind === 'outdated') await users.insert('gone', { email: 'same' }).then(() => plain.delete('gone'));
     for (const [id, email] of Object.entries({ abe: 'a', ada: 'same', zoe: 'z' })) await plain.insert(id, { email });
+    // A writer of version 0.8 does not look for an older owner.
+    const takeValue = (tx: Tx) => {
+      tx.setJson('users/records/bob', { email: 'same' });
+      tx.setJson('users/unique/email/s:same!', 'bob');
+    };
     let written: Promise<unknown> | undefined;
     const txn = (send: () => unknown, { then = [] }: Transaction) => {
       if (!then.some(({ key }) => String(key).startsWith('users/unique/'))) return send();
-      return (written ??= users.insert('bob', { email: 'same' })).then(send);
+      return (written ??= store.transaction(takeValue)).then(send);
     };
     await expect(usersOf(intercepted(store, { txn })).buildIndexes()).rejects.toMatchObject({ code: 'duplicate' });
     expect(await entries()).toEqual(['unique/email/s:a! abe', 'unique/email/s:same! bob', 'unique/email/s:z! zoe']);

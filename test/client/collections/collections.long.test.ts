@@ -37,7 +37,7 @@ beforeEach(() => {
 });
 
 describe('records', () => {
-  it('are inserted, read, changed and deleted, and leave no key behind', async () => {
+  it('are inserted, read, changed and deleted, and leave only the key that announces the unique index', async () => {
     const joined = new Date();
     expect(await users.insert('ada', { email: 'Ada@x', joined })).toEqual({ email: 'ada@x', joined });
     await expect(users.insert('ada', { email: 'new@x' })).rejects.toMatchObject({ code: 'duplicate' });
@@ -50,7 +50,8 @@ describe('records', () => {
     expect(await entries()).toEqual(['users/unique/email/s:ada@y!']);
     expect([await users.delete('ada'), await users.delete('ada')]).toEqual([true, false]);
     expect([await users.get('ada'), await users.update('ada', { age: 1 })]).toEqual([undefined, undefined]);
-    expect(await store.count()).toBe(0);
+    const left = (await all(store.scan())).map(({ keyText, text }) => [keyText, text()]);
+    expect(left).toEqual([['users/builds/unique/email', '{"built":false}']]);
   });
 
   it('are listed, paged and counted by id', async () => {
