@@ -23,6 +23,14 @@ export const verifiedByReaderMark = Symbol.for('flotilla.verifiedByReader');
  */
 export const verifiedByReader = { [verifiedByReaderMark]: true } as const;
 
+export const ownFunctionMark = Symbol.for('flotilla.ownFunction');
+
+/**
+ * Spread into the options of `transaction` by a library whose function never hands `tx` to the application. Calls on the
+ * store are then not refused inside it, which also saves the cost of an async context.
+ */
+export const ownFunction = { [ownFunctionMark]: true } as const;
+
 /** Where a store or transaction keeps its keys. */
 export interface KeyHome {
   /** The same object for a store, its namespaces and their transactions. */

@@ -2,6 +2,7 @@
 import type { CallOptions, ScanEntry, Store, Tx } from '../connect.ts';
 import { Deadline } from '../library/deadline.ts';
 import { abandonable, hooksOf } from '../library/transactions.ts';
+import { ownFunction } from '../library-hooks.ts';
 import type { TxScanOptions } from '../options.ts';
 
 /** A transaction, or a store with the options of one call. */
@@ -39,7 +40,7 @@ export function ownTransaction<Result>(
   run: (tx: Tx) => Promise<Result>,
   call: CallOptions,
 ): Promise<Result> {
-  return store.transaction((tx) => store.outsideTransaction(() => run(tx)), call);
+  return store.transaction(run, { ...call, ...ownFunction });
 }
 
 export function transactionScope(tx: Tx): Scope {

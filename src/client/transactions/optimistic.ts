@@ -16,7 +16,7 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { bytesNamed, nameOf, rangeName, storedName } from './key-names.ts';
 import { KeyTurns } from './key-turns.ts';
 import type { Write } from './write-buffer.ts';
-import type { CommitGuard } from '../library-hooks.ts';
+import { ownFunctionMark, type CommitGuard } from '../library-hooks.ts';
 import type { CallOptions, Transaction, TransactionFunction, TxnOperation, TxnResult } from '../options.ts';
 
 export interface OptimisticSource {
@@ -47,7 +47,7 @@ export async function runOptimistic<Result>(
   });
   let succeeded = false;
   try {
-    const result = await attemptUntilDone(source, run, retries);
+    const result = await attemptUntilDone(source, run, retries, ownFunctionMark in options);
     succeeded = true;
     return result;
   } finally {
@@ -59,11 +59,15 @@ async function attemptUntilDone<Result>(
   { connection, keys, commit }: OptimisticSource,
   run: TransactionFunction<Result>,
   retries: ConflictRetries,
+  isOwnFunction: boolean,
 ): Promise<Result> {
   let earlier: Versions = new Map();
   for (let runs = 1; ; runs += 1) {
     const attempt = new TransactionAttempt(keys, connection, retries);
-    const [ran] = await Promise.allSettled([retries.run(() => connection.nestedCalls.run(() => attempt.run(run)))]);
+    const start = (): Promise<Result> => attempt.run(run);
+    const [ran] = await Promise.allSettled([
+      retries.run(isOwnFunction ? start : () => connection.nestedCalls.run(start)),
+    ]);
     const ended = await attempt.end();
     const { versions, scans } = ended;
     const writes = ran.status === 'fulfilled' ? ended.writes : [];
