@@ -44,8 +44,6 @@ export interface KeyHome {
 export interface StoreHooks extends KeyHome {
   /** Throws `invalid_argument` if it is called inside a transaction's function. */
   readonly checkOutside: (call: string, instead: string) => void;
-  /** Runs `start` without that check, for reads that are deliberately not part of the transaction. */
-  readonly unchecked: <Result>(start: () => Result) => Result;
   /**
    * Begins a call that consists of several, and returns its end. Throws `closed` while the store closes. A plain `close()`
    * waits only for a `write`.

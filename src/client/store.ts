@@ -133,7 +133,6 @@ export class Store {
         return {
           ...keyHomeOf(this.#connection, this.#keys),
           checkOutside: (call, instead) => nestedCalls.check(call, instead),
-          unchecked: (start) => nestedCalls.outside(start),
           beginCall: (kind) => caller.openCalls.beginCompound(kind),
         };
       },

@@ -34,8 +34,6 @@ export interface Rule extends Hints {
    * make that harmless. Without this function, an undefined option counts as absent.
    */
   readonly ifUndefined?: (options: Given) => string | undefined;
-  /** What other stores call the option. */
-  readonly aliases?: readonly string[];
 }
 
 /** A rule for every property of `Options`, so that an option without one does not compile. */
@@ -96,7 +94,7 @@ export class OptionChecker {
     const given = fold(name);
     const rules = [...this.#rules];
     return (
-      rules.find(([known, { aliases = [] }]) => [known, ...aliases].some((one) => fold(one) === given)) ??
+      rules.find(([known]) => fold(known) === given) ??
       rules.find(([, rule]) => lookalikeOf(rule, name) !== undefined) ??
       rules.find(([known]) => isWithinEdits(given, fold(known), typosAllowed(known)))
     );

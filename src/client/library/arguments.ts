@@ -4,20 +4,19 @@ import { isRecord, OptionChecker, type Rule } from '../arguments/option-checker.
 import type { CallOptions, Store } from '../connect.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
-/** Each rule takes the names that other libraries give the option, which are then errors instead of warnings. */
 export const is = {
   rule,
-  type: (type: string, ...aliases: string[]) => rule(`a ${type}`, (it) => typeof it === type, ...aliases),
-  whole: (least: number, ...aliases: string[]) =>
-    rule(`an integer of at least ${least}`, (it) => Number.isSafeInteger(it) && Number(it) >= least, ...aliases),
+  type: (type: string) => rule(`a ${type}`, (it) => typeof it === type),
+  whole: (least: number) =>
+    rule(`an integer of at least ${least}`, (it) => Number.isSafeInteger(it) && Number(it) >= least),
   /** The store or the key layout checks the value. */
-  any: (...aliases: string[]) => rule('', () => true, ...aliases),
-  call: { timeoutMs: rule('', () => true, 'timeout'), signal: rule('', () => true) },
+  any: () => rule('', () => true),
+  call: { timeoutMs: rule('', () => true), signal: rule('', () => true) },
   schema: rule('a Standard Schema, as Zod and Valibot create them', (it) => '~standard' in Object(it)),
 };
 
-function rule(expected: string, accepts: Rule['accepts'], ...aliases: string[]): Rule {
-  return { accepts, problem: `must be ${expected}`, aliases };
+function rule(expected: string, accepts: Rule['accepts']): Rule {
+  return { accepts, problem: `must be ${expected}` };
 }
 
 /** Returns a function that checks a call's options, and returns those that go on to the store. */
