@@ -79,6 +79,35 @@ describe.each(bothBuilds)('on a $name node', ({ build }) => {
     await expectAgreement(stores.current);
   });
 
+  test('a writer of today maintains the indexes that the release has built, until the release drops them', async () => {
+    const { stores, oldCollection } = applications();
+    const old = oldCollection(stores.old, 'users', { schema, indexes });
+    const plain = collection(stores.current, 'users', { schema });
+    await old.buildIndexes();
+    await old.insert('ada', { email: 'a', team: 'red' });
+    await plain.insert('bob', { email: 'b', team: 'red' });
+    await expect(plain.insert('cy', { email: 'a', team: 'red' })).rejects.toMatchObject({ code: 'duplicate' });
+    await expectAgreement(stores.current);
+    await old.dropIndex(indexes.email);
+    await plain.insert('cy', { email: 'a', team: 'red' });
+  });
+
+  test.each(['old', 'current'] as const)(
+    'a build by the %s application covers what the release wrote after an index was declared',
+    async (builder) => {
+      const { stores, oldCollection } = applications();
+      const plain = oldCollection(stores.old, 'users', { schema });
+      const old = oldCollection(stores.old, 'users', { schema, indexes });
+      const current = collection(stores.current, 'users', { schema, indexes });
+      await plain.insert('ada', { email: 'a', team: 'red' });
+      await expect(current.insert('bob', { email: 'a', team: 'red' })).rejects.toMatchObject({ code: 'duplicate' });
+      await plain.insert('cy', { email: 'c', team: 'red' });
+      await expect(old.by('email').get('a')).rejects.toMatchObject({ code: 'index_not_built' });
+      await { old, current }[builder].buildIndexes();
+      await expectAgreement(stores.current);
+    },
+  );
+
   test('an index on a field whose name has a dot keeps working without a build', async () => {
     const { stores, oldCollection } = applications();
     const options = { schema: z.object({ 'a.b': z.string() }), indexes: { ab: { fields: ['a.b'] } } } as const;
