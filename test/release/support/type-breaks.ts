@@ -1,6 +1,6 @@
 /**
- * The changes of types that deliberately break a program written for the newest release. Each has its upgrade step in
- * `docs/changelog.md`. An entry is the end of a line that `type-changes.ts` reports, because several paths lead to one
+ * The changes of types that deliberately break a program written for the newest release. `docs/changelog.md` has the
+ * upgrade steps. An entry is the end of a line that `type-changes.ts` reports, because several paths lead to one
  * declaration.
  */
 
@@ -14,6 +14,10 @@ const refusingUndefined = [
   '.watchCursor(options)',
   '.increment(byOrOptions)',
   '.cancelSplits(options).partition',
+  ' FlotillaSessionStore(options).prefix',
+  ' FlotillaRateLimitStore(options).prefix',
+  // The default exports are the same two classes.
+  ' default(options).prefix',
   // The bounds of a collection's listings.
   ...['list', 'page', 'count'].flatMap((call) =>
     ['gt', 'gte', 'lt', 'lte', 'startsWith'].map((bound) => `.${call}(options).${bound}`),
@@ -24,4 +28,9 @@ export const deliberateBreaks: readonly string[] = [
   ...refusingUndefined.map((path) => `${path}: refuses undefined`),
   // `console.log` shows the error that stopped a mirror, in place of its outdated entries.
   '.__@custom(): was ReadonlyMap<Key, MirrorEntry>, is Error | ReadonlyMap<Key, MirrorEntry>',
+  // `resetAll` deletes only the counters, so a store that is passed in needs `scan` in place of `deletePrefix`.
+  ' FlotillaRateLimitStore(store).deletePrefix: removed',
+  ' default(store).deletePrefix: removed',
+  // Only `abstract-level` calls this hook. It passes the options, of which `errorIfExists` now takes effect.
+  '._open(__0): now required',
 ];
