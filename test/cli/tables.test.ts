@@ -96,7 +96,7 @@ it.each<[string, () => readonly string[], string[]]>([
   ],
   [
     'queue jobs',
-    () => jobListLines([{ id: 'a b', state: 'dead', attempts: 1, data: 'a b', error: 'no route', key: 'k' }]),
+    () => jobListLines([{ id: 'a b', state: 'dead', attempts: 1, data: '"a b"', error: 'no route', key: 'k' }]),
     ['ID STATE ATTEMPTS TIME DATA ERROR KEY', `${spaced} dead 1 - "${spaced}" no_route k`],
   ],
   [

@@ -78,7 +78,8 @@ describe.each([true, false])('a binary page, with fastPath %s,', (fastPath) => {
 it('a malformed binary page is an error', async () => {
   const { store } = await stubbed(() => ({
     ...ok({}),
-    headers: { ...ok({}).headers, 'Content-Type': binaryPageType },
+    // Without a length, the page would count as cut short by a proxy, and be requested again.
+    headers: { ...ok({}).headers, 'Content-Type': binaryPageType, 'Content-Length': '2' },
   }));
   await expect(all(store)).rejects.toMatchObject({ code: 'unexpected_answer', outcome: 'not_applied' });
 });
