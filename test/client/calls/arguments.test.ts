@@ -178,6 +178,7 @@ it.each<[keyof typeof calls, object, string]>([
   ['lock', { ttl: 30_000 }, 'Write "30000ms" or "30000s".'],
   ['lock', { ttl: '30000' }, 'Write "30000ms"'],
   ['rotateToken', { overlap: 60_000 }, 'Write "60000ms"'],
+  ['lock', { ttl: 86_400_000 }, 'Write "86400000ms"'],
   ['tryLock', { ttl: 1500 }, 'Write "1500ms"'],
   ['lease', { ttl: 60_000 }, 'Write "60000ms"'],
   ['set', { NX: true }, 'Use ifNoneMatch: "*"'],
@@ -284,7 +285,7 @@ it('accepts a namespace that ends in a separator, is binary, or may overlap', ()
   expect(['a/', 'b/'].map(any(store.namespace.bind(store)))).toHaveLength(2);
 });
 
-it.each([10, 600, 3600, 86_400, '30000ms', '30000s'])('accepts the ttl %o for a lock', (ttl) => {
+it.each([10, 600, 1799.5, 3600, 86_400, 2_592_000, '30000ms', '30000s'])('accepts the ttl %o for a lock', (ttl) => {
   expect(() => optionCheckers.lock.check({ ttl })).not.toThrow();
 });
 

@@ -163,8 +163,7 @@ function backoffMs({ backoff, report }: Work, attempt: number, cause: unknown): 
   try {
     const wait = typeof backoff === 'function' ? backoff(attempt, cause) : backoff;
     const waitMs = wait === null ? null : durationMs(wait);
-    // A formula in seconds soon reaches large numbers, such as 2 ** 10, but it neither starts there nor hits round ones.
-    if (attempt === 1 || Number(wait) % 500 === 0) checkSeconds('The result of backoff', wait);
+    checkSeconds('The result of backoff', wait);
     if (waitMs !== undefined) return waitMs;
     report(invalidArgument('backoff must return seconds, a duration such as "30s", or null.'));
   } catch (error) {
