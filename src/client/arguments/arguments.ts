@@ -114,7 +114,11 @@ const conditions = {
     'The write would be unconditional. To require an absent key, pass null, as in entry?.etag ?? null. For no condition, omit ifMatch.',
     ({ ifNoneMatch }) => ifNoneMatch !== undefined,
   ),
-  ifNoneMatch: hinted(text, hints.ifNoneMatch),
+  ifNoneMatch: defined(
+    hinted(text, hints.ifNoneMatch),
+    'The write would be unconditional. Pass "*" to require an absent key, or omit ifNoneMatch.',
+    ({ ifMatch }) => ifMatch !== undefined,
+  ),
 } satisfies Rules<Options.Conditions>;
 const stored = {
   ttl,
@@ -170,7 +174,7 @@ const held = { ...lockTtl, value: text, shared: unsupported('locks are exclusive
 
 function noConditions(advice: string): Rules<Options.Conditions> {
   const condition = defined(unsupported(advice), `It is not supported either: ${advice}.`);
-  return { ifMatch: condition, ifNoneMatch: unsupported(advice) };
+  return { ifMatch: condition, ifNoneMatch: condition };
 }
 
 /** The compiler checks that `rules` covers `Type`. Further rules are for unsupported options. */

@@ -30,6 +30,7 @@ it.each<[string, () => unknown]>([
   ['ifMatch', () => store.txn({ then: [{ ...put, ifMatch: unset } as never] })],
   ['ifMatch', () => store.update(key, () => '', { ifMatch: unset } as never)],
   ['ifMatch', () => store.transaction((tx) => tx.set(key, '', { ifMatch: unset } as never))],
+  ['ifNoneMatch', () => store.set(key, '', { ifNoneMatch: unset })],
   ['compare', () => store.txn({ compare: unset, then: [put] })],
   ['etag', () => store.txn({ compare: [{ key, exists: true, etag: unset }], then: [put] })],
   ['revision', () => store.txn({ compare: [{ key, exists: true, revision: unset }], then: [put] })],
@@ -68,7 +69,7 @@ it.each<[string, () => unknown]>([
 
 it('accepts undefined where it has one meaning, or another option makes up for it', () => {
   expect(() => {
-    optionCheckers.set.check({ ttl: unset, ifNoneMatch: unset, idempotencyKey: unset, signal: unset });
+    optionCheckers.set.check({ ttl: unset, ifMatch: '*', ifNoneMatch: unset, idempotencyKey: unset, signal: unset });
     checkOperation('batch', { ...put, ifMatch: unset, ifNoneMatch: '*' });
     partCheckers.comparison.check({ key, exists: false, etag: unset });
     optionCheckers.page.check({ cursor: unset, after: unset, limit: unset });
