@@ -217,7 +217,10 @@ export class TransactionAttempt implements Tx {
   }
 
   #checkOpen(): void {
-    if (this.#ended) throw invalidArgument('This transaction has ended. Use tx only until its function returns.');
+    if (this.#ended)
+      throw invalidArgument(
+        'This transaction has ended, and may have committed without this call. Await every function to which you pass tx.',
+      );
   }
 }
 

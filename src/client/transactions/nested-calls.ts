@@ -11,18 +11,25 @@ import { invalidArgument } from '../flotilla-error.ts';
 /** A timer that the function has set keeps the context, and may call the store once the function has settled. */
 interface FunctionRun {
   hasSettled: boolean;
+  /** The first call that was refused. */
+  refusal?: Error;
 }
 
 export class NestedCalls {
   readonly #context = new AsyncLocalStorage<FunctionRun | undefined>();
   #running = 0;
 
-  /** Runs a transaction's function. */
+  /**
+   * Runs a transaction's function. Safety: it fails with a refusal even if the function has caught that, because the
+   * function may have taken the error for a missing key, or gone on without a write.
+   */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
     const run: FunctionRun = { hasSettled: false };
     this.#running += 1;
     try {
-      return await this.#context.run(run, work);
+      const result = await this.#context.run(run, work);
+      if (run.refusal !== undefined) throw run.refusal;
+      return result;
     } finally {
       run.hasSettled = true;
       this.#running -= 1;
@@ -32,19 +39,24 @@ export class NestedCalls {
 
   /** Throws `invalid_argument` inside a transaction's function. `call` and `instead` are as in "store.get" and "tx.get". */
   check(call: string, instead: string): void {
-    if (!this.#isInside) return;
-    throw invalidArgument(
+    const run = this.#currentRun();
+    if (run === undefined) return;
+    const refusal = invalidArgument(
       `${call} was called inside a transaction's function, but would not be part of the transaction. Use ${instead}. ` +
-        `To make the call outside the transaction on purpose, wrap it in store.outsideTransaction(() => …).`,
+        'To make the call outside on purpose, as in a cache or loader that other callers share, wrap it in ' +
+        'store.outsideTransaction(() => …).',
     );
+    run.refusal ??= refusal;
+    throw refusal;
   }
 
   /** Runs `start`, and everything that it starts, outside any transaction's function. */
   outside<Result>(start: () => Result): Result {
-    return this.#isInside ? this.#context.run(undefined, start) : start();
+    return this.#currentRun() === undefined ? start() : this.#context.run(undefined, start);
   }
 
-  get #isInside(): boolean {
-    return this.#running > 0 && this.#context.getStore()?.hasSettled === false;
+  #currentRun(): FunctionRun | undefined {
+    const run = this.#running === 0 ? undefined : this.#context.getStore();
+    return run?.hasSettled === false ? run : undefined;
   }
 }

@@ -58,6 +58,16 @@ describe('a call on the store inside a transaction', () => {
     expect(results).toMatchObject(Array(20).fill({ status: 'rejected', reason: refused('Use tx.get.') }));
   });
 
+  it('fails the transaction even if the function catches the refusal', async () => {
+    await store.set('counter', '41');
+    const running = store.transaction(async (tx) => {
+      const entry = await store.get('counter').catch(() => undefined);
+      tx.set('counter', String(Number(entry?.text() ?? 0) + 1));
+    });
+    await expect(running).rejects.toMatchObject(refused('Use tx.get.'));
+    expect((await store.get('counter'))?.text()).toBe('41');
+  });
+
   it('goes ahead in outsideTransaction, and outlives a rollback', async () => {
     const running = store.transaction(async (tx) => {
       tx.set('own', '');
