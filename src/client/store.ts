@@ -236,11 +236,11 @@ export class Store {
     optionCheckers.set.check(options);
     const operation = putOf(this.#keys.key(key), value, options);
     const { openCalls } = this.#connection.caller;
-    const delaysClose = openCalls.beginWrite();
+    openCalls.beginWrite();
     try {
       return await this.#connection.operations.write(operation, this.#connection.writing(options));
     } finally {
-      openCalls.endWrite(delaysClose);
+      openCalls.endWrite();
     }
   }
 

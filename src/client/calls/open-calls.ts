@@ -24,7 +24,7 @@ export class OpenCalls {
   #calls = 0;
   /** Those of the calls that are compound and began before the store was told to close. */
   #compounds = 0;
-  /** Those of the calls that write and began before the store was told to close. */
+  /** Those of the calls that write. A closing store also finishes the ones that it accepts during its wait. */
   #writes = 0;
   /** Set once the store is told to close. Ends its wait if no call that it waits for is left. */
   #maybeEndWait: (() => void) | undefined;
@@ -33,6 +33,11 @@ export class OpenCalls {
   /** Aborts when the drain begins, which ends the application's watches. */
   get draining(): AbortSignal {
     return this.#draining.signal;
+  }
+
+  /** True from a plain `close()` on, if that has to wait for writes. */
+  get isFinishingWrites(): boolean {
+    return this.#maybeEndWait !== undefined && !this.#draining.signal.aborted;
   }
 
   /** The methods of `instance` that `trackMethods` has wrapped are counted here. */
@@ -51,16 +56,14 @@ export class OpenCalls {
     this.#maybeEndWait?.();
   }
 
-  /** Like `begin`, for a write. Pass the result to `endWrite`. */
-  beginWrite(): boolean {
+  /** Like `begin`, for a write, which `endWrite` must follow. */
+  beginWrite(): void {
     this.begin();
-    const delaysClose = this.#maybeEndWait === undefined;
-    if (delaysClose) this.#writes += 1;
-    return delaysClose;
+    this.#writes += 1;
   }
 
-  endWrite(delaysClose: boolean): void {
-    if (delaysClose) this.#writes -= 1;
+  endWrite(): void {
+    this.#writes -= 1;
     this.end();
   }
 
@@ -68,7 +71,7 @@ export class OpenCalls {
   beginCompound(kind?: 'write'): () => void {
     this.begin();
     const compounds = this.#maybeEndWait === undefined ? 1 : 0;
-    const writes = kind === 'write' ? compounds : 0;
+    const writes = kind === 'write' ? 1 : 0;
     this.#compounds += compounds;
     this.#writes += writes;
     return () => {
@@ -98,7 +101,7 @@ export class OpenCalls {
     this.#isDrained = true;
   }
 
-  /** Resolves once the writes that are now in flight have ended, or after `ms`. Undefined if there is none. */
+  /** Resolves once no write is in flight, or after `ms`. Undefined if that is already so. */
   maybeFinishWrites(ms: number): Promise<void> | undefined {
     return this.#writes === 0 ? undefined : this.#waitUntil(() => this.#writes === 0, ms);
   }
@@ -120,11 +123,11 @@ export class OpenCalls {
   }
 
   async #runWrite(method: Method, instance: object, parameters: unknown[]): Promise<unknown> {
-    const delaysClose = this.beginWrite();
+    this.beginWrite();
     try {
       return await method.apply(instance, parameters);
     } finally {
-      this.endWrite(delaysClose);
+      this.endWrite();
     }
   }
 

@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { optionCheckers } from '../arguments/arguments.ts';
+import { closedRefusal } from '../calls/responses.ts';
 import type { LeaseConnection } from './connection.ts';
 import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -89,7 +90,12 @@ export async function waitForLock(
   { timeoutMs: waitMs = Infinity, ...options }: LockOptions,
 ): Promise<Lock> {
   const lock = await takeLock(connection, keys, name, options, waitMs);
-  if (lock !== undefined) return lock;
+  if (lock !== undefined) {
+    if (!connection.caller.openCalls.isFinishingWrites) return lock;
+    // The store is about to revoke the lock's lease, so work that started now would be cut off.
+    await lock[Symbol.asyncDispose]();
+    throw new FlotillaError(closedRefusal);
+  }
   const detail = `Lock ${JSON.stringify(name)} is ${waitMs === 0 ? 'held' : `still held after ${waitMs} ms`}.`;
   throw new FlotillaError({ code: 'lock_held', detail, outcome: 'not_applied', retryable: true, status: 409 });
 }

@@ -39,6 +39,33 @@ it('stores every write that was issued before it', async () => {
   expect(await queue(reopened, 'emails').counts()).toMatchObject({ waiting: 1 });
 });
 
+/** An update that stays in flight until `finish` is called. */
+async function storeWithSlowWrite() {
+  const store = await open(undefined, { temporary: true, timeoutMs: 60_000 });
+  let finish = (): void => undefined;
+  const finished = new Promise<string>((resolve) => (finish = () => resolve('')));
+  return { store, finish, slow: store.update('slow', () => finished) };
+}
+
+it('also finishes a write that it has accepted during its wait', async () => {
+  const { store, finish, slow } = await storeWithSlowWrite();
+  const closing = store.close();
+  const accepted = store.update('accepted', async () => (await slow).text());
+  finish();
+  await expect(Promise.all([accepted, closing])).resolves.toBeDefined();
+});
+
+it('does not start the function of a withLock that gets its lock during the wait', async () => {
+  const { store, finish } = await storeWithSlowWrite();
+  const held = await store.lock('report');
+  const waiting = store.withLock('report', () => 'started').catch((error: unknown) => error);
+  const closing = store.close();
+  await held.release();
+  expect(await waiting).toMatchObject(closed);
+  finish();
+  await closing;
+});
+
 async function unresponsiveStore(timeoutMs: number) {
   const node = await startStub(() => 'never');
   onTestFinished(() => node.close());
