@@ -135,10 +135,11 @@ interface IncompleteBatch {
 function incomplete(first: FlotillaError, { errors, results, idempotencyKey }: IncompleteBatch): FlotillaError {
   const hasWritten = results.some(isApplied);
   const isUnknown = hasWritten || [first, ...errors].some(({ outcome }) => outcome === 'unknown');
-  const others =
-    isUnknown && first.outcome === 'not_applied'
-      ? ' Other writes may have been applied: repeat the batch only with the idempotencyKey of this error.'
-      : '';
+  const mayBeRepeated = [first, ...errors].some(({ outcome, retryable }) => outcome === 'unknown' || retryable);
+  const advice = mayBeRepeated
+    ? ' Other writes may have been applied: repeat the batch only with the idempotencyKey of this error.'
+    : ' Other writes were applied: send only the failed operations again.';
+  const others = isUnknown && first.outcome === 'not_applied' ? advice : '';
   const { code, status, requestId, retryAfterMs, cause } = first;
   return new FlotillaError({
     ...{ code, status, requestId, retryAfterMs, cause, results, idempotencyKey },
