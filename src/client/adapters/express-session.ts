@@ -16,7 +16,6 @@ import expressSession, { type Session, type SessionData } from 'express-session'
 import { explainDuration, parseTtl } from '../../api/ttl.ts';
 import type { Store } from '../connect.ts';
 import { invalidArgument, type FlotillaError } from '../flotilla-error.ts';
-import { jsonText } from '../keys/json-text.ts';
 import type { AdapterConnection } from './connection.ts';
 import { checkOptions, connectionOn } from './express-arguments.ts';
 import { CircuitBreaker, warn } from './outage.ts';
@@ -99,10 +98,13 @@ export class FlotillaSessionStore extends expressSession.Store {
     return session;
   }
 
-  /** Succeeds without writing if the session has been destroyed. Fails for a value that JSON cannot hold. */
+  /**
+   * Succeeds without writing if the session has been destroyed. Stores what `JSON.stringify` keeps: the middleware saves
+   * after it has sent the headers, so refusing one value would lose all changes of a request that seems to succeed.
+   */
   set(id: string, session: SessionData, callback?: Callback): void {
     this.#report('write', callback, async () => {
-      const [value, deadline] = [jsonText(session, 'session'), deadlineOf(session)];
+      const [value, deadline] = [JSON.stringify(session), deadlineOf(session)];
       const save = async (): Promise<void> => {
         const [tracked, atMs] = [this.#tracked.get(session), Date.now()];
         const isKnown = tracked?.id === id;

@@ -123,13 +123,14 @@ describe('writes that were not awaited are stored', () => {
 });
 
 describe('a session store', () => {
-  it.each(packageNames['express-session'])('refuses a session of %s that JSON cannot hold', async (name) => {
+  it.each(packageNames['express-session'])('saves the rest of a session of %s that JSON cannot hold', async (name) => {
     const sessions = sessionsOn(store, `json-${name}/`);
     const { Session, Cookie } = loadSession(name) as unknown as Record<string, new (...all: unknown[]) => SessionData>;
     const session = new Session!({ sessionID: 'a' }, { cookie: new Cookie!({ maxAge: 3_600_000 }), user: 'ada' });
     await sessions.set('a', session);
-    await expect(sessions.set('a', Object.assign(session, { user: new Set(['bob']) }))).rejects.toThrow('session.user');
-    expect(await sessions.get('a')).toMatchObject({ user: 'ada' });
+    await sessions.set('a', Object.assign(session, { user: 'bob', page: NaN, done: () => 1, seen: new Set([1]) }));
+    const saved = await sessions.get('a');
+    expect(saved).toEqual({ cookie: expect.anything() as unknown, user: 'bob', page: null, seen: {} });
   });
 
   it('refuses an undefined prefix', () => {
