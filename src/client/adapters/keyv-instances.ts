@@ -74,7 +74,11 @@ export class KeyvInstances {
       const namespace = key.slice(0, end);
       if (this.#keyv5.some((keyv) => keyv.namespace === namespace)) return keyv5Layout.placeOf(key, namespace);
     }
-    throw this.#hiddenRefusal('cannot tell whose key this is, because it does not start with a namespace');
+    const error = refusal('cannot tell whose key this is, because it does not start with a namespace');
+    // Keyv 5 hides the error by default. Every call of such a Keyv fails, so one warning stands for all.
+    if (!this.#hasWarned) warn(error);
+    this.#hasWarned = true;
+    throw error;
   }
 
   /** The namespace to list for `keyv`, if it passes none. */
@@ -82,16 +86,12 @@ export class KeyvInstances {
     return this.#isShared ? keyv?.namespace : this.namespace;
   }
 
+  /** By default, Keyv 5 catches the error and resolves, so each refusal is also a warning. */
   checkClear(): void {
-    if (this.#isShared) throw this.#hiddenRefusal('cannot tell which namespace to clear');
-  }
-
-  /** By default, Keyv 5 catches the error of a call and reports it to nobody. */
-  #hiddenRefusal(problem: string): FlotillaError {
-    const error = refusal(problem);
-    if (!this.#hasWarned) warn(error);
-    this.#hasWarned = true;
-    return error;
+    if (!this.#isShared) return;
+    const error = refusal('cannot tell which namespace to clear, and has cleared nothing');
+    warn(error);
+    throw error;
   }
 }
 

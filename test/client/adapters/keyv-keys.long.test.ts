@@ -34,9 +34,21 @@ describe('a shared adapter', () => {
     await Promise.all([cache.set('k', 1), sessions.set('k', 2)]);
     for (const keyv of [cache, sessions]) await expect(keyv.clear()).rejects.toThrow('its own KeyvFlotilla');
     expect([await entriesOf(cache), await entriesOf(sessions)]).toEqual([new Map([['k', 1]]), new Map([['k', 2]])]);
-    expect(warnings).toHaveLength(1);
+    expect(warnings).toHaveLength(2);
     await keyvOn(name, new KeyvFlotilla(store), 'cache').clear();
     expect([await cache.get('k'), await sessions.get('k')]).toEqual([undefined, 2]);
+  });
+
+  it('reports every refused clear, although Keyv resolves it by default', async () => {
+    const adapter = new KeyvFlotilla(store);
+    const cache = new (loadKeyv('keyv'))(adapter, { namespace: 'cache' });
+    keyvOn('keyv', adapter, 'sessions');
+    const errors: unknown[] = [];
+    cache.on('error', (error) => errors.push(error));
+    await cache.set('k', 1);
+    await cache.clear();
+    await cache.clear();
+    expect([await cache.get('k'), errors.length, warnings.length]).toEqual([1, 2, 2]);
   });
 
   it('refuses a key that does not name its namespace', async () => {
