@@ -7,6 +7,10 @@
  * the window's end is also stored in the counter's content type, which increments keep. A counter that version 0.2
  * created has only its TTL.
  *
+ * The content type also has the window's length, because a limiter that counted in a shorter window would lose its limit.
+ * A limiter that finds a counter of another length at `CLIENT` counts at `window=MS/CLIENT` instead, until
+ * that window ends. A counter without a length, as versions before 0.9 create it, serves every limiter.
+ *
  * This module imports nothing from `express-rate-limit`, not even types.
  */
 import { createHash } from 'node:crypto';
@@ -22,7 +26,7 @@ import { defaultPrefix, PrefixClaim } from './rate-limit-prefixes.ts';
 export interface FlotillaRateLimitStoreOptions {
   /**
    * The start of every key. Only one limiter on a store may omit it, and gets `rate-limit/`. Limiters with the same prefix
-   * share their counts, and need the same window.
+   * and the same window share their counts.
    */
   readonly prefix?: string;
 }
@@ -34,6 +38,12 @@ export interface RateLimitHits {
 
 /** Structural, so that a store from `flotilla` fits the adapter of `flotilla-client`. */
 type Calls = Pick<Store, 'get' | 'increment' | 'delete' | 'scan'>;
+
+/** Where a limiter counts a client's hits. The entry may be that of a window that has ended. */
+interface Counter {
+  readonly key: string;
+  readonly entry: Entry | undefined;
+}
 
 /** A longer client key is hashed. It may come from a request, which must not be able to make the store fail. */
 const clientKeyBytesMax = 256;
@@ -54,8 +64,6 @@ export class FlotillaRateLimitStore {
   readonly #pending = new PendingWrites();
   readonly #breaker = new CircuitBreaker((key) => this.#store.get(key));
   #windowMs: number | undefined;
-  /** Version 8 of the middleware only logs an error of `init`, so every hit repeats it. */
-  #initError: FlotillaError | undefined;
 
   /**
    * `store` comes from `connect` or `open`. Throws a FlotillaError (`invalid_argument`).
@@ -79,32 +87,29 @@ export class FlotillaRateLimitStore {
     this.prefix = options.prefix ?? defaultPrefix;
   }
 
-  /** Called by the middleware. */
+  /**
+   * Called by the middleware. A hit does not name its middleware, so an instance that serves several uses the longest
+   * window, which lifts no limit.
+   */
   init({ windowMs }: { readonly windowMs: number }): void {
     if (!(windowMs > 0 && windowMs <= ttlMsMax)) throw invalidArgument('windowMs must be between 1 ms and ten years.');
-    try {
-      this.#claim.setWindow(Math.ceil(windowMs));
-    } catch (error) {
-      this.#initError = error as FlotillaError;
-      throw error;
-    }
-    this.#windowMs = Math.ceil(windowMs);
+    this.#windowMs = Math.max(this.#windowMs ?? 0, Math.ceil(windowMs));
   }
 
   async get(client: string): Promise<RateLimitHits | undefined> {
     const key = this.#key(client);
-    const entry = await this.#connection.read(() => this.#afterPending(key, () => this.#store.get(key)));
-    if (entry === undefined || hasEnded(entry)) return undefined;
+    const { entry } = await this.#connection.read(() => this.#afterPending(key, () => this.#findCounter(key)));
+    if (entry === undefined || !isRunning(entry)) return undefined;
     return { totalHits: Math.max(0, Number(entry.text())), resetTime: resetTimeOf(endOf(entry), entry.expiresAt) };
   }
 
   async increment(client: string): Promise<RateLimitHits> {
-    if (this.#initError !== undefined) throw this.#initError;
     const [key, windowMs] = [this.#key(client), this.#windowMs];
     if (windowMs === undefined) {
       throw invalidArgument('The store has no window. Pass it to rateLimit({ store }) with a valid windowMs.');
     }
-    return this.#connection.write(() => this.#afterPending(key, () => this.#countHit(key, windowMs)));
+    const count = async (): Promise<RateLimitHits> => this.#countHit(await this.#findCounter(key), windowMs);
+    return this.#connection.write(() => this.#afterPending(key, count));
   }
 
   /**
@@ -113,19 +118,25 @@ export class FlotillaRateLimitStore {
    */
   async decrement(client: string): Promise<void> {
     const key = this.#key(client);
-    const done = this.#connection.write(() => this.#breaker.run(key, () => this.#undoHit(key))).catch(warn);
+    const undo = async (): Promise<void> => this.#undoHit((await this.#findCounter(key)).key);
+    const done = this.#connection.write(() => this.#breaker.run(key, undo)).catch(warn);
     this.#pending.add(key, done);
     await done;
   }
 
   resetKey(client: string): Promise<void> {
     const key = this.#key(client);
-    return this.#reset(key, () => this.#store.delete(key));
+    return this.#reset(key, async () => this.#store.delete((await this.#findCounter(key)).key));
   }
 
   /** Deletes the counters under the prefix, except those of this store's limiters with a longer one. Not atomic. */
   resetAll(): Promise<void> {
     return this.#reset(allKeys, () => this.#deleteCounters());
+  }
+
+  /** Lets another limiter on the store take the default prefix. The counts stay, and the store stays open. */
+  shutdown(): void {
+    this.#claim.release();
   }
 
   async #deleteCounters(): Promise<void> {
@@ -148,22 +159,40 @@ export class FlotillaRateLimitStore {
     await deleteListed();
   }
 
-  async #countHit(key: string, windowMs: number): Promise<RateLimitHits> {
-    const ttl = `${windowMs}ms`;
+  async #findCounter(key: string): Promise<Counter> {
+    const windowMs = this.#windowMs;
     const entry = await this.#store.get(key);
-    this.#claim.checkHit(windowMs);
-    if (entry !== undefined && !hasEnded(entry)) {
+    if (windowMs === undefined || (isRunning(entry) && windowOf(entry) === windowMs)) return { key, entry };
+    // The counter that displaced this limiter may have ended since, so a free key does not mean that there are no hits.
+    const windowKey = this.#windowKey(key, windowMs);
+    const displaced = await this.#store.get(windowKey);
+    const isDisplaced = isRunning(displaced) || (isRunning(entry) && hasOtherWindow(entry, windowMs));
+    return isDisplaced ? { key: windowKey, entry: displaced } : { key, entry };
+  }
+
+  async #countHit({ key, entry }: Counter, windowMs: number): Promise<RateLimitHits> {
+    const ttl = `${windowMs}ms`;
+    if (entry !== undefined && isRunning(entry)) {
       const { value, expiresAt } = await this.#store.increment(key, { ttl });
       return { totalHits: Math.max(1, Number(value)), resetTime: resetTimeOf(endOf(entry), expiresAt) };
     }
     // Of concurrent first hits, one starts the window and the others count in it.
     const end = Date.now() + windowMs;
+    const contentType = `text/plain; charset=utf-8; window=${windowMs}; reset=${end}`;
     const { results } = await this.#store.txn({
       compare: [{ key, etag: entry?.etag ?? null }],
-      then: [{ op: 'put', key, value: '1', ttl, contentType: `text/plain; charset=utf-8; reset=${end}` }],
-      else: [{ op: 'increment', key, ttl }],
+      then: [{ op: 'put', key, value: '1', ttl, contentType }],
+      else: [
+        { op: 'increment', key, ttl },
+        { op: 'get', key },
+      ],
     });
-    const [result] = results;
+    const [result, started] = results;
+    if (result.type === 'increment' && started.type === 'get' && hasOtherWindow(started.entry, windowMs)) {
+      await this.#undoHit(key);
+      const windowKey = this.#windowKey(key, windowMs);
+      return this.#countHit({ key: windowKey, entry: await this.#store.get(windowKey) }, windowMs);
+    }
     const totalHits = result.type === 'increment' ? Math.max(1, Number(result.value)) : 1;
     return { totalHits, resetTime: resetTimeOf(end, result.expiresAt) };
   }
@@ -195,11 +224,19 @@ export class FlotillaRateLimitStore {
     return this.#pending.after([key, allKeys], () => this.#breaker.run(key, call));
   }
 
-  /** A key generator may return a number, or text with a lone surrogate, which `Buffer.from` replaces. */
+  /**
+   * A key generator may return a number, or text with a lone surrogate, which `Buffer.from` replaces. A name that looks
+   * like the result of `#windowKey` is hashed, so that a request cannot choose the counter of another window.
+   */
   #key(client: unknown): string {
     const bytes = Buffer.from(String(client));
-    const name = bytes.length > clientKeyBytesMax ? createHash('sha256').update(bytes).digest('hex') : bytes.toString();
-    return this.prefix + name;
+    const name = bytes.toString();
+    const isHashed = bytes.length > clientKeyBytesMax || /^window=\d+\//.test(name);
+    return this.prefix + (isHashed ? createHash('sha256').update(bytes).digest('hex') : name);
+  }
+
+  #windowKey(key: string, windowMs: number): string {
+    return `${this.prefix}window=${windowMs}/${key.slice(this.prefix.length)}`;
   }
 }
 
@@ -210,8 +247,18 @@ function endOf({ contentType }: Entry): number {
   return Number(/; reset=(\d+)$/.exec(contentType)?.[1] ?? Infinity);
 }
 
-function hasEnded(entry: Entry): boolean {
-  return endOf(entry) <= Date.now();
+/** The length of the counter's window in ms, if it is stored. */
+function windowOf(entry: Entry | undefined): number | undefined {
+  const length = /; window=(\d+);/.exec(entry?.contentType ?? '')?.[1];
+  return length === undefined ? undefined : Number(length);
+}
+
+function hasOtherWindow(entry: Entry | undefined, windowMs: number): boolean {
+  return (windowOf(entry) ?? windowMs) !== windowMs;
+}
+
+function isRunning(entry: Entry | undefined): boolean {
+  return entry !== undefined && endOf(entry) > Date.now();
 }
 
 /** The earlier of the two. An `end` that has just passed belongs to the window before the one that counted the hit. */

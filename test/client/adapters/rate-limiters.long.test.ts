@@ -1,7 +1,7 @@
 /** Several rate limiters on one cluster must neither lift nor reset each other's limits. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
-import express, { type RequestHandler } from 'express';
+import express from 'express';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FlotillaRateLimitStore } from '../../../src/client/adapters/express-rate-limit.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
@@ -44,51 +44,71 @@ it('refuses a second limiter with the default prefix on one store', async () => 
   expect(() => new FlotillaRateLimitStore(store.namespace('other/'))).not.toThrow();
 });
 
+it('releases the default prefix when its limiter shuts down', () => {
+  const first = new FlotillaRateLimitStore(store);
+  limiter('rate-limit/').shutdown();
+  expect(() => new FlotillaRateLimitStore(store)).toThrow('shutdown()');
+  first.shutdown();
+  expect(() => new FlotillaRateLimitStore(store)).not.toThrow();
+  first.shutdown();
+  expect(() => new FlotillaRateLimitStore(store)).toThrow('default prefix');
+});
+
 it('refuses an undefined prefix', () => {
   // @ts-expect-error The prefix must be a string.
   expect(() => new FlotillaRateLimitStore(store, { prefix: undefined })).toThrow('prefix is undefined');
 });
 
-describe.each(packageNames['express-rate-limit'])('with %s, no login passes', (name) => {
-  /** Version 7 throws the error of a store's `init`, and version 8 logs it. Returns the message. */
-  async function refusalOf(general: FlotillaRateLimitStore, logins: FlotillaRateLimitStore): Promise<string> {
-    const logged = vi.spyOn(console, 'error').mockReturnValue();
-    onTestFinished(() => logged.mockRestore());
+describe.each(packageNames['express-rate-limit'])('with %s, three of eight logins pass', (name) => {
+  const expected = [200, 200, 200, 429, 429, 429, 429, 429];
+
+  async function statusesOf(general: FlotillaRateLimitStore, logins: FlotillaRateLimitStore): Promise<number[]> {
     const { rateLimit } = loadRateLimit(name);
-    const limiters: RequestHandler[] = [rateLimit({ store: general, windowMs: 1000, limit: 100 })];
-    try {
-      limiters.push(rateLimit({ store: logins, windowMs: hourMs, limit: 3 }));
-    } catch (error) {
-      return String(error);
-    }
-    const app = express().set('env', 'test');
-    const server = app.use(limiters, (_: unknown, response: express.Response) => response.end()).listen(0, '127.0.0.1');
+    const common = { passOnStoreError: true, validate: false };
+    const app = express();
+    app.use(rateLimit({ ...common, store: general, windowMs: 1000, limit: 100 }));
+    app.use(rateLimit({ ...common, store: logins, windowMs: hourMs, limit: 3 }));
+    const server = app.use((_, response) => void response.end()).listen(0, '127.0.0.1');
     onTestFinished(() => void server.close());
     await once(server, 'listening');
-    const response = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-    expect(response.status).toBe(500);
-    return response.text();
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+    const statuses: number[] = [];
+    while (statuses.length < expected.length) statuses.push((await fetch(url)).status);
+    return statuses;
   }
 
   it('if limiters with different windows have the same prefix', async () => {
     const create = () => new FlotillaRateLimitStore(store, { prefix: 'same/' });
-    expect(await refusalOf(create(), create())).toContain('own prefix');
-  });
-
-  it('if limiters with different windows have the same instance', async () => {
-    const shared = new FlotillaRateLimitStore(store);
-    expect(await refusalOf(shared, shared)).toContain('own prefix');
+    expect(await statusesOf(create(), create())).toEqual(expected);
   });
 });
 
-it('refuses the later of two windows on separate connections, but only while both are in use', async () => {
-  const [general, logins] = [limiter('same/', 60_000), limiter('same/', hourMs, newStore())];
-  await general.increment('ada');
-  await logins.increment('ada');
-  await general.increment('ada');
-  await expect(logins.increment('ada')).rejects.toThrow('own prefix');
-  // A reloaded module leaves a limiter behind that gets no more hits.
-  expect(await logins.increment('ada')).toMatchObject({ totalHits: 4 });
+describe('limiters with one prefix and different windows', () => {
+  it('count a burst of first hits separately, also on separate connections', async () => {
+    const limiters = [limiter('same/', hourMs), limiter('same/', 2 * hourMs, newStore())];
+    await Promise.all(limiters.map((hits) => hits.get('ada')));
+    await Promise.all(limiters.flatMap((hits) => Array.from({ length: 20 }, () => hits.increment('ada'))));
+    for (const hits of limiters) expect(await hits.get('ada')).toMatchObject({ totalHits: 20 });
+  });
+
+  it('undo and reset only their own hits', async () => {
+    const [first, second] = [limiter('same/', hourMs), limiter('same/', 2 * hourMs)];
+    for (const hits of [first, first, second, second]) await hits.increment('ada');
+    await second.decrement('ada');
+    expect([await first.get('ada'), await second.get('ada')]).toMatchObject([{ totalHits: 2 }, { totalHits: 1 }]);
+    await second.resetKey('ada');
+    expect([await first.get('ada'), await second.get('ada')]).toMatchObject([{ totalHits: 2 }, undefined]);
+    await second.increment('ada');
+    await first.resetKey('ada');
+    expect(await second.increment('ada')).toMatchObject({ totalHits: 2 });
+  });
+
+  it('let no client name the counter of another', async () => {
+    const [first, second] = [limiter('same/', hourMs), limiter('same/', 2 * hourMs)];
+    await first.increment('ada');
+    await first.increment(`window=${2 * hourMs}/ada`);
+    expect(await second.increment('ada')).toMatchObject({ totalHits: 1 });
+  });
 });
 
 describe('resetAll', () => {

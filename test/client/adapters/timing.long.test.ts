@@ -72,9 +72,9 @@ function newSessions() {
   };
 }
 
-function newLimiter(): FlotillaRateLimitStore {
+function newLimiter(windowMs = 60_000): FlotillaRateLimitStore {
   const limiter = new FlotillaRateLimitStore(simulated.client, { prefix: 'rate-limit/' });
-  limiter.init({ windowMs: 60_000 });
+  limiter.init({ windowMs });
   return limiter;
 }
 
@@ -274,6 +274,28 @@ describe('rate limits', () => {
     const resetTime = new Date(Date.now() + 60_000);
     expect([await hit('a'), await limiter.increment('a')]).toEqual(['1', { totalHits: 2, resetTime }]);
     expect([await limiter.increment('b'), await hit('b')]).toEqual([{ totalHits: 1, resetTime }, '2']);
+  });
+
+  it('keep a long window while a short one with the same prefix restarts', async () => {
+    const [general, logins] = [newLimiter(1000), newLimiter(60_000)];
+    for (const totalHits of [1, 2, 3]) {
+      expect(await general.increment('a')).toMatchObject({ totalHits: 1 });
+      simulated.pass(totalHits === 2 ? 1000 : 0);
+      expect(await logins.increment('a')).toMatchObject({ totalHits });
+      simulated.pass(1000);
+    }
+    simulated.pass(60_000);
+    expect(await logins.increment('a')).toMatchObject({ totalHits: 1 });
+    expect(simulated.keys()).toEqual(['rate-limit/a']);
+  });
+
+  it.each([
+    [1000, 60_000],
+    [60_000, 1000],
+  ])('use the longer window of an instance that is given %i ms and %i ms', async (firstMs, secondMs) => {
+    const limiter = newLimiter(firstMs);
+    limiter.init({ windowMs: secondMs });
+    expect(await limiter.increment('a')).toEqual({ totalHits: 1, resetTime: new Date(Date.now() + 60_000) });
   });
 
   it('count each hit of a burst that restarts a window after downtime', async () => {
