@@ -42,6 +42,8 @@ export class TransactionGates {
   }
 
   run<Result>(transaction: Gated, settings: WriteSettings, send: Send<Result>): Promise<Result> {
+    // A transaction that only reads keys usually locks none, so a burst of them need not take turns.
+    if (!transaction.writes && (transaction.ranges ?? 0) === 0) return send(settings);
     const partitions = this.#spanOf(transaction.keys) ?? ((transaction.ranges ?? 0) > 0 ? 'ranges' : undefined);
     if (partitions === undefined) return send(settings);
     const names = [...new Set(transaction.keys.map((key) => `${partitions} ${key.toString('latin1')}`))];

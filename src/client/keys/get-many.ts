@@ -22,7 +22,8 @@ export interface KeyReader {
 const readsInFlightMax = 512;
 /** How often `readTwice` checks its keys before it gives up. */
 const checksMax = 8;
-const remedy = `Read up to ${operationsMax} keys and 2 MiB at a time, or pass atomic: false if they need not agree.`;
+const optOut = 'pass atomic: false if they need not agree.';
+const remedy = `Read up to ${operationsMax} keys and 2 MiB at a time, or ${optOut}`;
 
 /** `keys` are stored keys that have been checked. Throws a FlotillaError. */
 export async function getMany(
@@ -81,7 +82,10 @@ async function maybeReadAtOnce(
     return results.map((result) => (result.type === 'get' ? result.entry : undefined));
   } catch (error) {
     if (hasCode(error, 'value_too_large')) return undefined;
-    throw error;
+    if (!hasCode(error, 'txn_conflict')) throw error;
+    const { code, status, requestId, outcome, retryable } = error;
+    const detail = `${cannotRead(keys)}, because transactions keep them locked. Retry, or ${optOut}`;
+    throw new FlotillaError({ code, status, requestId, outcome, retryable, detail, cause: error });
   }
 }
 

@@ -17,7 +17,7 @@ const byDefault: WriteSettings = { timeoutMs: 5000, defaultTimeout: true };
 const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** A key's first character is its partition. */
-function setUp() {
+function setUp({ writes = true } = {}) {
   const gates = new TransactionGates((key) => key[0]);
   const counts = { inFlight: 0, peak: 0, done: 0 };
   const takeTime = async (): Promise<void> => {
@@ -32,7 +32,7 @@ function setUp() {
     settings = byDefault,
     send: (given: WriteSettings) => Promise<void> = takeTime,
   ): void => {
-    const transaction = { keys: keys.map((key) => Buffer.from(key)), writes: true };
+    const transaction = { keys: keys.map((key) => Buffer.from(key)), writes };
     gates.run(transaction, settings, send).catch((error: unknown) => errors.push(error));
   };
   return { run, counts, errors };
@@ -47,6 +47,13 @@ it.each<[string, number, (n: number) => string[]]>([
   for (let n = 0; n < 200; n += 1) run(keysOf(n));
   await vi.runAllTimersAsync();
   expect([counts, errors]).toEqual([{ inFlight: 0, peak, done: 200 }, []]);
+});
+
+it('does not hold up transactions that only read keys', async () => {
+  const { run, counts } = setUp({ writes: false });
+  for (let n = 0; n < 200; n += 1) run(['a', 'b']);
+  await vi.runAllTimersAsync();
+  expect(counts).toEqual({ inFlight: 0, peak: 200, done: 200 });
 });
 
 it('refuses those that cannot finish in time, naming the key', async () => {
