@@ -12,6 +12,7 @@ import { indexListOf } from './index-list.ts';
 import { indexKeys, recordKeys, type IndexKeys } from './layout.ts';
 import { listings, type Lookup } from './listings.ts';
 import { indexCalls } from './lookups.ts';
+import { explainedTimeout } from './older-owners.ts';
 import { checkCollection, checkIndex } from './options.ts';
 import { recordReads } from './reads.ts';
 import { storeScope, transactionScope, type Scope } from './scope.ts';
@@ -88,11 +89,18 @@ function recordCalls<Input, Value, Indexes>(
 ): Records<Input, Value, Indexes> {
   const whole = <Calls extends object>(calls: Calls): Calls =>
     scope.isTransaction ? calls : asWholeCalls(definition.store, calls);
+  const writeScope: Scope = {
+    ...scope,
+    transact: (run, call) =>
+      scope.transact(run, call).catch((error: unknown) => {
+        throw explainedTimeout(definition, error);
+      }),
+  };
   return {
     ...whole(listings(definition, scope)),
     ...whole(recordReads(definition, scope)),
-    ...guard(recordWrites<Input, Value>(definition, scope)),
-    ...guard(bulkWrites<Input, Value>(definition, scope)),
+    ...guard(recordWrites<Input, Value>(definition, writeScope)),
+    ...guard(bulkWrites<Input, Value>(definition, writeScope)),
     by(name) {
       const lookup = lookups.find(({ index }) => index.name === name);
       if (lookup !== undefined) return whole(indexCalls(definition, scope, lookup)) as never;

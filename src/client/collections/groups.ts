@@ -5,6 +5,7 @@ import { hasCode } from '../flotilla-error.ts';
 import { Deadline } from '../library/deadline.ts';
 import { allOf } from './change.ts';
 import type { Definition } from './definition.ts';
+import { explainedTimeout } from './older-owners.ts';
 import { ownTransaction } from './scope.ts';
 
 export interface GroupedWrite<Result> {
@@ -70,7 +71,9 @@ export async function writeInGroups<Result>(
       else results.push(...committed);
     } catch (error) {
       const mayPassInParts = group.length > 1 && isRefusal(error);
-      if (!mayPassInParts) return { type: 'failed', results, ids: group.map(({ id }) => id), error };
+      if (!mayPassInParts) {
+        return { type: 'failed', results, ids: group.map(({ id }) => id), error: explainedTimeout(definition, error) };
+      }
       pace.hasFailed(group.length);
     }
   }

@@ -1,7 +1,12 @@
 /**
  * Applies an update's changes to the stored JSON text. A schema's output lacks the fields that the schema does not know,
  * and JavaScript rounds long numbers. So the text of each part is copied, unless the update has changed that part.
+ *
+ * A hidden field of the record itself always stays. One of a nested object stays only while that object is unchanged,
+ * because nothing shows whether a changed object still describes the same thing. A field that is passed to `update`
+ * then replaces the object. A function may have meant to edit it or to replace it, and is refused.
  */
+import { invalidArgument } from '../flotilla-error.ts';
 
 /** Three JSON texts of a record, or of one part of it. */
 export interface JsonVersions {
@@ -17,79 +22,134 @@ export type Members = Map<string, string>;
 
 const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]/g;
 
+/** Where a part is in its record. */
+interface Place {
+  readonly path: readonly string[];
+  /** The part is within a field that the update was passed. */
+  readonly isAssigned: boolean;
+}
+
+/** Something stored that the schema's output lacks. */
+interface HiddenPart {
+  readonly kind: 'field' | 'digits';
+  readonly path: readonly string[];
+}
+
 /**
  * `assigned` has the top-level fields that the update names. Such a field gets its value even if the schema already
  * read it as that, for example as the fallback for an unknown value. If it has no value, it is removed.
  */
 export function mergeRecord(versions: JsonVersions, assigned: ReadonlySet<string> = new Set()): string {
-  return areAll(versions, '{') ? mergeObjects(versions, assigned, false) : merge(versions, false);
+  const root: Place = { path: [], isAssigned: false };
+  return areAll(versions, '{') ? mergeObjects(versions, root, assigned) : merge(versions, root);
 }
 
-function merge(versions: JsonVersions, isAssigned: boolean): string {
+function merge(versions: JsonVersions, place: Place): string {
   const { stored, read, changed } = versions;
   if (stored === read) return changed;
-  if (areAll(versions, '{')) return mergeObjects(versions, new Set(), isAssigned);
-  if (areAll(versions, '[')) return mergeArrays(versions, isAssigned);
-  const isKept = changed === (isAssigned ? JSON.stringify(JSON.parse(stored)) : read);
-  return isKept ? stored : changed;
+  if (areAll(versions, '[')) return mergeArrays(versions, place);
+  if (!areAll(versions, '{')) {
+    const isKept = changed === (place.isAssigned ? JSON.stringify(JSON.parse(stored)) : read);
+    return isKept ? stored : changed;
+  }
+  if (changed !== read) {
+    if (place.isAssigned) return changed;
+    const hidden = hiddenPartsOf(stored, read, place.path).find(({ kind }) => kind === 'field');
+    if (hidden !== undefined) throw unclearChange(hidden);
+  }
+  return mergeObjects(versions, place);
 }
 
-function mergeObjects(versions: JsonVersions, assigned: ReadonlySet<string>, isAssigned: boolean): string {
+function mergeObjects(versions: JsonVersions, place: Place, assigned: ReadonlySet<string> = new Set()): string {
   const read = membersOf(versions.read);
   const changed = membersOf(versions.changed);
   const merged = membersOf(versions.stored);
   for (const name of [...read.keys(), ...assigned]) if (!changed.has(name)) merged.delete(name);
   for (const [name, text] of changed) {
-    merged.set(name, mergeMember(merged.get(name), read.get(name), text, isAssigned || assigned.has(name)));
+    const inner = { path: [...place.path, name], isAssigned: place.isAssigned || assigned.has(name) };
+    merged.set(name, mergeMember(merged.get(name), read.get(name), text, inner));
   }
   return objectText(merged);
 }
 
-function mergeArrays(versions: JsonVersions, isAssigned: boolean): string {
+function mergeArrays(versions: JsonVersions, place: Place): string {
   const stored = [...membersOf(versions.stored).values()];
   const read = [...membersOf(versions.read).values()];
   const changed = [...membersOf(versions.changed).values()];
   // The positions do not correspond if the schema has added or dropped elements.
   if (stored.length !== read.length) {
-    return !isAssigned && versions.changed === versions.read ? versions.stored : versions.changed;
+    if (place.isAssigned) return versions.changed;
+    if (versions.changed === versions.read) return versions.stored;
+    const [hidden] = hiddenPartsOf(versions.stored, versions.read, place.path);
+    if (hidden !== undefined) throw unclearChange(hidden);
+    return versions.changed;
   }
-  const origins = originsOf(read, changed);
+
+  const origins = originsOf(stored, read, changed);
+  if (!place.isAssigned && origins.includes(undefined)) {
+    // A new element may be an edited version of any that is gone.
+    const kept = new Set(origins);
+    for (const [at, text] of stored.entries()) {
+      const [hidden] = kept.has(at) ? [] : hiddenPartsOf(text, read[at] ?? text, [...place.path, String(at)]);
+      if (hidden !== undefined) throw unclearChange(hidden);
+    }
+  }
   const merged = changed.map((text, at) => {
     const origin = origins[at];
-    return origin === undefined ? text : mergeMember(stored[origin], read[origin], text, isAssigned);
+    return origin === undefined ? text : mergeMember(stored[origin], read[origin], text, place);
   });
   return `[${merged.join(',')}]`;
 }
 
-function mergeMember(
-  stored: string | undefined,
-  read: string | undefined,
-  changed: string,
-  isAssigned: boolean,
-): string {
-  return stored === undefined || read === undefined ? changed : merge({ stored, read, changed }, isAssigned);
+function mergeMember(stored: string | undefined, read: string | undefined, changed: string, place: Place): string {
+  return stored === undefined || read === undefined ? changed : merge({ stored, read, changed }, place);
 }
 
-/**
- * The earlier position of each element, or undefined for a new one. An element is the same if it is equal, or else if
- * it has kept its position and one of its members.
- */
-function originsOf(read: readonly string[], changed: readonly string[]): (number | undefined)[] {
-  const vacated = new Map<string, number[]>();
-  for (const [at, text] of [...read.entries()].reverse()) {
-    if (changed[at] === text) continue;
-    const positions = vacated.get(text) ?? [];
-    positions.push(at);
-    vacated.set(text, positions);
+/** For each element of `changed`, the position of the equal one in `read`. Undefined if there is none, or it is unclear. */
+function originsOf(stored: string[], read: string[], changed: string[]): (number | undefined)[] {
+  const positions = positionsOf(read);
+  for (const [text, remaining] of positionsOf(changed)) {
+    const equal = positions.get(text) ?? [];
+    // Some of several elements that only look alike were removed, and nothing shows which.
+    if (remaining.length < equal.length && new Set(equal.map((at) => stored[at])).size > 1) positions.delete(text);
   }
-  const equal = changed.map((text, at) => (read[at] === text ? at : vacated.get(text)?.pop()));
-  const taken = new Set(equal);
-  return changed.map((text, at) => equal[at] ?? (!taken.has(at) && sharesMember(read[at], text) ? at : undefined));
+  return changed.map((text) => positions.get(text)?.pop());
 }
 
-function sharesMember(one: string | undefined, other: string): boolean {
-  const members = membersOf(other);
-  return [...membersOf(one ?? '')].some(([name, text]) => members.get(name) === text);
+/** The positions of each text, from the last to the first. */
+function positionsOf(texts: readonly string[]): Map<string, number[]> {
+  const positions = new Map<string, number[]>();
+  for (const [at, text] of [...texts.entries()].reverse()) {
+    const found = positions.get(text) ?? [];
+    found.push(at);
+    positions.set(text, found);
+  }
+  return positions;
+}
+
+/** The hidden parts within an object or array. A field that is null holds nothing that could be lost. */
+function hiddenPartsOf(stored: string, read: string, parent: readonly string[]): HiddenPart[] {
+  if (stored === read || stored[0] !== read[0]) return [];
+  const known = membersOf(read);
+  return [...membersOf(stored)].flatMap(([name, text]): HiddenPart[] => {
+    const path = [...parent, name];
+    const output = known.get(name);
+    if (output === undefined) return text === 'null' ? [] : [{ kind: 'field', path }];
+    const isRounded = text !== output && /^-?\d{16,}$/.test(text) && Number(text) === Number(output);
+    return isRounded ? [{ kind: 'digits', path }] : hiddenPartsOf(text, output, path);
+  });
+}
+
+function unclearChange({ kind, path }: HiddenPart): Error {
+  const [problem, remedy] =
+    kind === 'field'
+      ? ['which the schema does not know', 'add it to the schema, or let unknown fields pass, as z.looseObject does']
+      : ['an integer that JavaScript rounds', 'store it as a string'];
+  return invalidArgument(
+    `The record has ${JSON.stringify(path.join('.'))}, ${problem}. The function has changed or replaced what ` +
+      `contains it, so it may or may not still apply. To keep it, ${remedy}. ` +
+      'To discard it, pass the new value as a field, as in update(id, { address }), or call set.',
+  );
 }
 
 function areAll({ stored, read, changed }: JsonVersions, bracket: '{' | '['): boolean {

@@ -10,6 +10,7 @@
  * claimant's transaction reads each of them, and the entry.
  */
 import { performance } from 'node:perf_hooks';
+import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import { maybeJson } from '../library/json.ts';
 import { announce } from './build-state.ts';
 import type { Definition, StoredRecord } from './definition.ts';
@@ -30,6 +31,7 @@ interface Census {
   readonly pages: Promise<CensusPage[]>;
   /** When the index was known to be in the store, and the ETag of its build's key then. */
   announced?: { readonly atMs: number; readonly etag: string };
+  isFinished?: true;
 }
 
 /** A hash that matches costs a read of this many records. */
@@ -68,6 +70,19 @@ export async function olderOwnerOf(
   return undefined;
 }
 
+/** Adds the cause and the remedy to the error of a write that ran out of time during a census. */
+export function explainedTimeout({ store, name, indexes }: Definition, error: unknown): unknown {
+  if (!hasCode(error, 'deadline_exceeded') || error.outcome !== 'not_applied') return error;
+  const censuses = censusesOf(store, name);
+  const index = indexes.find(({ buildKey }) => censuses.has(buildKey) && censuses.get(buildKey)?.isFinished !== true);
+  if (index === undefined) return error;
+  const detail =
+    `The write ran out of time, and has changed nothing. The unique index "${index.name}" of ${name} is not built, ` +
+    'so a write that takes a value must wait until this process has read all records. Call buildIndexes().';
+  const { code, outcome, retryable } = error;
+  return new FlotillaError({ code, detail, outcome, retryable, index: index.name, cause: error });
+}
+
 function censusOf(definition: Definition, index: IndexKeys): Census {
   const { store, name } = definition;
   const censuses = censusesOf(store, name);
@@ -77,7 +92,9 @@ function censusOf(definition: Definition, index: IndexKeys): Census {
   async function take(): Promise<CensusPage[]> {
     const { etag } = await announce(store, index, {});
     census.announced = { atMs: performance.now(), etag };
-    return readPages(definition, index);
+    const pages = await readPages(definition, index);
+    census.isFinished = true;
+    return pages;
   }
   const census: Census = { pages: store.outsideTransaction(take) };
   // The next claimant tries again.

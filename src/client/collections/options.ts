@@ -40,6 +40,14 @@ const notUndefined = { ifUndefined: () => 'The range would be wider than intende
 /** The key layout checks the values. */
 const bound: Rule = { ...is.any(), ...notUndefined };
 
+/** A program that pages has no position yet for its first page, so a listing may begin at an undefined bound. */
+function listingBound(isReverseBeginning: boolean): Rule {
+  return {
+    ...bound,
+    ifUndefined: ({ reverse }) => ((reverse === true) === isReverseBeginning ? undefined : notUndefined.ifUndefined()),
+  };
+}
+
 const rangeRules = {
   equals: is.any(),
   gt: bound,
@@ -53,9 +61,18 @@ const rangeRules = {
   ...is.call,
 };
 
+const listingRules = {
+  ...rangeRules,
+  gt: listingBound(false),
+  gte: listingBound(false),
+  lt: listingBound(true),
+  lte: listingBound(true),
+  limit: is.whole(0),
+};
+
 export const countCall = optionsOf('count', rangeRules);
-export const listCall = optionsOf('list', { ...rangeRules, limit: is.whole(0) });
-export const pageCall = optionsOf('page', { ...rangeRules, limit: is.whole(0), cursor: is.any() });
+export const listCall = optionsOf('list', listingRules);
+export const pageCall = optionsOf('page', { ...listingRules, cursor: is.any() });
 
 export const watchCall = optionsOf('watch', {
   id: { ...is.any(), ifUndefined: () => 'That would watch every record. If that is meant, omit it.' },

@@ -7,7 +7,7 @@ import { decodeRecord, indexIssuesOf, type Definition, type StoredRecord } from 
 import { fieldValues } from './fields.ts';
 import type { IndexKeys } from './layout.ts';
 import { membersOf, mergeRecord, objectText } from './merge.ts';
-import { checkFields, type Fields } from './update-fields.ts';
+import { checkFields, checkResult, type Fields } from './update-fields.ts';
 
 export interface OldRecord<Value> extends StoredRecord {
   readonly value: Value;
@@ -34,12 +34,13 @@ export async function encodeUpdate<Value>(
   definition: Definition<Value>,
   old: OldRecord<Value>,
   input: unknown,
-  fields: Fields = {},
+  fields: Fields | undefined,
 ): Promise<Encoded<Value>> {
   const key = definition.records.keyOf(old.id);
   const encoded = await encode(definition.schema, key, input);
   const { value, text } = encoded;
-  await checkFields(definition, fields, { old: old.value, value });
+  if (fields === undefined) await checkResult(definition, input, old.readText);
+  else await checkFields(definition, fields, { old: old.value, value });
 
   // A record that an index cannot take stays writable in its other fields.
   const issues = definition.indexes.flatMap((index) => {
@@ -50,8 +51,8 @@ export async function encodeUpdate<Value>(
   if (old.text === old.readText) return encoded;
 
   const isAssigned = (name: string): boolean =>
-    fields[name] === undefined || (isObject(value) && Object.hasOwn(value, name));
-  const assigned = new Set(Object.keys(fields).filter(isAssigned));
+    fields?.[name] === undefined || (isObject(value) && Object.hasOwn(value, name));
+  const assigned = new Set(Object.keys(fields ?? {}).filter(isAssigned));
   const merged = mergeRecord({ stored: old.text, read: old.readText, changed: text }, assigned);
   return { value, text: await readableText(definition, encoded, merged) };
 }

@@ -19,7 +19,7 @@ import { updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
 import { holdRecord, inTurn } from './turns.ts';
 import type { RecordOptions, Records, UpdateOptions } from './types.ts';
-import { givenFields, withFields, type Fields } from './update-fields.ts';
+import { checkFunctionOptions, givenFields, withFields, type Fields } from './update-fields.ts';
 import { encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
 
 type RecordWrites<Input, Value> = Pick<
@@ -75,8 +75,9 @@ export function recordWrites<Input, Value>(definition: Definition<Value>, scope:
     async update(id: string, given: unknown, options: UpdateOptions = {}) {
       const deadline = new Deadline(updateCall(options));
       const fields = typeof given === 'function' ? undefined : givenFields(given, options);
+      if (fields === undefined) checkFunctionOptions(options);
       const change =
-        fields === undefined ? (given as (old: Value) => unknown) : (old: Value) => withFields(old, fields);
+        fields === undefined ? (given as (old: Value) => unknown) : (old: Value) => withFields(old, fields, options);
       const isPure = fields !== undefined && scope.isTransaction;
       const update = { id: checkedId(id), change, fields, isPure, ttlMs: durationMs(options.ttl), deadline };
       return scope.transact((tx) => updateRecord(definition, tx, update), deadline.call);

@@ -41,6 +41,8 @@ it.each<[string, () => unknown]>([
         .by('team')
         .page({ equals: [] } as never),
   ],
+  ['gt is undefined', () => all(declare().list({ gt: undefined, reverse: true } as never))],
+  ['gte is undefined', () => declare().count({ gte: undefined } as never)],
   ['id is undefined', () => all(declare().watch({ id: undefined, signal: AbortSignal.abort() } as never))],
   ['ifMatch', () => declare().set('a', {}, { ifMatch: undefined } as never)],
   ['"ifMatch"', () => declare().delete('a', { ifMatch: '"1"' } as never)],
@@ -61,3 +63,12 @@ it.each([new Set([1]), new Map([[1, 2]]), Number.NaN, [undefined], new Error('lo
     await expect(declare().set('a', { field })).rejects.toMatchObject({ code: 'invalid_value' });
   },
 );
+
+it('begins a listing at an undefined bound, as on its first page', async () => {
+  const users = collection(store, 'paged', { schema });
+  await users.insertMany(['a', 'b'].map((id) => ({ id, value: {} })));
+  expect(await all(users.list({ gt: undefined, limit: 1 } as never))).toMatchObject([{ id: 'a' }]);
+  expect(await all(users.list({ lt: undefined, reverse: true, limit: 1 } as never))).toMatchObject([{ id: 'b' }]);
+  expect((await users.page({ gte: undefined, lt: 'b' } as never)).entries).toMatchObject([{ id: 'a' }]);
+  await users.clear();
+});

@@ -110,18 +110,25 @@ describe('a unique index that is declared and not built', () => {
     await expect(users.insert('dee', { email: 'c' })).rejects.toMatchObject(duplicate);
   });
 
-  it('ends its wait for the older records with the call, and then writes nothing', async () => {
+  it('ends its wait for the older records with the call, names the remedy, and writes nothing', async () => {
+    const reached = gate();
     const scanned = gate();
     async function* scan(send: () => AsyncIterable<unknown>, { prefix: wanted }: { prefix?: string }) {
-      if (wanted === 'users/records/') await scanned.opened;
+      if (wanted === 'users/records/') {
+        reached.open();
+        await scanned.opened;
+      }
       yield* send();
     }
     const slow = usersOf(intercepted(store, { scan }));
-    const late = { code: 'deadline_exceeded', outcome: 'not_applied' };
+    const waiting = slow.insert('c', { email: 'c' });
+    await reached.opened;
+    const message = expect.stringMatching(/"email".*buildIndexes\(\)/) as string;
+    const late = { code: 'deadline_exceeded', outcome: 'not_applied', message };
     await expect(slow.insert('a', { email: 'a' }, { timeoutMs: 50 })).rejects.toMatchObject(late);
     await expect(slow.setMany([{ id: 'b', value: { email: 'b' } }], { timeoutMs: 50 })).rejects.toMatchObject(late);
     scanned.open();
-    await slow.insert('c', { email: 'c' });
+    await waiting;
     expect(await users.count()).toBe(1);
   });
 });

@@ -44,6 +44,27 @@ describe('a field that is undefined', () => {
     expect(await storedText()).toBe('{"name":"Bob","plan":"pro"}');
   });
 
+  it('is removed by a function, which cannot ask to keep it', async () => {
+    const users = await usersWith(schema, text);
+    const keeping = users.update('a', (old) => ({ ...old, plan: undefined }), { undefinedFields: 'keep' });
+    await expect(keeping).rejects.toMatchObject(refusal('returns the whole record'));
+    await users.update('a', (old) => ({ ...old, plan: undefined, phone: undefined }));
+    expect(await storedText()).toBe('{"name":"Ada","plan":"free"}');
+  });
+
+  it('follows the same rules in a nested object, if the record has a value there', async () => {
+    const address = z.object({ city: z.string(), country: z.string().default('US'), zip: z.string().optional() });
+    const users = await usersWith(z.object({ address }), '{"address":{"city":"Cusco","country":"PE"}}');
+    const fields = { address: { city: 'Lima', country: undefined } };
+    await expect(users.update('a', fields)).rejects.toMatchObject(refusal('"address.country" is undefined'));
+    await users.update('a', fields, { undefinedFields: 'keep' });
+    expect(await storedText()).toBe('{"address":{"city":"Lima","country":"PE"}}');
+    await users.update('a', fields, { undefinedFields: 'remove' });
+    expect(await storedText()).toBe('{"address":{"city":"Lima","country":"US"}}');
+    await users.update('a', { address: { city: 'Rome', country: 'IT', zip: undefined } });
+    expect(await storedText()).toBe('{"address":{"city":"Rome","country":"IT"}}');
+  });
+
   it('can remove a field that the schema no longer has', async () => {
     const users = await usersWith(schema, '{"name":"Ada","plan":"pro","obsolete":1}');
     await users.update('a', { obsolete: undefined } as never, { undefinedFields: 'remove' });
@@ -61,11 +82,17 @@ describe('an update leaves as stored', () => {
     expect(await users.update('a', { n: 2 })).toEqual({ n: 2, id: Number(big), home: { city: 'Rome' } });
     await users.update('a', (old) => Promise.resolve({ ...old, n: 4 }));
     await users.update('a', { ...(await users.get('a'))!, n: 3 });
+    expect(await storedText()).toBe(text.replace('"n":1', '"n":3'));
+  });
+
+  it('such a number beside the nested field that its function changes', async () => {
+    const schema = z.object({ home: z.object({ id: z.number(), city: z.string() }) });
+    const users = await usersWith(schema, `{"home":{"id":${big},"city":"Rome"}}`);
     await users.upsert('a', (old) => {
       old!.home.city = 'Lima';
       return old!;
     });
-    expect(await storedText()).toBe(text.replace('"n":1', '"n":3').replace('Rome', 'Lima'));
+    expect(await storedText()).toBe(`{"home":{"id":${big},"city":"Lima"}}`);
   });
 
   it('a value that its schema reads differently, unless the update names the field', async () => {
@@ -77,14 +104,15 @@ describe('an update leaves as stored', () => {
     expect(await storedText()).toBe('{"n":2,"plan":"free"}');
   });
 
-  it('the elements of an array that it moves, and the rest of one that it changes', async () => {
+  it('the elements of an array that it does not change', async () => {
     const schema = z.object({ lines: z.array(z.object({ sku: z.string(), n: z.number().optional() })) });
     const users = await usersWith(schema, '{ "lines": [ {"sku":"a","x":1}, {"sku":"b","x":2} ] }');
     await users.update('a', ({ lines }) => ({ lines: [{ sku: 'c' }, ...lines.toReversed()] }));
-    await users.update('a', { lines: [{ sku: 'c' }, { sku: 'b', n: 1 }, { sku: 'a' }] });
-    expect(await storedText()).toBe('{"lines":[{"sku":"c"},{"sku":"b","x":2,"n":1},{"sku":"a","x":1}]}');
-    await users.update('a', ({ lines }) => ({ lines: lines.with(2, { sku: 'other' }) }));
-    expect(await storedText()).toContain('{"sku":"other"}');
+    await users.update('a', ({ lines }) => ({ lines: lines.with(0, { sku: 'd' }) }));
+    await users.update('a', { lines: [{ sku: 'd' }, { sku: 'a' }, { sku: 'b' }] });
+    expect(await storedText()).toBe('{"lines":[{"sku":"d"},{"sku":"a","x":1},{"sku":"b","x":2}]}');
+    await users.update('a', ({ lines }) => ({ lines: lines.slice(2) }));
+    expect(await storedText()).toBe('{"lines":[{"sku":"b","x":2}]}');
   });
 
   it('no field that its function removes, and stores the defaults that it returns', async () => {
@@ -102,6 +130,75 @@ describe('an update leaves as stored', () => {
   });
 });
 
+describe('a nested field that the schema does not know', () => {
+  const member = z.object({ user: z.string(), team: z.string(), id: z.number().optional() });
+  const schema = z
+    .object({
+      members: z.array(member),
+      address: z.object({ city: z.string(), country: z.string() }).nullable(),
+      owner: z.object({ user: z.string(), rights: z.object({ read: z.boolean() }) }),
+    })
+    .partial();
+  type Value = z.infer<typeof schema>;
+  const ada = { user: 'ada', team: 'red' };
+  const eve = { user: 'eve', team: 'red' };
+  const admin = { ...ada, admin: true };
+  const paris = { city: 'Paris', country: 'FR', geo: [49, 2] };
+
+  describe.each<[string, object, Value]>([
+    ['members.0.admin', { members: [admin] }, { members: [eve] }],
+    ['members.0.admin', { members: [admin] }, { members: [{ ...ada, team: 'blue' }] }],
+    ['members.0.admin', { members: [admin, ada] }, { members: [ada] }],
+    ['address.geo', { address: paris }, { address: { city: 'Lima', country: 'PE' } }],
+    ['address.geo', { address: paris }, { address: { city: 'Lyon', country: 'FR' } }],
+    [
+      'owner.rights.admin',
+      { owner: { user: 'ada', rights: { read: true, admin: true } } },
+      { owner: { user: 'eve', rights: { read: true } } },
+    ],
+  ])('%s (case %#)', (path, stored, fields) => {
+    it('is replaced with the field that is passed', async () => {
+      const users = await usersWith(schema, JSON.stringify(stored));
+      await users.update('a', fields as never);
+      expect(await storedText()).toBe(JSON.stringify(fields));
+    });
+
+    it('refuses a function, which may have edited or replaced its object', async () => {
+      const users = await usersWith(schema, JSON.stringify(stored));
+      await expect(users.update('a', (old) => ({ ...old, ...fields }))).rejects.toMatchObject(refusal(path));
+      expect(await storedText()).toBe(JSON.stringify(stored));
+    });
+  });
+
+  it('is kept by a function once the schema passes it through, as the refusal advises', async () => {
+    const loose = z.object({ members: z.array(member.loose()) });
+    const users = await usersWith(loose, JSON.stringify({ members: [admin] }));
+    await users.update('a', ({ members }) => ({ members: members.map((each) => ({ ...each, team: 'blue' })) }));
+    expect(await storedText()).toBe(JSON.stringify({ members: [{ ...admin, team: 'blue' }] }));
+  });
+
+  it('is removed with its object', async () => {
+    const users = await usersWith(schema, JSON.stringify({ members: [admin, ada], address: paris }));
+    await users.update('a', () => ({ members: [], address: null }));
+    expect(await storedText()).toBe('{"members":[],"address":null}');
+  });
+
+  it('includes an element that the schema drops', async () => {
+    const tags = z.array(z.string()).transform((all) => all.filter((tag) => tag !== 'newer'));
+    const users = await usersWith(z.object({ tags }), '{"tags":["a","newer"]}');
+    await expect(users.update('a', (old) => ({ tags: [...old.tags, 'b'] }))).rejects.toMatchObject(refusal('tags.1'));
+  });
+
+  it('includes the digits of an integer that a changed element would lose', async () => {
+    const users = await usersWith(schema, '{"members":[{"user":"ada","team":"red","id":1234567890123456789}]}');
+    const updating = users.update('a', (old) => {
+      old.members![0]!.team = 'blue';
+      return old;
+    });
+    await expect(updating).rejects.toMatchObject(refusal('members.0.id'));
+  });
+});
+
 describe('a name that is not a field', () => {
   const shape = { name: z.string(), address: z.object({ city: z.string() }), tags: z.array(z.string()) };
   const text = '{"name":"Ada","address":{"city":"Rome"},"tags":["x"]}';
@@ -112,6 +209,8 @@ describe('a name that is not a field', () => {
       for (const schema of [z.object(shape), z.looseObject(shape)]) {
         const users = await usersWith(schema, text);
         await expect(users.update('a', fields as never)).rejects.toMatchObject(refusal('pass a function'));
+        await expect(users.update('a', (old) => ({ ...old, ...fields }))).rejects.toMatchObject(refusal('is a path'));
+        await expect(users.upsert('a', (old) => Object.assign(old!, fields))).rejects.toThrow('is a path');
         expect(await storedText()).toBe(text);
       }
     },
@@ -139,6 +238,7 @@ describe('a name that is not a field', () => {
   it('differs from a field whose name has a dot', async () => {
     const hits = await usersWith(z.record(z.string(), z.number()), '{"example":1}');
     expect(await hits.update('a', { 'example.com': 2 })).toEqual({ example: 1, 'example.com': 2 });
+    expect(await hits.update('a', (old) => ({ ...old, 'example.org': 3 }))).toMatchObject({ 'example.org': 3 });
     const loose = await usersWith(z.looseObject({}), '{}');
     expect(await loose.update('a', { 'example.com': 2 })).toEqual({ 'example.com': 2 });
   });
