@@ -121,7 +121,9 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     // A node that is stopping responds with 503 and closes the connection, and another server may take its address.
     else if (this.#status === 503) connection.destroy();
     else connection.retire();
-    this.#finish(this.#parser.endsAtClose ? { ...response, endedAtClose: true } : response);
+    // A proxy announces that it delimits a body in this way. A stub of nock does not, and answers only the stubbed request.
+    const endedAtClose = this.#parser.endsAtClose && this.#parser.announcesClose;
+    this.#finish(endedAtClose ? { ...response, endedAtClose } : response);
   }
 }
 

@@ -39,6 +39,8 @@ const singleHeaders: ReadonlySet<string> = new Set([
 export class ResponseParser {
   /** Whether the connection may carry another request after this response. */
   keepsAlive = false;
+  /** Whether the response says that its sender will close the connection. */
+  announcesClose = false;
   /** The response's `Transfer-Encoding`, if it is invalid because that names a compression. */
   refusedCoding: string | undefined;
   readonly #method: string;
@@ -129,6 +131,7 @@ export class ResponseParser {
       if (status === 100) this.#sink.onContinue?.();
       return 'head';
     }
+    this.announcesClose = closes;
     // A server that closes idle connections within a second might do so just as the next request arrives.
     this.keepsAlive = !closes && !/^timeout=[01]\b/.test(String(headers['keep-alive']));
     // A 204 has no body, but a server that announces one may still send it.

@@ -23,7 +23,9 @@ function inChunks(body: string | Buffer, headers: Record<string, string> = {}): 
 }
 
 function untilClose(body: string | Buffer, headers: Record<string, string> = {}): StubStream {
-  const lines = Object.entries({ 'Flotilla-Node': 'stub', ...headers }).map(([name, value]) => `${name}: ${value}\r\n`);
+  const lines = Object.entries({ 'Flotilla-Node': 'stub', Connection: 'close', ...headers }).map(
+    ([name, value]) => `${name}: ${value}\r\n`,
+  );
   const head = Buffer.from(`HTTP/1.1 200 OK\r\n${lines.join('')}\r\n`);
   return ({ socket }) => void socket?.end(Buffer.concat([head, Buffer.from(body)]));
 }
