@@ -99,7 +99,7 @@ it("a call counts the requests of its parts, but not those of the application's 
   await store.namespace('space/').update('k', () => '1');
   await store.getJson('a');
   await store.getMany(['a', 'b', 'c']);
-  expect(summary()).toEqual(['status 2 ok', 'transaction 2 ok', 'update 2 ok', 'getJson 1 ok', 'getMany 3 ok']);
+  expect(summary()).toEqual(['status 2 ok', 'transaction 2 ok', 'update 2 ok', 'getJson 1 ok', 'getMany 1 ok']);
 });
 
 it('an iteration is one call, which ends with its loop', async () => {

@@ -23,6 +23,7 @@ export function libraryKeyCases(tab: ConsoleTab, shared: () => { cluster: TestCl
     const indexes = { email: { fields: ['email'], unique: true } } as const;
     const users = collection(store.namespace('shop/'), 'users', { schema: z.object({ email: z.string() }), indexes });
     await users.insert('ada', { email: 'a' });
+    const keysBefore = await store.count('shop/');
     const warning = 'belongs to the collection users';
 
     await open('#/key/shop/users/records/ada');
@@ -55,7 +56,7 @@ export function libraryKeyCases(tab: ConsoleTab, shared: () => { cluster: TestCl
     await press('Set');
     await warns(warning);
     await warns('not valid JSON');
-    expect(await store.count('shop/')).toBe(2);
+    expect(await store.count('shop/')).toBe(keysBefore);
   });
 
   it('asks before it deletes a key of a queue, but saves an ordinary key at once', async () => {
