@@ -44,18 +44,21 @@ function limiterOn(on: Store, prefix: string): FlotillaRateLimitStore {
 }
 
 describe("inside a transaction's function", () => {
-  it('sessions work, and their callbacks are still inside it', () =>
+  it('sessions work', () =>
     store.transaction(async () => {
       const sessions = sessionsOn(store, 'inside-sessions/');
       await sessions.set('a', data('ada'));
       await sessions.touch('a', data('ada'));
       expect([await sessions.get('a'), await sessions.length()]).toEqual([data('ada'), 1]);
       await sessions.clear();
-      const inCallback = new Promise((resolve) =>
-        new FlotillaSessionStore(store).get('a', () => resolve(store.get('k'))),
-      );
-      await expect(inCallback).rejects.toMatchObject({ code: 'invalid_argument' });
     }));
+
+  it("a session's callback is still inside it", async () => {
+    const running = store.transaction(
+      () => new Promise((resolve) => new FlotillaSessionStore(store).get('a', () => resolve(store.get('k')))),
+    );
+    await expect(running).rejects.toMatchObject({ code: 'invalid_argument' });
+  });
 
   it('rate limits work', () =>
     store.transaction(async () => {
