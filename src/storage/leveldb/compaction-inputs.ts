@@ -28,6 +28,11 @@ export class CompactionInputs {
     return this.#pinned.size;
   }
 
+  /** Unlike `pinnedCount`, this includes the tables whose verification has not ended. */
+  isAnyKept(): boolean {
+    return this.all().some(({ table }) => fs.existsSync(table.file));
+  }
+
   unverified(): readonly TableFile[] {
     return [...this.#unverified.keys()];
   }

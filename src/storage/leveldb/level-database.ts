@@ -138,7 +138,7 @@ function databaseOf(opened: Opened, files: LevelFiles, config: StorageConfig): L
     rewriteRange: (from, to) => compactions.during(rewriteRange(level, from, to)),
     compactLevel0: () => compactLevel0(level),
     deleteObsolete: async () => {
-      if (tables.obsoleteCount > 0) await flush(level);
+      if (tables.keepsObsolete()) await flush(level);
     },
     obsoleteTables: () => tables.obsoleteCount,
     tables: () => tables.current(),

@@ -83,6 +83,12 @@ export class LiveTables {
     return this.#inputs.pinnedCount;
   }
 
+  /** Whether LevelDB still keeps a compacted table, even one that was compacted just now. */
+  keepsObsolete(): boolean {
+    this.#inBackground(() => this.#catchUp());
+    return this.#inputs.isAnyKept();
+  }
+
   /** The live tables by number. */
   current(): ReadonlyMap<number, LiveTable> {
     this.#inBackground(() => this.#catchUp());

@@ -2,10 +2,11 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Scratch } from '../../../src/base/bytes.ts';
 import { afterAllKeys } from '../../../src/storage/format/keys.ts';
 import { openLevelStorage } from '../../../src/storage/level-storage.ts';
+import { CompactionInputs } from '../../../src/storage/leveldb/compaction-inputs.ts';
 import { openLevelDatabase } from '../../../src/storage/leveldb/level-database.ts';
 import { OpenSnapshots } from '../../../src/storage/snapshot/open-snapshots.ts';
 import { smallCacheConfig as config } from '../../../src/testing/sim/memory-storage.ts';
@@ -70,7 +71,10 @@ test('compacted tables are deleted during a transfer and at its end', async () =
   await Promise.all([read(), clock.advance(250)]);
   await expect.poll(keptAfterFlush).toBe(0);
 
+  // The transfer ends before the compacted tables have been verified.
   await read();
+  const verify = vi.spyOn(CompactionInputs.prototype, 'verify').mockImplementation(function* () {});
+  onTestFinished(() => verify.mockRestore());
   await compact();
   expect(keptTables()).toBeGreaterThan(0);
   snapshot.close();
