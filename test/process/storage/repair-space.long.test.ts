@@ -39,8 +39,8 @@ function missingMiB(text: string): Map<string, number> {
 
 test('a repair stops short of the reserve, names the missing space, and ends once that is added', async (context) => {
   const disks = smallDisks(context);
-  // It covers a node's ordinary compactions. After the repair, one of them can rewrite all 32 MiB of its data.
-  const margin = 40 * MiB;
+  // It covers a node's ordinary compactions, which the first small write may start.
+  const margin = 20 * MiB;
   const { cluster, store } = await start({
     nodes: 4,
     partitions: 8,
