@@ -21,6 +21,8 @@ export interface PointRequest {
   readonly isForRestore: boolean;
   /** It also gets the archive's newest roles and tokens, even if the marker has none. */
   readonly credentials?: boolean | undefined;
+  /** The TTLs are those at `atMs`. Otherwise they are those at the point, from which the reader counts the time. */
+  readonly pauseTtls?: boolean | undefined;
   /** For temporary files, including the result. The caller deletes it. */
   readonly directory: string;
   readonly onFile?: (read: number, total: number) => void;

@@ -21,7 +21,11 @@ export async function isArchive(location: string): Promise<boolean> {
 /** Calls `use` with the point if `location` is an archive, and otherwise with undefined. */
 export async function withPoint(
   location: string,
-  { at, cluster, ...request }: PointFlags & Pick<PointRequest, 'prefixes' | 'isForRestore' | 'credentials'>,
+  {
+    at,
+    cluster,
+    ...request
+  }: PointFlags & Pick<PointRequest, 'prefixes' | 'isForRestore' | 'credentials' | 'pauseTtls'>,
   use: (point: SavedPoint | undefined) => Promise<void>,
 ): Promise<void> {
   if (!(await isArchive(location))) {
