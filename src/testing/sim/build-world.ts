@@ -250,11 +250,11 @@ function buildRaftChecker(map: PartitionMap, swarm: Swarm): RaftChecker {
   );
 }
 
-function buildLogClockChecker({ network }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockChecker {
+function buildLogClockChecker({ network, sockets }: World, swarm: Swarm, nodes: readonly SimNode[]): LogClockChecker {
   const { delayMsMax, stragglerChance, stragglerMs } = swarm.quality;
   const farthestMs = longestRoundTripMs(swarm) / 2;
-  const oneWayMsMax = (): number =>
-    farthestMs + delayMsMax + (stragglerChance > 0 ? stragglerMs : 0) + network.longestClogMs;
+  const usualMsMax = farthestMs + delayMsMax + (stragglerChance > 0 ? stragglerMs : 0);
+  const oneWayMsMax = (): number => usualMsMax + network.longestClogMs + (sockets?.longestAddedMs() ?? 0);
   const restarted = (): boolean => nodes.some(({ starts }) => starts > 1);
   return new LogClockChecker(swarm.clockDrift, oneWayMsMax, restarted);
 }

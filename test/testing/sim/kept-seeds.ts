@@ -72,4 +72,9 @@ export const keptSeeds: readonly KeptSeed[] = [
     seed: 2,
     swarm: { ...basic, transactional: true, splits: true, partitions: 1, heavyWriters: 0, seconds: 35 },
   },
+  {
+    title: 'a leader whose messages are slow costs its successor that delay in log time',
+    seed: 99149456,
+    swarm: { splits: true, liveness: 'any', neighbours: 'any' },
+  },
 ];

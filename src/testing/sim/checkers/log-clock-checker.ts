@@ -5,7 +5,7 @@
  * Clocks run up to `drift` too fast or slow, so log time may gain or lose that share of true time. Two replicas may
  * have drifted apart since the run began, which a leader change reveals. Log time may lose more, but never gain more:
  * - A follower knows it only as of the fastest heartbeat, so each leader change may lose one message delay, which is
- *   long on a clogged link.
+ *   long on a clogged or slow link. A link that becomes slow later does not excuse an earlier change.
  * - Restarted nodes may elect a leader before they learn the time, which loses all time since the last entry. Losses
  *   are therefore not checked after any restart.
  * - Before the first write, log time is not durable and nothing can expire, so nothing is checked.
@@ -35,6 +35,8 @@ interface Bounds {
   written: Reading;
   /** The reading that gives the tightest upper bound within the latest term. */
   ofTerm: Reading;
+  /** The most log time that the leader changes up to the term of `ofTerm` can have lost. */
+  lostMsMax: number;
 }
 
 export class LogClockChecker {
@@ -54,13 +56,15 @@ export class LogClockChecker {
   observed(partition: PartitionId, reading: Reading & { readonly written: boolean }): void {
     const bounds = this.#bounds.get(partition);
     if (bounds === undefined) {
-      if (reading.written) this.#bounds.set(partition, { first: reading, written: reading, ofTerm: reading });
+      if (!reading.written) return;
+      this.#bounds.set(partition, { first: reading, written: reading, ofTerm: reading, lostMsMax: 0 });
       return;
     }
     const apart = 2 * this.#drift * reading.to + slackMs;
     const binding = bounds.ofTerm.term === reading.term ? this.#slower(bounds.ofTerm, bounds.written) : bounds.written;
-    const lost = Math.max(0, reading.term - bounds.first.term) * this.#oneWayMsMax();
-    const least = (1 - this.#drift) * (reading.from - bounds.first.to) - apart - lost;
+    if (reading.term > bounds.ofTerm.term)
+      bounds.lostMsMax += (reading.term - bounds.ofTerm.term) * this.#oneWayMsMax();
+    const least = (1 - this.#drift) * (reading.from - bounds.first.to) - apart - bounds.lostMsMax;
     const fail = (what: string, since: Reading): never => {
       const passed = reading.logTime - since.logTime;
       throw new Violation(

@@ -81,3 +81,26 @@ test('log time that falls behind is a violation unless a node restarted', () => 
   expect(() => checked(readings, { restarted: false })).toThrow(fellBehind);
   checked(readings);
 });
+
+describe('a link that is slow from the third term on', () => {
+  function checkedWithLoss(lostMs) {
+    let oneWayMs = 0;
+    const checker = new LogClockChecker(
+      0,
+      () => oneWayMs,
+      () => false,
+    );
+    checker.observed(partition, reading(0, 1, 0, 'write'));
+    checker.observed(partition, reading(1000, 2, 0, 'write'));
+    oneWayMs = 800;
+    checker.observed(partition, reading(5000, 3, -lostMs, 'write'));
+  }
+
+  test('excuses the loss of one message delay', () => {
+    expect(() => checkedWithLoss(800)).not.toThrow();
+  });
+
+  test('does not excuse a loss for the earlier leader change', () => {
+    expect(() => checkedWithLoss(1600)).toThrow(fellBehind);
+  });
+});

@@ -70,6 +70,11 @@ export class SocketNetwork {
     return wire;
   }
 
+  /** The most that a slow or thin wire has added to the delay of a segment so far. */
+  longestAddedMs(): number {
+    return Math.max(0, ...[...this.#wires.values()].map(({ longestAddedMs }) => longestAddedMs));
+  }
+
   /** Stops the connections that `dialer` opens to `listener`. Those in the other direction still work. */
   addFirewall(dialer: NodeId, listener: NodeId, firewall: Firewall): void {
     this.#firewalls.set(`${dialer}>${listener}`, firewall);

@@ -20,6 +20,8 @@ export class Wire {
   bytesPerSecond = Infinity;
   /** Added to the delay of every segment. */
   extraMs = 0;
+  /** The most that `extraMs` and `bytesPerSecond` have added to the delay of a segment so far. */
+  longestAddedMs = 0;
   readonly #scheduler: SimScheduler;
   readonly #drawDelayMs: () => number;
   /** In the order of their turns. */
@@ -57,6 +59,7 @@ export class Wire {
     const scheduler = this.#scheduler;
     const bytes = Math.min(stream.queuedBytes, Math.ceil((this.bytesPerSecond * segmentMs) / 1000));
     const sendMs = (1000 * bytes) / this.bytesPerSecond;
+    this.longestAddedMs = Math.max(this.longestAddedMs, sendMs + this.extraMs);
     // The margin keeps rounding from swapping two segments.
     this.#lastArrivalAt = Math.max(this.#lastArrivalAt + 1e-6, scheduler.now() + sendMs + this.delayMs());
     scheduler.after(this.#lastArrivalAt - scheduler.now(), stream.take(bytes));
