@@ -73,8 +73,7 @@ export const configSchema = section('The settings of a node.', {
   applyLabels: boolean({
     default: false,
     public: true,
-    description:
-      'Applies `labels` even if they already differed from the recorded ones at an upgrade or at the first start.',
+    description: 'Applies `labels` even if they already differed from the recorded ones at an upgrade.',
   }),
   bootstrap,
   join: setting<readonly string[]>(memberUrls, {

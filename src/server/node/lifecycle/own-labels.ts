@@ -8,13 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { trimmedLabels } from '../../../base/labels.ts';
 import type { Logger } from '../../../base/logger.ts';
-import {
-  editedLabels,
-  filterLabels,
-  labelOf,
-  labelsSettleMs,
-  type Labels,
-} from '../../../cluster/addresses/label-edits.ts';
+import { editedLabels, filterLabels, labelsSettleMs, type Labels } from '../../../cluster/addresses/label-edits.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import type { Config } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -46,11 +40,8 @@ export function reviewLabels(input: OwnLabelsInput): StoredLabels {
 
 function nextLabels({ config, setsLabels, isNew, stored }: OwnLabelsInput, recorded: Labels): StoredLabels {
   const { labels: configured, applyLabels } = config;
-  if (isNew || stored === undefined) {
-    // A new member adds to the labels from `bootstrap.nodes` or `flotilla node add`, and does not override them.
-    const added = isNew ? filterLabels(configured, (name) => labelOf(recorded, name) === '') : {};
-    return { configured, edits: applyLabels ? configured : added };
-  }
+  // A new member's own setting overrides `bootstrap.nodes` and `flotilla node add`, as a later change of it would.
+  if (isNew || stored === undefined) return { configured, edits: isNew || applyLabels ? configured : {} };
   const before = trimmedLabels(stored.configured);
   if (!setsLabels || (!applyLabels && isDeepStrictEqual(trimmedLabels(configured), before))) return stored;
   // A `labels` object that only means to add a zone replaces the whole setting, so omitting `host` does not remove it.

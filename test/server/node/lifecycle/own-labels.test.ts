@@ -103,9 +103,11 @@ test('the advised variable repeats the configured labels, because it replaces th
   expect(advice).toContain(`FLOTILLA_LABELS='{"rack":"r","NAME":""}'`);
 });
 
-test('a new member adds labels to its record, but overrides none', () => {
-  const first = member({ host: 'h' })({ host: 'other', zone: 'a' }, { isNew: true });
-  expect(first).toEqual([{ host: 'h', zone: 'a' }, changed, differs]);
+test("a new member's own labels override its record, also after a restart", () => {
+  const start = member({ host: 'h', rack: 'r' });
+  const labels = { host: 'other', zone: 'a' };
+  expect(start(labels, { isNew: true })).toEqual([{ ...labels, rack: 'r' }, changed, keeps]);
+  expect(start(labels)).toEqual([{ ...labels, rack: 'r' }, changed, keeps]);
 });
 
 test('an edit of bootstrap.nodes is reported', () => {
