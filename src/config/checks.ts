@@ -13,6 +13,8 @@ export interface Problem {
   readonly found: unknown;
   /** Where the problem was found, if that differs from the source of the setting's value. */
   readonly source?: string;
+  /** A sentence that says what to do about an unknown setting. Default: the nearest name is suggested. */
+  readonly remedy?: string;
 }
 
 /**

@@ -13,6 +13,8 @@ import { isSection } from './declaration.ts';
 import { ConfigDraft, type Setting } from './draft.ts';
 import { readEnvironment, type Environment } from './environment.ts';
 import { readConfigFile } from './file.ts';
+import { reviewUnknownVariables } from './misspelled-variables.ts';
+import { refuseMistakenValues } from './mistaken-values.ts';
 import { normalizeOrigins } from './origins.ts';
 import { configKeys, configSchema, environmentName } from './schema.ts';
 import { readValue } from './values.ts';
@@ -55,13 +57,15 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   addDefaults(draft);
   if (input.file !== undefined && !addFile(draft, input.file)) return bad(draft);
   const environment = readEnvironment(input.environment);
-  draft.notices.push(...environment.notices);
   for (const [path, text] of environment.values) addValue(draft, { path, given: text, source: environmentName(path) });
   for (const flag of [...environment.labels, ...input.flags]) addFlag(draft, flag);
+  refuseMistakenValues(draft);
   normalizeOrigins(draft);
   derive(draft, input.file);
   trimLabels(draft);
-  refuseAccidentalStore(draft, environment.empty);
+  refuseEmptyVariables(draft, environment.empty);
+  const flagged = input.flags.map(({ path }) => path);
+  reviewUnknownVariables(draft, { variables: environment.unknown, hasFile: input.file !== undefined, flagged });
   const result = draft.toObject();
   // A joining node needs no bootstrap section, so its settings must not be reported as missing.
   if (draft.has('join') && !bootstrapKeys.some((path) => draft.has(path))) delete result['bootstrap'];
@@ -126,7 +130,6 @@ function addFile(draft: ConfigDraft, file: string): boolean {
     draft.add(read.problem);
     return false;
   }
-  draft.notices.push(...read.notices);
   for (const [name, value] of Object.entries(read.content)) {
     if (name.includes('.') && configKeys.has(name)) {
       const expected = `nested objects, like { "${name.replace('.', '": { "')}": ${JSON.stringify(value)} } }`;
@@ -182,22 +185,25 @@ function addValue(draft: ConfigDraft, { path, given, source }: GivenValue): void
   }
   const value = typeof given === 'string' ? readValue(declaration, given) : given;
   if (value === undefined) return draft.add({ path, expected: declaration.expected, found: given, source });
-  if (typeof value === 'string' && value !== value.trim()) {
-    draft.notices.push(`${path} ${JSON.stringify(value)} begins or ends with whitespace and is used as is (${source})`);
-  }
   draft.set(path, value, source);
 }
 
 /**
- * An empty variable counts as unset, unless the fallback would choose the node's identity, directory or cluster. A
- * template that failed to expand must not start a new, empty store that reports ready.
+ * An empty variable counts as unset, unless the fallback would choose the node's identity, directory or cluster, or
+ * leave it open. A template that failed to expand must not start an empty store, or one without tokens or TLS.
  */
-function refuseAccidentalStore(draft: ConfigDraft, emptyPaths: readonly string[]): void {
-  for (const path of emptyPaths) {
-    if (!['nodeId', 'dataDir', 'bootstrap.nodes', 'join'].includes(path)) continue;
-    if (draft.sourceOf(path === 'join' ? 'bootstrap.nodes' : path) !== 'derived') continue;
-    const expected = 'a value (unset the variable to use the default, which may start a new store)';
+function refuseEmptyVariables(draft: ConfigDraft, emptyPaths: readonly string[]): void {
+  const refuse = (path: string, fallback: string): void => {
+    const expected = `a value (unset the variable to use the default, which ${fallback})`;
     draft.add({ path, expected, found: '', source: environmentName(path) });
+  };
+  for (const path of emptyPaths) {
+    const source = draft.sourceOf(path === 'join' ? 'bootstrap.nodes' : path) ?? 'none';
+    if (['nodeId', 'dataDir', 'bootstrap.nodes', 'join'].includes(path)) {
+      if (source === 'derived') refuse(path, 'may start a new store');
+    } else if (['auth.required', 'tls.certFile'].includes(path) && draft.get('insecure') !== true) {
+      if (source === 'default' || source === 'none') refuse(path, 'is off');
+    }
   }
 }
 

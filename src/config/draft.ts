@@ -69,8 +69,9 @@ export class ConfigDraft {
   }
 }
 
-export function describeProblem({ path, expected, found, source }: Problem, place = source): string {
+export function describeProblem({ path, expected, found, source, remedy }: Problem, place = source): string {
   const subject = place === undefined ? path : `${path} (${place})`;
+  if (remedy !== undefined) return `${subject}: unknown setting. ${remedy}`;
   if (expected === undefined) return `${subject}: unknown setting${suggestion(path)}`;
   return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(redactTokens(JSON.stringify(found)))}`;
 }

@@ -1,6 +1,5 @@
-/** Picks the settings out of the environment. Other software sets `FLOTILLA_` variables too, so none is an error. */
+/** Picks the settings out of the environment, without the variables of Kubernetes and of the client commands. */
 import { configKeys, environmentName } from './schema.ts';
-import { suggestion } from './nearest-key.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -11,7 +10,8 @@ export interface EnvironmentSettings {
   readonly labels: readonly LabelVariable[];
   /** Paths of the settings whose variable is defined but empty. */
   readonly empty: readonly string[];
-  readonly notices: readonly string[];
+  /** The text of the other variables that begin with `FLOTILLA_` in any case, by name. */
+  readonly unknown: ReadonlyMap<string, string>;
 }
 
 interface LabelVariable {
@@ -46,27 +46,19 @@ export function readEnvironment(environment: Environment): EnvironmentSettings {
   const values = new Map<string, string>();
   const labels: LabelVariable[] = [];
   const empty: string[] = [];
-  const links: string[] = [];
-  const notices: string[] = [];
+  const unknown = new Map<string, string>();
   for (const [name, text] of Object.entries(environment)) {
-    if (text === undefined || !name.startsWith('FLOTILLA_') || clientVariables.has(name)) continue;
+    if (text === undefined || !/^FLOTILLA_/i.test(name)) continue;
+    if (clientVariables.has(name) || isServiceLink(name, text)) continue;
     const path = pathsByVariable.get(name);
     const label = /^FLOTILLA_LABELS_([A-Z0-9]\w{0,63})$/.exec(name)?.[1]?.toLowerCase();
-    if (isServiceLink(name, text)) links.push(name);
-    else if (label !== undefined) {
-      // Kubernetes passes an empty zone where it knows none, which deserves no warning.
-      if (text.trim() !== '') labels.push({ name, path: `labels.${label}`, text: text.trim() });
-    } else if (path === undefined) {
-      notices.push(`ignoring unknown environment variable ${name}${suggestion(name)}`);
-    } else if (text.trim() === '') empty.push(path);
+    if (text.trim() === '') {
+      if (path !== undefined) empty.push(path);
+    } else if (label !== undefined) labels.push({ name, path: `labels.${label}`, text: text.trim() });
+    else if (path === undefined) unknown.set(name, text);
     else values.set(path, text);
   }
-  if (empty.length > 0) notices.push(`ignoring empty environment variables: ${empty.map(environmentName).join(', ')}`);
-  if (links.length > 0) {
-    const advice = 'set enableServiceLinks: false in the pod spec to remove them';
-    notices.push(`ignoring Kubernetes Service variables (${advice}): ${links.join(', ')}`);
-  }
-  return { values, labels, empty, notices };
+  return { values, labels, empty, unknown };
 }
 
 /**

@@ -6,7 +6,7 @@ import type { Problem } from './checks.ts';
 import { decodeText } from '../base/text-encoding.ts';
 
 export type ConfigFile =
-  | { readonly type: 'ok'; readonly content: Readonly<Record<string, unknown>>; readonly notices: readonly string[] }
+  | { readonly type: 'ok'; readonly content: Readonly<Record<string, unknown>> }
   | { readonly type: 'bad'; readonly problem: Problem };
 
 const syntax = { allowTrailingComma: true };
@@ -40,12 +40,12 @@ export function readConfigFile(file: string): ConfigFile {
   });
   try {
     const text = decodeText(readFileSync(file));
-    const notices = checkSyntax(text).map((notice) => `${file}, ${notice}`);
+    checkSyntax(text);
     // The library's `parse` would treat "__proto__" as a prototype. The clone turns bare objects into ordinary ones.
     const tree = parseTree(text, [], syntax);
     const content: unknown = tree && structuredClone(getNodeValue(tree));
     if (tree?.type !== 'object') return bad('a JSON object', content);
-    return { type: 'ok', content: content as Record<string, unknown>, notices };
+    return { type: 'ok', content: content as Record<string, unknown> };
   } catch (error) {
     if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
     return bad('a readable JSON file', errorMessage(error));
@@ -64,9 +64,8 @@ class SyntaxProblem extends Error {
   }
 }
 
-/** Throws on the first error. Returns notices about text that is valid but probably a mistake. */
-function checkSyntax(text: string): string[] {
-  const notices: string[] = [];
+/** Throws on the first error, and on text that is valid JSON but would lose a part of what was written. */
+function checkSyntax(text: string): void {
   const namesByLevel: Set<string>[] = [];
   const at = (line: number, column: number): string => `line ${line + 1}, column ${column + 1}`;
   const fail = (expected: string, ...[offset, length, line, column]: Token): never => {
@@ -80,21 +79,18 @@ function checkSyntax(text: string): string[] {
     onArrayBegin: open,
     onObjectEnd: () => namesByLevel.pop(),
     onArrayEnd: () => namesByLevel.pop(),
-    onObjectProperty: (name, _offset, _length, line, column) => {
+    onObjectProperty: (name, offset, length, line, column) => {
       const names = namesByLevel.at(-1);
-      if (names?.has(name)) {
-        notices.push(`${at(line, column)}: ${JSON.stringify(name)} appears more than once; the last value is used`);
-      }
+      if (names?.has(name)) fail('each name once (merge its values, or delete one)', offset, length, line, column);
       names?.add(name);
     },
-    onLiteralValue: (value: unknown, _offset, _length, line, column) => {
-      if (typeof value !== 'string' || !value.includes('\ufffd')) return;
-      notices.push(`${at(line, column)}: invalid bytes were read as ${JSON.stringify(value)}; save the file as UTF-8`);
+    onLiteralValue: (_value: unknown, offset, length, line, column) => {
+      if (!text.slice(offset, offset + length).includes('\ufffd')) return;
+      fail('text in UTF-8 (save the file in that encoding)', offset, length, line, column);
     },
     onError: (code, ...token) => fail(expectations[printParseErrorCode(code)], ...token),
   };
   visit(text, visitor, syntax);
-  return notices;
 }
 
 /** Lines and columns count from 0. */

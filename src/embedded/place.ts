@@ -1,14 +1,12 @@
 /** Refuses a path at which an application would lose its data, or not find it again. */
 import fs from 'node:fs';
-import { basename, dirname, isAbsolute, join, resolve, sep } from 'node:path';
+import { isAbsolute, join, resolve, sep } from 'node:path';
+import { splitAtMissing, suspectNames, type SuspectName } from '../base/mistaken-paths.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import { buildFolderAround } from './build-folders.ts';
 
-/** Folder names that result from a mistake, and the mistake that each suggests. */
-const suspectNames: readonly (readonly [pattern: RegExp, cause: string])[] = [
-  [/^\s+$|^null$|(^|[-_.])undefined(\.\w+)?$/, 'which suggests a missing setting'],
-  [/\[object \w+\]/, 'which is the text of an object'],
-  [/^(~|\$[A-Z_]+|%\w+%)$|\$\{\w+\}/, 'which only a shell expands'],
+const suspectFolders: readonly SuspectName[] = [
+  ...suspectNames,
   [/^:memory:$/, 'but a temporary store comes from open() without arguments'],
   [/^file:$/, 'but a file URL must be passed as a URL object'],
   [/^https?:$/, 'but the address of a server belongs in connect()'],
@@ -19,7 +17,7 @@ export function checkNames(path: string): void {
   const directory = resolve(path);
   const names = isAbsolute(path) ? splitAtMissing(directory).missing : path.split(sep === '/' ? sep : /[/\\]/);
   for (const name of names) {
-    const [, cause] = suspectNames.find(([pattern]) => pattern.test(name)) ?? [];
+    const [, cause] = suspectFolders.find(([pattern]) => pattern.test(name)) ?? [];
     if (cause === undefined) continue;
     const remedy = hasStore(directory)
       ? `A store already exists there. Move it to the intended path, or keep it with open(${JSON.stringify(directory)}).`
@@ -63,14 +61,4 @@ function realPathOf(path: string): string {
     // The node reports a directory that it cannot use, such as one on a missing drive.
     return resolve(path);
   }
-}
-
-function splitAtMissing(directory: string): { readonly existing: string; readonly missing: readonly string[] } {
-  const missing: string[] = [];
-  let existing = directory;
-  while (!fs.existsSync(existing) && existing !== dirname(existing)) {
-    missing.unshift(basename(existing));
-    existing = dirname(existing);
-  }
-  return { existing, missing };
 }

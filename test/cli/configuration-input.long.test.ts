@@ -56,16 +56,6 @@ describe('the configuration file', () => {
     expect(problems(content)).toContain(message);
   });
 
-  it('warns when a duplicate name discards a section', () => {
-    const { config, notices } = accepted(withMembers('"raft": { "tickMs": 20 },\n"raft": {}'));
-    expect(config.raft.tickMs).toBe(50);
-    expect(notices).toEqual([`${file}, line 2, column 1: "raft" appears more than once; the last value is used`]);
-  });
-
-  it('warns about a value that is not UTF-8', () => {
-    expect(accepted(Buffer.from(sample, 'latin1')).notices).toEqual([expect.stringMatching(/line 4.*as UTF-8/)]);
-  });
-
   it('suggests no setting for an unrelated name', () => {
     expect(problems(withMembers('"remarks": ""'))).toBe(`remarks (file ${file}): unknown setting`);
   });
@@ -104,7 +94,7 @@ describe('environment variables', () => {
     ['FLOTILLA_HTTP', 'tcp', '[fd00::1]'],
     ['FLOTILLA_METRICS', 'udp', '10.0.0.1'],
     ['FLOTILLA_0', 'sctp', '10.0.0.1'],
-  ])('of the Kubernetes Service %s are ignored with one notice', (service, protocol, host) => {
+  ])('of the Kubernetes Service %s are ignored', (service, protocol, host) => {
     const link = `${service}_PORT_80_${protocol.toUpperCase()}`;
     const { config, notices } = accepted(sample, {
       [`${service}_SERVICE_HOST`]: host,
@@ -117,7 +107,7 @@ describe('environment variables', () => {
       [`${link}_ADDR`]: host,
     });
     expect(config).toEqual(accepted(sample).config);
-    expect(notices).toEqual([expect.stringMatching(new RegExp(`Kubernetes.*${service}_PORT\\b`))]);
+    expect(notices).toEqual([]);
   });
 
   it('apply a real port beside the variables of a Service', () => {
@@ -125,10 +115,10 @@ describe('environment variables', () => {
     expect(accepted(undefined, environment).config.peer.port).toBe(7200);
   });
 
-  it('are ignored with a notice when empty', () => {
+  it('are ignored when empty', () => {
     const { config, notices } = accepted(sample, { FLOTILLA_HTTP_PORT: '', FLOTILLA_JOIN: '\r' });
     expect(config).toEqual(accepted(sample).config);
-    expect(notices).toEqual(['ignoring empty environment variables: FLOTILLA_HTTP_PORT, FLOTILLA_JOIN']);
+    expect(notices).toEqual([]);
   });
 
   it.each(['JOIN', 'BOOTSTRAP_NODES', 'DATA_DIR', 'NODE_ID'])('never start a new store when %s is empty', (name) => {
@@ -151,12 +141,6 @@ describe('environment variables', () => {
     });
     expect(config).toMatchObject({ nodeId: 'Node-A', http: { port: 8000 }, logLevel: 'warn' });
     expect(config.limits.valueBytesMax).toBe(2_097_152);
-  });
-
-  it('never alter the name of the data directory', () => {
-    const { config, notices } = accepted(sample, { FLOTILLA_DATA_DIR: 'data\r' });
-    expect(config.dataDir).toBe('data\r');
-    expect(notices).toEqual([expect.stringContaining('dataDir "data\\r" begins or ends with whitespace')]);
   });
 
   it('list the members to join as JSON or with commas', () => {

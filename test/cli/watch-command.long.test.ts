@@ -85,7 +85,12 @@ describe('the event', () => {
       'cannot hold the key of expire "\\xff"',
     ]);
     // A node that the command starts neither takes a variable for a setting nor warns of it.
-    expect(readEnvironment(seen[0]!.environment)).toEqual({ values: new Map(), labels: [], empty: [], notices: [] });
+    expect(readEnvironment(seen[0]!.environment)).toEqual({
+      values: new Map(),
+      labels: [],
+      empty: [],
+      unknown: new Map(),
+    });
   });
 
   it('is one line of JSON on standard input with --json', async () => {

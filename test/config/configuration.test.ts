@@ -391,23 +391,6 @@ describe('one clear line for each mistake', () => {
 });
 
 describe('the environment', () => {
-  it('only warns of an unknown variable', () => {
-    const environment = {
-      FLOTILLA_PORT: '7001',
-      FLOTILLA_RAFT_TICKMS: '5',
-      FLOTILLA_SERVER: 'x',
-      HOME: '/',
-    };
-    const { config, notices } = loaded(load({ environment }));
-    expect(config.raft.tickMs).toBe(defaults.raft.tickMs);
-    expect(notices.slice(0, 2)).toEqual([
-      expect.stringMatching(
-        /^ignoring unknown environment variable FLOTILLA_PORT, did you mean FLOTILLA_(HTTP|PEER)_PORT\?$/,
-      ),
-      'ignoring unknown environment variable FLOTILLA_RAFT_TICKMS, did you mean FLOTILLA_RAFT_TICK_MS?',
-    ]);
-  });
-
   it('names the variable whose value is wrong', () => {
     expect(problems(load({ environment: { FLOTILLA_HTTP_PORT: 'http' } }))).toEqual([
       'http.port (FLOTILLA_HTTP_PORT): expected a whole number from 1 to 65535, found "http"',

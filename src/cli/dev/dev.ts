@@ -189,7 +189,7 @@ function prepareNodes({ nodes: count, port, flags }: DevOptions, root: string): 
     process.exitCode = startFailedExitCode;
     return undefined;
   }
-  for (const notice of environment.notices) process.stderr.write(`flotilla: ${notice}\n`);
+  for (const notice of good[0]?.notices ?? []) process.stderr.write(`flotilla: ${notice}\n`);
   writingFile(root, () => mkdirSync(root, { recursive: true }));
   return good.map(({ config, settings }) => toDevNode(root, config, settings));
 }
