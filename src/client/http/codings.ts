@@ -1,11 +1,8 @@
 /** The client decodes no compression, so it asks proxies to apply none, and refuses a response that has one anyway. */
 import type { IncomingHttpHeaders } from 'node:http';
 
-/**
- * Part of every request, each preceded by CR LF. Without `Accept-Encoding`, a proxy may choose any coding (RFC 9110,
- * section 12.5.3). With it but without a `User-Agent`, a node would assume that the client cannot follow a redirect.
- */
-export const identityHeaderText = '\r\nAccept-Encoding: identity\r\nUser-Agent: flotilla';
+/** Part of every request. Without it, a proxy may choose any coding (RFC 9110, section 12.5.3). */
+export const identityHeaderText = '\r\nAccept-Encoding: identity';
 
 /** Undefined if the body is as the node sent it. */
 export function contentCodingOf({ 'content-encoding': coding }: IncomingHttpHeaders): string | undefined {

@@ -98,7 +98,7 @@ export class PlainExchange implements Receiver, ResponseSink, WholeReceiver {
     if (length > 0 || method === 'PUT' || method === 'POST') headerText += `\r\nContent-Length: ${length}`;
     if ((socket as Partial<WholeSender>).maybeSendWhole?.(this.#attempt.request, headerText, this) === true) return;
     headerText += identityHeaderText;
-    const head = `${method} ${address.prefix}${path} HTTP/1.1${headerText}\r\nConnection: keep-alive\r\n\r\n`;
+    const head = `${method} ${address.prefix}${path} HTTP/1.1${headerText}\r\n\r\n`;
     if (body === undefined || length === 0) return void socket.write(head, 'latin1');
     // One write, because a node's fast path takes only a request that arrives whole.
     socket.cork();

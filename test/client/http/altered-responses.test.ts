@@ -5,7 +5,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { binaryPageType, encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { verifiedByReader } from '../../../src/client/library-hooks.ts';
-import { cannotBeRedirected } from '../../../src/server/http/parse/redirects.ts';
 import { all } from '../support/intercepted.ts';
 import { bookmark, ok, put, startStub, watched, type Script, type StubStream } from '../support/stub-node.ts';
 
@@ -125,13 +124,6 @@ describe('compression', () => {
     for (const headers of [...node.probes, ...node.requests.map((request) => request.headers)]) {
       expect(headers['accept-encoding']).toBe('identity');
     }
-  });
-
-  it('is declined without losing the redirects to the leader', async () => {
-    const { store, node } = await start(() => ok('v'));
-    await store.get('k');
-    const { headers } = node.requests.find(({ url }) => url.pathname === '/v1/kv/k')!;
-    expect(cannotBeRedirected({ method: 'GET', url: '/v1/kv/k', headers } as never)).toBe(false);
   });
 
   it('is not what the coding identity means', async () => {

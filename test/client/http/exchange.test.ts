@@ -129,7 +129,7 @@ it('writes the prefix, the host, Latin-1 headers and the length of an empty valu
   await send('/a/../b', { node: `${node}/kv`, method: 'PUT', headers: { A: 'caf\xe9' }, body: Buffer.alloc(0) });
   expect(received).toEqual([
     `PUT /kv/a/../b HTTP/1.1\r\nHost: 127.0.0.1:${port}\r\nA: caf\xe9\r\nContent-Length: 0\r\n` +
-      'Accept-Encoding: identity\r\nUser-Agent: flotilla\r\nConnection: keep-alive\r\n\r\n',
+      'Accept-Encoding: identity\r\n\r\n',
   ]);
 });
 
