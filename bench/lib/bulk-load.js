@@ -54,7 +54,7 @@ function puts(nextKey, { leaders, valueBytes, connections = 32, depth = 32 }) {
   const pools = new Map();
   const poolAt = (url) => {
     if (!pools.has(url)) {
-      const rest = ` HTTP/1.1\r\nHost: ${new URL(url).host}\r\nContent-Length: ${valueBytes}\r\n\r\n`;
+      const rest = ` HTTP/1.1\r\nHost: ${new URL(url).host}\r\nFlotilla-Route: redirect\r\nContent-Length: ${valueBytes}\r\n\r\n`;
       const createEncoder = () => (key) => [`PUT /v1/kv/${key}${rest}`, noiseBytes(valueBytes)];
       pools.set(url, new ConnectionPool({ url, connections, depth, createEncoder }));
     }

@@ -2,6 +2,7 @@
 import http from 'node:http';
 import { attempt, outcomeOf } from './requests.js';
 import { sleep } from './report.js';
+import { leaderOnly } from './wire.js';
 
 /** How long a request is retried. */
 const giveUpMs = 10_000;
@@ -39,10 +40,11 @@ export class KeyClient {
   async #send(method, { key, partition }, body, first) {
     const endsAt = performance.now() + giveUpMs;
     let url = first ?? this.#anyUrl();
+    const options = { body, headers: leaderOnly, timeoutMs: giveUpMs };
     let redirects = 0;
     let pauseMs = pauseMsMin;
     for (let again = 0; ; again += 1) {
-      const response = await attempt(this.#agent, method, `${url}/v1/kv/${key}`, { body, timeoutMs: giveUpMs });
+      const response = await attempt(this.#agent, method, `${url}/v1/kv/${key}`, options);
       const outcome = outcomeFor(method, response);
       if (outcome === 'done') {
         this.#leaders.set(partition, url);

@@ -12,12 +12,15 @@ export function toWire(url, { method, path, headers = {}, body }) {
   return typeof body === 'string' ? Buffer.from(start + body) : Buffer.concat([Buffer.from(start), body]);
 }
 
+/** For loads that send each key to its leader. The redirect tells them of a new leader, which forwarding would hide. */
+export const leaderOnly = { 'Flotilla-Route': 'redirect' };
+
 export function putRequest(url, key, value) {
-  return toWire(url, { method: 'PUT', path: `/v1/kv/${key}`, body: value });
+  return toWire(url, { method: 'PUT', path: `/v1/kv/${key}`, headers: leaderOnly, body: value });
 }
 
 export function getRequest(url, key) {
-  return toWire(url, { method: 'GET', path: `/v1/kv/${key}` });
+  return toWire(url, { method: 'GET', path: `/v1/kv/${key}`, headers: leaderOnly });
 }
 
 /** Values are random slices of this buffer, because storage would compress identical values to almost nothing. */
@@ -62,7 +65,7 @@ export function writeKeyNumber(bytes, end, number) {
 export function numberedKeyEncoder({ url, method, prefix, valueBytes }) {
   const path = `/v1/kv/${numberedKey(prefix, 0)}`;
   const body = method === 'PUT' ? Buffer.alloc(valueBytes) : undefined;
-  const request = toWire(url, { method, path, body });
+  const request = toWire(url, { method, path, headers: leaderOnly, body });
   const keyEnd = `${method} ${path}`.length;
   return (number) => {
     writeKeyNumber(request, keyEnd, number);
@@ -81,7 +84,7 @@ const batchesMin = 200;
 
 /**
  * Yields the serialized requests for one server: a put or get for each of its keys, or batches of `batchSize` puts if
- * `operation` is `batch`. `target` selects the format: flotilla, forward (with `?route=forward`) or etcd.
+ * `operation` is `batch`. `target` selects the format: flotilla, forward (for any node) or etcd.
  */
 export function* requestsOf({ target, operation, valueBytes, batchSize }, { url, keys }) {
   const text = randomText(valueBytes + loadNoiseBytes);
@@ -101,8 +104,8 @@ export function* requestsOf({ target, operation, valueBytes, batchSize }, { url,
   for (const key of keys) {
     if (target === 'etcd') yield toWire(url, etcdRequest(operation, key, value()));
     else {
-      const path = `/v1/kv/${key}${target === 'forward' ? '?route=forward' : ''}`;
-      yield toWire(url, operation === 'put' ? { method: 'PUT', path, body: value() } : { method: 'GET', path });
+      const get = { method: 'GET', path: `/v1/kv/${key}`, headers: target === 'forward' ? {} : leaderOnly };
+      yield toWire(url, operation === 'put' ? { ...get, method: 'PUT', body: value() } : get);
     }
   }
 }

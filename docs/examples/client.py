@@ -47,7 +47,7 @@ def leave(server):
 
 def send(server, method, path, body, headers, timeout=15):
     """Makes one attempt, and returns the open response."""
-    headers = {"Flotilla-Route": "forward", **headers}
+    headers = dict(headers)
     if os.environ.get("FLOTILLA_TOKEN"):
         headers["Authorization"] = "Bearer " + os.environ["FLOTILLA_TOKEN"]
     try:

@@ -14,8 +14,8 @@ IFS=, read -ra servers <<<"${1:-}" # The first one gets the requests.
 files=$(mktemp -d)
 trap 'rm -rf "$files"' EXIT
 
-# The headers are in a file, because other users of the machine can see a token among curl's arguments.
-echo 'Flotilla-Route: forward' >"$files/common"
+# The token is in a file, because other users of the machine could see it among curl's arguments.
+touch "$files/common"
 if [[ ${FLOTILLA_TOKEN:-} ]]; then echo "Authorization: Bearer $FLOTILLA_TOKEN" >>"$files/common"; fi
 
 encode() { jq -rn --arg text "$1" '$text | @uri'; }

@@ -90,10 +90,10 @@ export const configSchema = section('The settings of a node.', {
     description: 'Allows binding beyond loopback without TLS and tokens. Use it only on a trusted network.',
   }),
   routing: oneOf(['redirect', 'forward'], {
-    default: 'redirect',
+    default: 'forward',
     public: true,
     description:
-      'Whether a request for a partition led elsewhere is redirected (307) or forwarded. A request can override it.',
+      'Whether a request for a partition led elsewhere is forwarded or redirected (307). A request can override it.',
   }),
   raft,
   state,

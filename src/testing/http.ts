@@ -11,7 +11,7 @@ export interface RequestOptions {
   readonly body?: string | Uint8Array;
   /** The timeout for the request and its response. Default 10,000. */
   readonly timeoutMs?: number;
-  /** The maximum number of 307 redirects to follow. Default 0. */
+  /** The maximum number of 307 redirects to follow. Above the default of 0, the request asks to be redirected. */
   readonly redirectsMax?: number;
   /** The bearer token, or null to send none. Default: the admin token in a secure cluster. */
   readonly token?: string | null;
@@ -70,8 +70,12 @@ export class HttpClient {
   }
 
   #exchange(method: string, url: string, options: RequestOptions): Promise<Response> {
-    const { timeoutMs = 10_000, token = this.#token } = options;
-    const headers = { ...(token === null ? {} : { Authorization: `Bearer ${token}` }), ...options.headers };
+    const { timeoutMs = 10_000, token = this.#token, redirectsMax = 0 } = options;
+    const headers = {
+      ...(token !== null && { Authorization: `Bearer ${token}` }),
+      ...(redirectsMax > 0 && { 'Flotilla-Route': 'redirect' }),
+      ...options.headers,
+    };
     const [send, agent] = url.startsWith('https:') ? [httpsRequest, this.#httpsAgent] : [httpRequest, this.#agent];
     return new Promise((resolve, reject) => {
       const outgoing = send(url, { method, headers, agent, signal: AbortSignal.timeout(timeoutMs) }, (incoming) => {

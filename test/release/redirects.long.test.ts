@@ -1,4 +1,4 @@
-/** Redirects between nodes of the working tree and of the newest release. */
+/** Redirects, and clients that find the leaders, among nodes of the working tree and of the newest release. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
@@ -7,6 +7,7 @@ import { workingTree } from './support/builds.js';
 import { replacer, startReleased, useRelease } from './support/upgrade.ts';
 
 const release = useRelease();
+const headers = { 'Flotilla-Route': 'redirect' };
 
 test('redirects work in both directions through an upgrade and a rollback, and protect a body', async () => {
   // With one replica per partition, each node keeps leading its own.
@@ -27,7 +28,7 @@ test('redirects work in both directions through an upgrade and a rollback, and p
       const body = method === 'PUT' ? value : JSON.stringify({ then: [{ op: 'put', key, value }] });
       const target = `${path}?body_length=${body.length}`;
       // Until it has reconnected to a restarted leader, a node may give no redirect, but never a wrong one.
-      const locate = async () => (await send(from.url, { method, path, body })).headers.location;
+      const locate = async () => (await send(from.url, { method, path, headers, body })).headers.location;
       let location: string | undefined;
       await expect.poll(async () => (location = await locate())).toBeDefined();
       expect(location, `${from.nodeId} to ${to.nodeId}`).toBe(to.url + target);
@@ -37,16 +38,33 @@ test('redirects work in both directions through an upgrade and a rollback, and p
     }
   }
 
+  /** A store that is given one node soon sends each key straight to its leader. */
+  async function checkLearning(connectTo: typeof connect, from: TestNode) {
+    const fresh = connectTo(from.url, { timeoutMs: 60_000 });
+    onTestFinished(() => fresh.close());
+    for (const to of cluster.nodes) {
+      const arrives = async () => {
+        const before = await putsAt(to);
+        await fresh.set(keys.get(to.nodeId)!, 'from a client');
+        return (await putsAt(to)) > before;
+      };
+      await expect.poll(arrives, { message: `${from.nodeId} to ${to.nodeId}` }).toBe(true);
+    }
+    await fresh.close();
+  }
+
+  /** The puts that the node has received over HTTP and not redirected. */
+  async function putsAt(node: TestNode): Promise<number> {
+    const text = (await send(node.url, { path: '/metrics' })).body.toString();
+    return Number(
+      /^flotilla_http_request_duration_seconds_count\{operation="put",outcome="ok".* (\d+)$/m.exec(text)?.[1] ?? 0,
+    );
+  }
+
   async function checkAll() {
     for (const from of cluster.nodes) {
-      for (const to of cluster.nodes.filter((node) => node !== from)) {
-        await checkRedirect(from, to);
-        for (const connectTo of [connect, client.connect]) {
-          // The first call of a store has no map, so it goes to the given node.
-          const fresh = connectTo(from.url, { timeoutMs: 60_000 });
-          await fresh.set(keys.get(to.nodeId)!, 'from a client').finally(() => fresh.close());
-        }
-      }
+      for (const to of cluster.nodes.filter((node) => node !== from)) await checkRedirect(from, to);
+      for (const connectTo of [connect, client.connect]) await checkLearning(connectTo, from);
     }
   }
 
@@ -58,7 +76,7 @@ test('redirects work in both directions through an upgrade and a rollback, and p
 
   // Without a connection to the leader, a node redirects only a request that has no body.
   await first.kill('SIGTERM');
-  const call = { path: `/v1/kv/${keys.get(first.nodeId)}`, headers: { 'Flotilla-Timeout-Ms': '300' } };
+  const call = { path: `/v1/kv/${keys.get(first.nodeId)}`, headers: { ...headers, 'Flotilla-Timeout-Ms': '300' } };
   await expect.poll(async () => (await send(second.url, { ...call, method: 'PUT', body: 'v' })).status).toBe(503);
   expect((await send(second.url, call)).status).toBe(307);
 }, 300_000);

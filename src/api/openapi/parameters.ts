@@ -132,9 +132,9 @@ export const parameters = {
   ...putParameters,
   route: inQuery(
     'route',
-    'With `forward`, the node proxies the request to the leader instead of redirecting with 307. It always ' +
-      'forwards a request that has credentials or an origin listed in `cors.origins`, and by default one from ' +
-      'a client that is known not to follow a 307.',
+    'With `redirect`, a node that is not the leader responds with 307 instead of forwarding the request. The default ' +
+      'is the setting `routing`. A request is always forwarded if it has credentials, an origin listed in ' +
+      '`cors.origins`, or a path that URL parsers would change, such as `a/../b`.',
     {
       enum: ['redirect', 'forward'],
     },

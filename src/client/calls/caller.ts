@@ -275,8 +275,8 @@ export class Caller {
     const { routing } = this;
     if (call.key !== undefined) {
       const partition = routing.leaders.partitionOf(call.key);
-      // Without the map, a redirect would also cost an identity check of the leader. A retry accepts one, because it
-      // may be the only way to learn of another node.
+      // Without the map, a redirect would also cost an identity check of the leader. A retry leaves the choice to the
+      // node, whose redirect may be the fastest way to learn of another node.
       if (partition === undefined) return { node: this.#nodes.any(refusedBy), forward: attempts === 0 };
       return call.viaFollower === true ? routing.forRead(partition, refusedBy) : routing.choose(partition, refusedBy);
     }

@@ -1,5 +1,6 @@
 /**
- * Caches the leader of each partition. Entries are only hints, and a wrong one costs a redirect.
+ * Caches the leader of each partition. Entries are only hints, and a wrong one costs a forwarded request or a
+ * redirect.
  *
  * Ranges come from the partition map, which is fetched once a call has reached a node that is not its leader.
  * Leaders come from the map, from redirects and from every response.

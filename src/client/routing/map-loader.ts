@@ -1,4 +1,4 @@
-/** Fetches the member list and the partition map in the background. A failure costs redirects and batching. */
+/** Fetches the member list and the partition map in the background. A failure costs extra hops and batching. */
 import { parseJson } from '../http/response-parts.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import type { NodeResponse } from '../http/exchange.ts';

@@ -228,7 +228,9 @@ clusterOnly.describe('the route to the leader', () => {
     seen.takeKeyRequests();
     await store.set(key, 'two');
     await store.set(key, 'three');
-    expect(seen.takeKeyRequests().map(({ status }) => status)).toEqual([307, 200, 200]);
+    const requests = seen.takeKeyRequests();
+    expect(requests.map(({ status }) => status)).toEqual([200, 200]);
+    expect(requests.map(({ node }) => node === setup.cluster.nodes[0]!.url)).toEqual([false, true]);
   });
 });
 

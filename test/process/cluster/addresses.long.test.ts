@@ -76,9 +76,9 @@ describe.each([false, true])('with TLS and tokens: %s', (secure) => {
     const { partition } = (await client.request('GET', `${urlOf(n1)}/v1/locate/key-0`)).json() as { partition: number };
     await vi.waitFor(async () => {
       await store.cluster.moveLeader(partition, 'n2');
-      const { headers } = await client.request('GET', `${urlOf(n1)}/v1/kv/key-0`);
+      const { headers } = await client.request('GET', `${urlOf(n1)}/v1/kv/key-0?route=redirect`);
       // A request with a token is forwarded instead.
-      expect(headers.location).toBe(secure ? undefined : `${urlOf(n2)}/v1/kv/key-0`);
+      expect(headers.location).toBe(secure ? undefined : `${urlOf(n2)}/v1/kv/key-0?route=redirect`);
     }, patiently);
     await expectData(store);
     await vi.waitUntil(() => (n1.stderr() + n2.stderr()).includes('recorded the new address'), patiently);

@@ -2,7 +2,7 @@
  * Three real processes: written through one node, read through the others, and nothing lost when a leader is killed.
  */
 import { existsSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
 import { skipWithout, systemHas } from '../../system.ts';
 
@@ -16,9 +16,25 @@ afterAll(async () => {
 
 const keys = Array.from({ length: 30 }, (_, n) => `smoke/${n}`);
 
+/** Every other key follows a redirect to its leader. The rest are sent with no option, and so are forwarded. */
+const routeOf = (index: number) => (index % 2 === 0 ? { redirectsMax: 1 } : {});
+
 async function readAll(node: TestNode): Promise<string[]> {
-  const answers = keys.map((key) => cluster.request('GET', `/v1/kv/${key}`, { node, redirectsMax: 1 }));
+  const answers = keys.map((key, index) => cluster.request('GET', `/v1/kv/${key}`, { node, ...routeOf(index) }));
   return (await Promise.all(answers)).map((answer) => `${answer.status} ${answer.text()}`);
+}
+
+/** Both responses name the same leader, and a forwarded one has the value. */
+async function expectBothRoutes(key: string): Promise<void> {
+  const { partition } = (await cluster.request('GET', `/v1/locate/${key}`)).json() as { partition: number };
+  const leader = (await cluster.leaderOf(partition))!;
+  const node = cluster.nodes.find((other) => other !== leader && other.state === 'running')!;
+  const forwarded = await cluster.request('GET', `/v1/kv/${key}`, { node });
+  expect([forwarded.text(), forwarded.headers['flotilla-leader']]).toEqual([`value of ${key}`, leader.nodeId]);
+  expect(await cluster.request('GET', `/v1/kv/${key}?route=redirect`, { node })).toMatchObject({
+    status: 307,
+    headers: { location: `${leader.url}/v1/kv/${key}?route=redirect`, 'flotilla-leader': leader.nodeId },
+  });
 }
 
 describe('a cluster of three processes', () => {
@@ -28,10 +44,15 @@ describe('a cluster of three processes', () => {
     for (const [index, key] of keys.entries()) {
       const node = cluster.nodes[index % 3];
       if (node === undefined) throw new Error('three nodes were asked for');
-      const written = await cluster.request('PUT', `/v1/kv/${key}`, { node, body: `value of ${key}`, redirectsMax: 1 });
+      const written = await cluster.request('PUT', `/v1/kv/${key}`, {
+        node,
+        body: `value of ${key}`,
+        ...routeOf(index),
+      });
       expect(written.status).toBe(201);
     }
     for (const node of cluster.nodes) expect(await readAll(node)).toEqual(expected);
+    await vi.waitFor(() => expectBothRoutes('smoke/0'), 10_000);
   });
 
   it('keeps serving every value when the node with the most leaderships is killed, and lets it rejoin', async () => {
@@ -43,6 +64,7 @@ describe('a cluster of three processes', () => {
     for (let partition = 1; partition <= 6; partition += 1) {
       expect((await cluster.leaderOf(partition))?.nodeId).not.toBe(victim.nodeId);
     }
+    await vi.waitFor(() => expectBothRoutes('smoke/0'), 10_000);
     const lastPid = victim.pid;
     await victim.restart();
     expect(victim.pid).not.toBe(lastPid);
@@ -57,7 +79,7 @@ describe('a cluster of three processes', () => {
     for (const node of others) node.pause();
     const refused = await cluster.request('GET', '/v1/kv/smoke/0', {
       node: one,
-      headers: { 'flotilla-timeout-ms': '500', 'flotilla-route': 'forward' },
+      headers: { 'flotilla-timeout-ms': '500' },
     });
     expect(refused.status).toBe(503);
     for (const node of others) node.resume();

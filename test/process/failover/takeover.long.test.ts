@@ -22,8 +22,13 @@ test('another node leads long before an election timeout, and has every write', 
     // Reads through both survivors, of every partition.
     await cluster.waitReady(takeoverMsMax);
     for (const node of cluster.nodes.filter((other) => other !== victim)) {
-      const answers = keys.map((key) => cluster.request('GET', `/v1/kv/${key}`, { node, redirectsMax: 2 }));
-      expect((await Promise.all(answers)).map((answer) => answer.text())).toEqual(keys.map((key) => `value of ${key}`));
+      // First forwarded, and then redirected.
+      for (const redirectsMax of [0, 2]) {
+        const answers = keys.map((key) => cluster.request('GET', `/v1/kv/${key}`, { node, redirectsMax }));
+        expect((await Promise.all(answers)).map((answer) => answer.text())).toEqual(
+          keys.map((key) => `value of ${key}`),
+        );
+      }
     }
   } finally {
     await cluster.close();

@@ -181,7 +181,7 @@ const transaction: fc.Arbitrary<Move> = fc
     // A transaction without keys has no result to replay.
     const named = drawn.named && drawn.compare.length + then.length + otherwise.length > 0;
     const call = post('/v1/txn', body, named ? stream.newName() : undefined);
-    const request = drawn.forwarded ? { ...call, headers: { ...call.headers, 'Flotilla-Route': 'forward' } } : call;
+    const request = drawn.forwarded ? call : { ...call, headers: { ...call.headers, 'Flotilla-Route': 'redirect' } };
     const succeeded = compared.every(({ holds }) => holds);
     return {
       request,

@@ -13,7 +13,7 @@ export const condition: fc.Arbitrary<ConditionChoice> = fc.oneof(
   { weight: 1, arbitrary: fc.constantFrom<ConditionChoice>('create', 'match another', 'none match current') },
 );
 export const index = fc.nat({ max: 1000 });
-const forwarded = fc.constantFrom('header', 'query', 'credentials', 'no');
+const forwarded = fc.constantFrom('header', 'query', 'credentials', 'default', 'no');
 const timeout = fc.constantFrom(undefined, '10000', '60000');
 
 function headersOf(conditions: Conditions): Record<string, string> {
@@ -34,6 +34,7 @@ function sent(call: Call, how: Journey): Call {
   const headers = {
     ...(how.timeout === undefined ? {} : { 'Flotilla-Timeout-Ms': how.timeout }),
     ...(how.forwarded === 'header' ? { 'Flotilla-Route': 'forward' } : {}),
+    ...(how.forwarded === 'no' ? { 'Flotilla-Route': 'redirect' } : {}),
     ...(how.forwarded === 'credentials' ? { Authorization: 'Bearer none', Cookie: 'a=b' } : {}),
     ...call.headers,
   };

@@ -33,7 +33,7 @@ test('the commands on the page print what it shows', async () => {
   onTestFinished(() => terminal.close());
   const { host } = new URL(await followerOf(cluster));
   const markdown = page.replaceAll('localhost:7002', host).replaceAll(' docs/', ' node_modules/flotilla/docs/');
-  expect(await terminal.runExamples(markdown)).toBe(7);
+  expect(await terminal.runExamples(markdown)).toBe(6);
 });
 
 test.each([

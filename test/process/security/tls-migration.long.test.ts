@@ -92,8 +92,8 @@ it('moves a plaintext cluster to TLS and tokens without a failed write', async (
       expect(nodes.map((node) => node.http)).toEqual(urls);
     }
     const redirects = async (): Promise<string[]> => {
-      const responses = await Promise.all(urls.map((url) => http.request('GET', `${url}/v1/kv/k`)));
-      return responses.flatMap(({ headers }) => headers.location?.replace('/v1/kv/k', '') ?? []);
+      const responses = await Promise.all(urls.map((url) => http.request('GET', `${url}/v1/kv/k?route=redirect`)));
+      return responses.flatMap(({ headers }) => headers.location?.replace('/v1/kv/k?route=redirect', '') ?? []);
     };
     await expect.poll(redirects).toEqual([expect.toBeOneOf([...urls]), expect.toBeOneOf([...urls])]);
   };

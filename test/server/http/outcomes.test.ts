@@ -35,7 +35,7 @@ describe.each([
 
   it.each(methods)('redirects %s to the leader: 307, same path and query, never cached', async (method) => {
     front.node.answerNext(() => elsewhere);
-    const path = '/v1/kv/a/../b%2Fc%20d+e?route=redirect&consistency=linearizable';
+    const path = '/v1/kv/a//b%2Fc%20d+e?route=redirect&consistency=linearizable';
     const answer = await send(front.baseUrl, { method, path });
     expect(answer.status).toBe(307);
     expect(answer.headers).toMatchObject({
@@ -169,12 +169,12 @@ describe.each([
   });
 
   const routes: readonly [string, string, Record<string, string>, 'redirect' | 'forward'][] = [
-    ['by default', '', {}, 'redirect'],
-    ['by query', '?route=forward', {}, 'forward'],
-    ['by header', '', { 'Flotilla-Route': 'forward' }, 'forward'],
+    ['by default', '', {}, 'forward'],
+    ['by query', '?route=redirect', {}, 'redirect'],
+    ['by header', '', { 'Flotilla-Route': 'redirect' }, 'redirect'],
     ['by query over header', '?route=redirect', { 'Flotilla-Route': 'forward' }, 'redirect'],
     ['with credentials', '', { Authorization: 'Bearer x' }, 'forward'],
-    ['with a cookie', '', { Cookie: 'a=b' }, 'forward'],
+    ['with a cookie', '?route=redirect', { Cookie: 'a=b' }, 'forward'],
     ['with credentials, whatever is asked', '?route=redirect', { Authorization: 'Bearer x' }, 'forward'],
   ];
   it.each(routes)('chooses the route %s', async (_why, query, headers, route) => {
@@ -252,10 +252,11 @@ describe.each([
   });
 });
 
-it('forwards by default where the configuration says so', async () => {
-  const front = await startFront({ config: { routing: 'forward' } });
+it('redirects by default where the configuration says so', async () => {
+  const front = await startFront({ config: { routing: 'redirect' } });
   await send(front.baseUrl, { path: '/v1/kv/a' });
-  await send(front.baseUrl, { path: '/v1/kv/a?route=redirect' });
-  expect(front.node.seen.map(({ options }) => options.route)).toEqual(['forward', 'redirect']);
+  await send(front.baseUrl, { path: '/v1/kv/a?route=forward' });
+  await send(front.baseUrl, { path: '/v1/kv/a', headers: { Authorization: 'Bearer x' } });
+  expect(front.node.seen.map(({ options }) => options.route)).toEqual(['redirect', 'forward', 'forward']);
   await front.close();
 });

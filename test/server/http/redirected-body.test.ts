@@ -20,7 +20,7 @@ const writes = [
 describe.each([true, false])('with fastPath %s', (fastPath) => {
   let front: Front;
   beforeAll(async () => {
-    front = await startFront({ limits: { fastPath } });
+    front = await startFront({ limits: { fastPath }, config: { routing: 'redirect' } });
     front.node.checksBodyLength = (peer) => (peer === 'unconnected' ? undefined : peer === 'upgraded');
   });
   beforeEach(() => {

@@ -18,7 +18,6 @@ import type { Exchange } from '../server/exchange.ts';
 import { bodyLengthParameter, parseBodyLength, redirectAdvice } from './body-length.ts';
 import { parseConditions } from './conditions.ts';
 import { failure, type Failure } from '../failure.ts';
-import { cannotBeRedirected } from './redirects.ts';
 import { percentDecode, splitTarget } from './target.ts';
 
 /** It doubles as the service's context, which saves an object per request. */
@@ -227,8 +226,14 @@ export function parseIdempotencyKey(headers: IncomingHttpHeaders): string | unde
 }
 
 /**
- * A request with credentials is always forwarded, because clients drop them on a redirect to another port. So is a
- * request from a listed origin, because a browser would follow the redirect with `Origin: null`.
+ * A target that URL parsers change when they read it from `Location`. They resolve the key `a/../b` to `b`, also if
+ * its dots are percent-encoded, and read a backslash as a slash.
+ */
+const unstableTarget = /^[^?]*(?:\\|\/(?:\.|%2e){1,2}(?:[/?]|$))/i;
+
+/**
+ * Safety: a request is forwarded, whatever it asks for, if a client would change it while following a redirect. Clients
+ * drop credentials on the way to another port, a browser sends `Origin: null`, and an unstable target names another key.
  */
 function chooseRoute(
   { request, allowedOrigin }: Exchange,
@@ -240,9 +245,11 @@ function chooseRoute(
   if (wanted !== undefined && wanted !== 'forward' && wanted !== 'redirect') {
     return failure('invalid_request', 'The route must be forward or redirect.');
   }
-  if (headers.authorization !== undefined || headers.cookie !== undefined || allowedOrigin !== undefined)
-    return 'forward';
-  return wanted ?? (cannotBeRedirected(request) ? 'forward' : configured);
+  if ((wanted ?? configured) === 'forward') return 'forward';
+  const hasCredentials = headers.authorization !== undefined || headers.cookie !== undefined;
+  if (hasCredentials || allowedOrigin !== undefined || unstableTarget.test(request.url ?? '')) return 'forward';
+  // A body without a length comes from a stream, which a client can send again only if it expects to.
+  return wanted ?? (headers['transfer-encoding'] === undefined ? 'redirect' : 'forward');
 }
 
 /** Parses a boolean query parameter. An absent one is false. */

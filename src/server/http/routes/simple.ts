@@ -1,7 +1,7 @@
 /**
  * The shorthand routes that small key-value servers made popular. They run the same operations as `/v1/kv/`, with the
- * same rules and limits. They are always forwarded, because their clients follow no redirects. Values are text unless
- * they are sent as base64.
+ * same rules and limits. They are always forwarded, also under `routing: "redirect"`. Values are text unless they are
+ * sent as base64.
  */
 import { isUtf8 } from 'node:buffer';
 import { formatETag } from '../../../api/etag.ts';
