@@ -22,7 +22,7 @@ import { oneWord } from './terminal/table.ts';
 import { exitForWriteFailure, isWriteFailure } from './terminal/write-failure.ts';
 import { addToolCommands } from './tool-commands.ts';
 import { addImportExportCommands } from './import-export/commands.ts';
-import { warnOfNoEffect, warnOfRepeatedOptions } from './unused-options.ts';
+import { refuseDoubtfulInput, refuseUnused } from './unused-options.ts';
 import { version } from '../base/version.ts';
 
 export interface NodeStart {
@@ -81,7 +81,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addEmbeddedCommands(program);
   addHelp(program);
   explainUsageErrors(program);
-  warnOfRepeatedOptions(program);
+  refuseDoubtfulInput(program);
   return program;
 }
 
@@ -194,8 +194,8 @@ function addSim(program: Command): void {
     )
     .option('--workers <count>', 'worker threads (default: one per core, or 1 with --neighbours)', countNumber)
     .action(async (options: SimOptions, command: Command) => {
-      if (options.seed === undefined) warnOfNoEffect(command, ['--trace', '--minimize'], 'without --seed');
-      else warnOfNoEffect(command, ['--seeds', '--from', '--minutes'], 'with --seed');
+      if (options.seed === undefined) refuseUnused(command, ['--trace', '--minimize'], 'without --seed');
+      else refuseUnused(command, ['--seeds', '--from', '--minutes'], 'with --seed');
       const { runSim, parseSimFlags } = await import('./testing/sim.ts');
       const flags = parseSimFlags(options);
       if (flags.type === 'bad') return program.error(`flotilla: ${flags.problem}`);

@@ -164,7 +164,7 @@ describe('a usage error', () => {
   it.each([
     [['put', 'only-a-key'], "flotilla: missing required argument 'value'"],
     [['get'], "flotilla: missing required argument 'key'"],
-    [['get', ''], 'flotilla: The key is empty. Pass a key of at least one byte.'],
+    [['get', ''], 'flotilla: the argument <key> is empty, perhaps because a variable is not set. Give it a value.'],
     [['put', 'k', 'v', '--ttl', 'soon'], 'flotilla: Invalid ttl "soon".'],
     [['get', 'k', '--timeout', 'soon'], "flotilla: option '--timeout <time>' argument 'soon' is invalid."],
     [['get', 'k', '--server', 'ftp://x'], 'flotilla: The server "ftp://x" must use HTTP or HTTPS'],

@@ -78,9 +78,7 @@ describe('several keys', () => {
 
 describe('a prefix delete', () => {
   const words = ['del', '--prefix', 'c'];
-  const question =
-    'Keys that are changed meanwhile are deleted too, unless you pass --keep-changed.\n' +
-    'Deleting in 10 s unless you answer.\nDelete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
+  const question = 'Delete 2 keys with the prefix "c" ("c/a" to "config/x")? [y/N] ';
 
   it.each<[string[], Setting, string]>([
     [[], { terminal, input: 'Y\n' }, question],
@@ -93,22 +91,18 @@ describe('a prefix delete', () => {
     expect(await flotilla([...words, ...flags], setting)).toEqual({ code: 0, stdout, stderr: '' });
   });
 
-  /** The question waits 10 s for a script, and 20 s for a person. */
+  /** The question waits for 20 s. */
   const shortenWaits = `
     const { timeout } = AbortSignal;
-    AbortSignal.timeout = (ms) => timeout(ms === 10_000 || ms === 20_000 ? ms / 20 : ms);`;
+    AbortSignal.timeout = (ms) => timeout(ms === 20_000 ? ms / 20 : ms);`;
   const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(shortenWaits)}`;
+
+  const unanswered = /\[y\/N\][^]*there was no answer. In a script, pass --yes[^]*code 1/;
 
   // `script` provides a terminal, as `ssh -t` does, and nothing is ever typed on it.
   it.concurrent.for([
-    ['a script', 'sh -c', '', /Deleting in 10 s[^]*deleted 1 key[^]*code 0/, 0],
-    [
-      'a command typed at a shell',
-      'bash --norc -ic',
-      '',
-      /^(?![^]*Deleting)[^]*\[y\/N\][^]*nothing was deleted[^]*code 1/,
-      1,
-    ],
+    ['a script', 'sh -c', '', unanswered, 1],
+    ['a command typed at a shell', 'bash --norc -ic', '', unanswered, 1],
     ['a background job', 'bash --norc -ic', '& wait $!', /^[^?]*deleted 1 key[^]*code 0/, 0],
   ] as const)('never waits forever in %s', async ([name, shell, suffix, output, left], { expect, onTestFinished }) => {
     const prefix = `unattended/${name.replaceAll(' ', '-')}/`;
@@ -127,9 +121,9 @@ describe('a prefix delete', () => {
     expect((await flotilla(['del', '--prefix', 'none'], { terminal })).stdout).toBe('deleted 0 keys\n');
   });
 
-  it.each(['\n', 'yesterday\n', ''])('deletes nothing after the answer %j', async (input) => {
+  it.each(['\n', 'yesterday\n'])('deletes nothing after the answer %j', async (input) => {
     await setAll('c/a', 'config/x');
-    const stderr = 'flotilla: nothing was deleted\n';
+    const stderr = 'flotilla: Nothing was changed.\n';
     expect(await flotilla(words, { terminal, input })).toEqual({ code: 1, stdout: question, stderr });
     expect(await store.count('c')).toBe(2);
   });
@@ -153,11 +147,12 @@ describe('a prefix delete', () => {
     expect((await flotilla([...words, '--dry-run'], { server: stub.url })).stdout).toBe('would delete 3 keys\n');
   });
 
-  it('asks without a count if the token may not read', async () => {
+  it('needs --yes if the token may not read', async () => {
     const stub = await startStub(({ method }) => (method === 'DELETE' ? ok({ deleted: 5 }) : refusal('forbidden')));
     onTestFinished(() => stub.close());
-    const { stdout } = await flotilla(words, { server: stub.url, terminal, input: 'yes\n' });
-    expect(stdout).toMatch(/cannot list the keys.*\[y\/N\] deleted 5 keys\n$/);
+    const { code, stdout, stderr } = await flotilla(words, { server: stub.url, terminal, input: 'yes\n' });
+    expect([code, stdout, stderr]).toEqual([6, '', expect.stringContaining('pass --yes')]);
+    expect((await flotilla([...words, '--yes'], { server: stub.url })).stdout).toBe('deleted 5 keys\n');
   });
 });
 
@@ -184,19 +179,14 @@ describe('what is written during a question', () => {
     return { ...finished, exist: await Promise.all(keys.map((key) => store.has(key))) };
   }
 
-  it.each(['del', 'import'])('is kept by %s only if the key is new', async (command) => {
-    const { code, stdout, stderr, exist } = await deleteBesideWriter(command, []);
-    expect(exist).toEqual([false, false, true]);
-    expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 2')]);
-    expect(stdout).toMatch(/changed meanwhile are deleted too.*--keep-changed.*\[y\/N\]/s);
-    expect(stderr).toContain('kept 1 key');
-  });
-
-  it.each(['del', 'import'])('is kept by %s --keep-changed', async (command) => {
-    const { code, stdout, stderr, exist } = await deleteBesideWriter(command, ['--keep-changed']);
+  it.each<[string, string[], number]>([
+    ['del', [], 4],
+    ['del', ['--keep-changed'], 0],
+    ['import', ['--keep-changed'], 0],
+  ])('is kept by %s %j, which exits with %i', async (command, flags, exitCode) => {
+    const { code, stdout, stderr, exist } = await deleteBesideWriter(command, flags);
     expect(exist).toEqual([false, true, true]);
-    expect([code, stdout]).toEqual([0, expect.stringContaining('deleted 1')]);
-    expect(stdout).toMatch(/changed meanwhile are kept.*\[y\/N\]/s);
+    expect([code, stdout]).toEqual([exitCode, expect.stringContaining('deleted 1')]);
     expect(stderr).toContain('kept 2 keys that changed after the count');
   });
 
@@ -233,6 +223,8 @@ describe('what is written during a question', () => {
 it.each([
   [['import', '-', '--prefix', '', '--prune', '--yes']],
   [['import', '-', '--prefix', 'unset/', '--into', '', '--prune', '--yes']],
+  [['import', '-', '--prefix', '']],
+  [['import', '-', '--into', '']],
   [['import', '.', '--prefix', '']],
   [['import', '.', '--prefix', '', '--into', 'unset/copy/']],
   [['import', '.', '--into', '']],
@@ -251,6 +243,7 @@ it.each([
   [['queue', 'clear', '', '--state', 'waiting']],
   [['lease', 'revoke', '--owner', '']],
   [['partition', 'cancel', '']],
+  [['cert', 'renew', '']],
   [['token', 'create', 'unset', '--role', 'monitor', '--ttl', '']],
 ])('an unset variable in %j is refused', async (words) => {
   await store.deletePrefix('unset/');
@@ -258,27 +251,6 @@ it.each([
   const input = JSON.stringify({ key: 'unset/key', value: 'old' });
   expect(await flotilla(words, { input })).toMatchObject({ code: 2, stdout: '' });
   expect([await store.count('unset/'), (await store.get('unset/key'))?.etag]).toEqual([1, etag]);
-});
-
-it.each([
-  [['--prefix', ''], 'widened/key'],
-  [['--into', ''], 'widened/key'],
-  [['--prefix', '', '--into', 'widened/copy/'], 'widened/copy/widened/key'],
-])('an unset variable in %j imports a whole file, with a warning', async (words, key) => {
-  await store.deletePrefix('widened/');
-  const input = JSON.stringify({ key: 'widened/key', value: 'v' });
-  const { code, stderr } = await flotilla(['import', '-', ...words], { input });
-  expect([code, stderr]).toEqual([0, expect.stringContaining(`warning: ${words[0]} is empty`)]);
-  expect(await store.has(key)).toBe(true);
-});
-
-it('an unset variable renews the certificates of all nodes, with a warning', async () => {
-  const directory = join(cluster.dataRoot, 'certificates');
-  expect((await runInProcess(['init', '--nodes', 'n1=127.0.0.1', '--out', directory])).code).toBe(0);
-  expect(await runInProcess(['cert', 'renew', '', '--dir', directory])).toMatchObject({
-    code: 0,
-    stderr: 'flotilla: warning: the node id is empty, so all nodes are renewed\n',
-  });
 });
 
 it.each<[string[], Setting, string]>([

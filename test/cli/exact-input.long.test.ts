@@ -1,10 +1,10 @@
 /** A command stores what was typed, or says that it does not. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { queue } from '../../src/client/queue/queue.ts';
 import { runInProcess } from './in-process.ts';
-import { start, type Finished } from './program.ts';
+import type { Finished } from './program.ts';
 import { Shell } from './shell.ts';
 
 const shell = new Shell();
@@ -102,18 +102,6 @@ it.each(['-v', 'start -v', 'queue list --version'])('prints the version for %s',
   expect((await flotilla(words)).stdout).toMatch(/^\d+\.\d+\.\d+/);
 });
 
-it.each(['empty --', '-- unnamed'])('says that "lock %s" has no command', async (words) => {
-  const holder = start(['lock', '--server', shell.environment['FLOTILLA_SERVER']!, ...words.split(' ')]);
-  onTestFinished(() => void holder.child.kill('SIGKILL'));
-  await holder.prints(/\d/);
-  holder.child.kill();
-  expect((await holder.finished).stderr).toContain('no command was given');
-});
-
 it('says that the name of a command is empty', async () => {
   expect((await shell.run('flotilla lock l -- ""')).stderr).toBe('flotilla: cannot run "": the command is empty.\n');
-});
-
-it('says that "elect NAME --" does not campaign', async () => {
-  expect((await shell.run('flotilla elect e --')).stderr).toContain('no value was given');
 });

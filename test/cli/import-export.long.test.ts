@@ -283,24 +283,14 @@ describe('several prefixes', () => {
     expect([stdout.match(/out\/[^"]*/g), stderr]).toEqual([['out/a/1', 'out/c/1'], '']);
   });
 
-  it('do not export all keys for an empty one that a later one overrides', async () => {
-    for (const key of ['default/a/1', 'default/b/1']) await store.set(key, 'v');
-    const { stdout, stderr } = await flotilla(['export', ...prefixes('default/a/1', '', 'default/a/')]);
-    expect(stdout.match(/default\/[^"]*/g)).toEqual(['default/a/1']);
-    expect(stderr).toContain('an empty --prefix is ignored');
-  });
-
-  it('are all imported from an archive, with a warning of one that is empty or matches nothing', async () => {
+  it('are all imported from an archive, with a warning of one that matches nothing', async () => {
     const archive = new TestArchive();
     await archive.pointWith({ 'in/user/1': 'v', 'in/other/1': 'v' });
     await archive.pointWith({ 'in/order/1': 'v', 'in/user/2': 'v' });
-    const words = ['import', archive.directory, ...prefixes('', 'in/user/', 'in/typo/', 'in/user/1', 'in/order/')];
+    const words = ['import', archive.directory, ...prefixes('in/user/', 'in/typo/', 'in/user/1', 'in/order/')];
     const { code, stdout, stderr } = await flotilla(words);
     expect([code, stdout]).toEqual([0, 'imported 3 keys: 3 new, 0 replaced\n']);
-    expect(stderr.match(/(?<=warning: ).*/gi)).toEqual([
-      'an empty --prefix is ignored, because another follows it',
-      'No key in it has the prefix "in/typo/".',
-    ]);
+    expect(stderr.match(/(?<=warning: ).*/gi)).toEqual(['No key in it has the prefix "in/typo/".']);
     expect(await keysWith('in/')).toEqual(['in/order/1', 'in/user/1', 'in/user/2']);
   });
 

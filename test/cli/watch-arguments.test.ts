@@ -26,8 +26,6 @@ async function parsed(line: string): Promise<unknown> {
 
 it.each([
   ['watch', undefined],
-  ['watch --key k --', undefined],
-  ['watch p --', 'p'],
   ['watch -- -p', '-p'],
   ['watch -- --', '--'],
   ['watch --prefix -- p', 'p'],
@@ -36,22 +34,10 @@ it.each([
 });
 
 it.each([
-  ['watch p', false],
-  ['watch -- -p', false],
-  ['watch p -- echo', false],
-  ['watch p --', true],
-  ['watch -- ./reload.sh', true],
-])('whether %s warns that it runs no command: %s', async (line, warns) => {
-  await parsed(line);
-  expect(vi.mocked(process.stderr).write.mock.calls.join('').includes('no command was given')).toBe(warns);
-});
-
-it.each([
   ['watch p', 'p'],
   ['watch ""', ''],
   ['watch p --prefix', 'p'],
   ['watch --prefix=-p', '-p'],
-  ['watch --prefix=', ''],
   ['watch --key k', undefined],
   ['--json watch p --initial', 'p'],
 ])('%s leaves the words after -- to the command', async (line, prefix) => {
@@ -64,6 +50,7 @@ it.each([
   ['watch p echo --json', /^2 .*flotilla watch PREFIX -- COMMAND/],
   ['watch p q -- echo', /^2 .*flotilla watch PREFIX -- COMMAND/],
   ['watch -- echo hello', /^2 .*flotilla watch PREFIX -- COMMAND/],
+  ['watch --key k --', /^2 .*nothing follows the --/],
   ['watch p --coalesce', /^2 .*--coalesce needs a command/],
   ['watch p --key k -- echo', /^2 .*either a prefix or --key/],
 ])('%s is refused', async (line, message) => {

@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { EnableFlags, LimitFlags, RevokeFlags, RoleFlags, RotateFlags, TokenFlags } from './run.ts';
 import { clientCommand } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
+import { mayBeEmpty } from '../unused-options.ts';
 
 const load = (): Promise<typeof import('./run.ts')> => import('./run.ts');
 const tokenHelp = 'the id or the name, as shown by "flotilla token ls"';
@@ -19,8 +20,8 @@ function addRoleCommands(role: Command): void {
     .alias('set')
     .description('create a role, or replace all its grants and its rate')
     .argument('<name>')
-    .addOption(repeatable('--read <prefix>', 'allow reading keys with this prefix, or "" for all keys'))
-    .addOption(repeatable('--write <prefix>', 'allow writing keys with this prefix, or "" for all keys'))
+    .addOption(mayBeEmpty(repeatable('--read <prefix>', 'allow reading keys with this prefix, or "" for all keys')))
+    .addOption(mayBeEmpty(repeatable('--write <prefix>', 'allow writing keys with this prefix, or "" for all keys')))
     .option('--rate <number>', 'limit each token to this many operations per second on each node', parseRate)
     .action(async (name: string, flags: RoleFlags) => (await load()).runRolePut(name, flags));
   clientCommand(role, 'get')

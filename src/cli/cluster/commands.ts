@@ -270,7 +270,12 @@ function labelOption(): Option {
     .argParser((text: string, previous: Readonly<Record<string, string>>) => {
       const at = text.indexOf('=');
       if (at < 1) throw new InvalidArgumentError('Expected name=value, like zone=a.');
-      return { ...previous, [text.slice(0, at)]: text.slice(at + 1) };
+      const name = text.slice(0, at);
+      const value = text.slice(at + 1);
+      if (Object.hasOwn(previous, name) && previous[name] !== value) {
+        throw new InvalidArgumentError(`The label ${name} already has the value "${previous[name]}". Pass it once.`);
+      }
+      return { ...previous, [name]: value };
     });
 }
 

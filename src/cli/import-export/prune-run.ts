@@ -3,8 +3,8 @@ import { quoteKey } from '../../base/quote-key.ts';
 import type { Key } from '../../client/connect.ts';
 import type { Surplus } from '../../client/import-export/prune.ts';
 import { fateOfChanged } from '../keys/delete-run.ts';
-import { exitCodes, printNotice } from '../session/session.ts';
-import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
+import { printNotice } from '../session/session.ts';
+import { canAsk, confirm } from '../terminal/confirmation.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 
 export interface PrunePlan {
@@ -22,15 +22,12 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
   const plan = `takes ${countOf(records, 'key')} from the input, deletes ${countOf(keys, 'other key')}${range}${spared}`;
   printNotice(`Under ${quote(prefix)}, this ${plan}.`);
   if (isAnswered) return true;
-  if (whoIsAsked() === undefined) {
+  if (!canAsk()) {
     process.exitCode = usageExitCode;
     printNotice('Nothing was changed. Pass --yes to go on without a terminal.');
     return false;
   }
-  if (await isConfirmed('person', { question: questionAbout(surplus), action: 'Pruning' })) return true;
-  process.exitCode = exitCodes.other;
-  printNotice('Nothing was changed.');
-  return false;
+  return confirm(questionAbout(surplus));
 }
 
 /** Applications keep writing while the question waits, so it says what happens to their writes. */

@@ -1,9 +1,10 @@
 /** The key commands, and the flags that all client commands share. Nodes need no client, so it is loaded on demand. */
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
 import type { CountFlags, IncrementFlags, PutFlags, ScanFlags } from './run.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { WatchFlags } from './watch-run.ts';
 import type { DelFlags } from './delete-run.ts';
+import { mayBeEmpty, refuseTrailingDashes } from '../unused-options.ts';
 
 export interface PrefixOption {
   /** True if `--prefix` has no value, as in etcdctl's `del user/ --prefix`. */
@@ -28,7 +29,7 @@ function addPut(program: Command): void {
     .alias('set')
     .description('store a value')
     .argument('<key>')
-    .argument('<value>', 'the value, or - to read it from standard input')
+    .addArgument(mayBeEmpty(new Argument('<value>', 'the value, or - to read it from standard input')))
     .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
     .addOption(new Option('--keep-ttl', 'keep the expiry time of an existing key').conflicts('ttl'))
     .option('--lease <id>', 'delete the key when this lease ends')
@@ -62,7 +63,7 @@ function addDel(program: Command): void {
     .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
     .addOption(new Option('--dry-run', 'only count the keys that would be deleted').conflicts('ifMatch'))
     .option('-y, --yes', 'delete a prefix without asking; only a terminal is asked')
-    .option('--keep-changed', 'with --prefix, count the keys first, and keep those that are written after that')
+    .option('--keep-changed', 'with --prefix, keep the keys that are written meanwhile, as after a question')
     .action(async (keys: string[], flags: DelFlags & PrefixOption) => {
       const target = argumentOrPrefix(program, keys[0], flags);
       if (target === undefined) program.error("flotilla: missing required argument 'key'");
@@ -120,7 +121,7 @@ function addScan(program: Command): void {
     .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
     .option('--limit <count>', 'maximum number of keys', countNumber)
     .option('--reverse', 'list in descending order')
-    .option('--after <key>', 'continue after this key or folder')
+    .addOption(mayBeEmpty(new Option('--after <key>', 'continue after this key or folder')))
     .addOption(
       new Option('--consistency <level>', 'snapshot lists one moment, and fails beyond 10,000 keys or 8 MiB').choices([
         'linearizable',
@@ -142,8 +143,8 @@ function addScan(program: Command): void {
 function addCount(program: Command): void {
   prefixCommand(program, 'count')
     .description('print the number of keys')
-    .option('--start <key>', 'only keys from this one on')
-    .option('--after <key>', 'only keys after this one')
+    .addOption(mayBeEmpty(new Option('--start <key>', 'only keys from this one on')))
+    .addOption(mayBeEmpty(new Option('--after <key>', 'only keys after this one')))
     .option('--end <key>', 'only keys before this one')
     .action(async (argument: string | undefined, flags: CountFlags & PrefixOption) => {
       const { runCount } = await import('./run.ts');
@@ -152,10 +153,17 @@ function addCount(program: Command): void {
 }
 
 function addWatch(program: Command): void {
-  prefixCommand(program, 'watch')
+  watchingCommand(program, 'watch')
     .description('print changes, or run a command for each, until Ctrl-C; then print the cursor to stderr')
     .usage('[options] [prefix] [-- command...]')
-    .argument('[command...]', 'runs for each change, one at a time and without a shell; needs a prefix or --key')
+    .addArgument(
+      mayBeEmpty(
+        new Argument(
+          '[command...]',
+          'runs for each change, one at a time and without a shell; needs a prefix or --key',
+        ),
+      ),
+    )
     .option('--key <key>', 'only this key')
     .option('--initial', 'first print the current entries as puts, then "synced"')
     .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
@@ -172,13 +180,16 @@ function addWatch(program: Command): void {
             'with the prefix "" for all keys.',
         );
       }
+      if (!isCommandOnly && flags.prefix === undefined && isAfterDashesWithoutNeed(args)) {
+        program.error(
+          'flotilla: no prefix precedes the --, perhaps because a variable is not set. ' +
+            'Use "flotilla watch PREFIX -- COMMAND", or --prefix=PREFIX to print the changes.',
+        );
+      }
       if (flags.coalesce === true && command.length === 0) {
         program.error('flotilla: --coalesce needs a command, as in "flotilla watch PREFIX --coalesce -- COMMAND".');
       }
-      // A prefix that starts with a dash needs the --.
-      if (command.length === 0 && prefix?.startsWith('-') !== true) {
-        await warnAfterDashes('no command was given, so changes are only printed. Use "watch PREFIX -- COMMAND".');
-      }
+      if (command.length === 0) refuseTrailingDashes(program, 'Name a command, or omit the -- to print the changes.');
       const { runWatch } = await import('./watch-run.ts');
       await runWatch(prefix, command, flags);
     });
@@ -192,19 +203,19 @@ If it fails, the watch ends with its exit code, and the printed cursor repeats
 that change. With --coalesce it gets only the last of the changes, and their
 number in FLOTILLA_EVENT_COUNT.`;
 
-/** If an argument is missing in spite of a `--`, a variable of the calling script was probably empty. */
-export async function warnAfterDashes(message: string): Promise<void> {
-  if (process.argv.includes('--')) (await import('../session/session.ts')).printNotice(`warning: ${message}`);
-}
-
 /** Whether the command line ends with -- and these words. Commander does not say where the -- was. */
 function followsDashes(words: readonly string[]): boolean {
   const tail = process.argv.slice(-words.length - 1);
   return ['--', ...words].every((word, at) => word === tail[at]);
 }
 
+/** The first of these arguments may then be the start of a command, as in `lock $UNSET -- sudo reboot`. */
+export function isAfterDashesWithoutNeed(args: readonly string[]): boolean {
+  return args[0]?.startsWith('-') === false && followsDashes(args);
+}
+
 function addCursor(program: Command): void {
-  prefixCommand(program, 'cursor')
+  watchingCommand(program, 'cursor')
     .description('print a cursor for "watch --from"; take it before reading keys to miss no change')
     .option('--key <key>', 'only this key')
     .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
@@ -278,6 +289,13 @@ export function argumentOrPrefix(
   if (typeof prefix !== 'string') return argument;
   if (argument !== undefined) program.error('flotilla: use either an argument or a --prefix value, not both');
   return prefix;
+}
+
+/** The argument `""` selects all keys, because a command can follow only a prefix. */
+function watchingCommand(program: Command, name: string): Command {
+  const command = prefixCommand(program, name);
+  command.registeredArguments.forEach(mayBeEmpty);
+  return command;
 }
 
 function watchedPrefix(

@@ -7,12 +7,10 @@ import {
   type Key,
   type Store,
 } from '../../client/connect.ts';
-import { emptyKey } from '../../client/calls/request-parts.ts';
-import { invalidArgument } from '../../client/flotilla-error.ts';
 import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../client/import-export/prune.ts';
 import { definedOnly, notFound } from './run.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
+import { canAsk, confirm } from '../terminal/confirmation.ts';
 
 export interface DelFlags extends ClientFlags {
   readonly ifMatch?: string;
@@ -28,7 +26,6 @@ const keysAtOnce = 256;
 export async function runDel(given: readonly string[], flags: DelFlags): Promise<void> {
   await withStore(flags, async (store) => {
     const { ifMatch, dryRun, json } = flags;
-    if (given.includes('')) throw emptyKey();
     const remove = async (key: string): Promise<DeleteResult> =>
       dryRun === true
         ? { deleted: await store.has(key), revision: undefined }
@@ -60,27 +57,21 @@ export async function runDel(given: readonly string[], flags: DelFlags): Promise
 
 export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    if (prefix === '') throw invalidArgument('The prefix is empty. Pass a prefix of at least one byte.');
     if (flags.dryRun === true) {
       const count = await store.count(prefix);
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);
     }
-    const asked = flags.yes === true ? undefined : whoIsAsked();
     const report = ({ deleted, kept, atLeast }: Pruned & DeletePrefixResult): Promise<boolean> =>
       printLines(flags, { prefix, deleted, atLeast, kept }, [summary(deleted, flags, atLeast)]);
-    const { keepChanged = false } = flags;
-    const shown = keepChanged
-      ? await findSurplus(store, { prefix, keepChanged })
-      : asked && (await maybeList(store, prefix));
-    if (shown?.keys === 0) return report({ deleted: 0, kept: 0 });
-    // On a line of its own and first, because scripts wait for the exact text of the question.
-    if (asked) await print(`Keys that are changed meanwhile are ${fateOfChanged(shown)}.\n`);
-    if (asked && !(await isConfirmed(asked, { question: questionAbout(prefix, shown), action: 'Deleting' }))) {
-      process.exitCode = exitCodes.other;
-      return printNotice('nothing was deleted');
-    }
-    if (shown !== undefined) return report(await deleteShown(store, shown));
-    return report({ ...(await store.deletePrefix(prefix)), kept: 0 });
+    const asks = flags.yes !== true && canAsk();
+    if (!asks && flags.keepChanged !== true) return report({ ...(await store.deletePrefix(prefix)), kept: 0 });
+    const shown = await countKeys(store, prefix);
+    if (shown.keys === 0) return report({ deleted: 0, kept: 0 });
+    if (asks && !(await confirm(questionAbout(prefix, shown)))) return;
+    const pruned = await deleteShown(store, shown);
+    // With --keep-changed, that outcome is what was asked for.
+    if (pruned.kept > 0 && flags.keepChanged !== true) process.exitCode = exitCodes.conflict;
+    return report(pruned);
   });
 }
 
@@ -92,7 +83,7 @@ export async function deleteShown(store: Store, shown: Surplus): Promise<Pruned>
   });
   if (kept > 0) {
     const cause = shown.scope.keepChanged === true ? 'that changed' : 'created';
-    printNotice(`warning: kept ${keyCount(kept)} ${cause} after the count. Stop the writers, and run this again.`);
+    printNotice(`kept ${keyCount(kept)} ${cause} after the count. Stop the writers, and run this again.`);
   }
   return { deleted, kept };
 }
@@ -103,20 +94,21 @@ export function fateOfChanged(shown: Surplus | undefined): string {
   return shown.scope.keepChanged === true ? 'kept' : 'deleted too, unless you pass --keep-changed';
 }
 
-/** Undefined if the token may not read the keys. */
-async function maybeList(store: Store, prefix: string): Promise<Surplus | undefined> {
+/** Safety: an answer covers only the values that existed at the question, so a key that is written later stays. */
+async function countKeys(store: Store, prefix: string): Promise<Surplus> {
   try {
-    return await findSurplus(store, { prefix });
+    return await findSurplus(store, { prefix, keepChanged: true });
   } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'forbidden') return undefined;
+    if (error instanceof FlotillaError && error.code === 'forbidden') {
+      printNotice('The keys cannot be counted first. To delete them unseen, pass --yes without --keep-changed.');
+    }
     throw error;
   }
 }
 
 /** The first and last key show whether the prefix is wider than intended. */
-function questionAbout(prefix: string, shown: Surplus | undefined): string {
+function questionAbout(prefix: string, shown: Surplus): string {
   const quote = (key: Key): string => quoteKey(Buffer.from(key));
-  if (shown === undefined) return `This token cannot list the keys. Delete all with the prefix ${quote(prefix)}?`;
   const { keys, first = '', last = '' } = shown;
   const range = keys === 1 ? quote(first) : `${quote(first)} to ${quote(last)}`;
   return `Delete ${keyCount(keys)} with the prefix ${quote(prefix)} (${range})?`;

@@ -1,9 +1,9 @@
 /** The commands for leases, locks and elections. */
-import { InvalidArgumentError, Option, type Command } from 'commander';
+import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
 import { parseWait } from '../../api/ttl.ts';
-import { clientCommand, warnAfterDashes } from '../keys/commands.ts';
+import { clientCommand, isAfterDashesWithoutNeed } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
-import { warnOfNoEffect } from '../unused-options.ts';
+import { mayBeEmpty, refuseTrailingDashes, refuseUnused } from '../unused-options.ts';
 import type { GrantFlags } from './lease-run.ts';
 import type { ElectFlags, LockFlags } from './lock-run.ts';
 
@@ -78,8 +78,14 @@ function addLock(program: Command): void {
   lock
     .description('run a command while holding a lock, or hold it until Ctrl-C')
     .usage('[options] <name> [-- command...]')
-    .argument('[command...]', 'runs without a shell, with the fencing token in FLOTILLA_LOCK_TOKEN')
-    .option('--value <text>', 'describes the holder in "flotilla locks" (default: host name and process id)')
+    .addArgument(
+      mayBeEmpty(new Argument('[command...]', 'runs without a shell, with the fencing token in FLOTILLA_LOCK_TOKEN')),
+    )
+    .addOption(
+      mayBeEmpty(
+        new Option('--value <text>', 'describes the holder in "flotilla locks" (default: host name and process id)'),
+      ),
+    )
     .option(
       '--kill-after <time>',
       'time from SIGTERM to SIGKILL when the lock is lost; above a tenth of the TTL, the command may overlap with ' +
@@ -90,9 +96,14 @@ function addLock(program: Command): void {
       // Otherwise a flag that was meant for the command would silently be taken as one of ours.
       const tail = process.argv.slice(process.argv.length - command.length);
       if (command.some((word, i) => word !== tail[i])) askForDashes();
+      if (isAfterDashesWithoutNeed([name, ...command])) {
+        lock.error(
+          'flotilla: no name precedes the --, perhaps because a variable is not set. Use "flotilla lock NAME -- COMMAND".',
+        );
+      }
       if (command.length === 0) {
-        warnOfNoEffect(lock, ['--kill-after'], 'without a command');
-        await warnAfterDashes(`no command was given, so the lock ${JSON.stringify(name)} is held until Ctrl-C`);
+        refuseUnused(lock, ['--kill-after'], 'without a command');
+        refuseTrailingDashes(lock, 'Name a command, or omit the -- to hold the lock until Ctrl-C.');
       }
       await (await locks()).runLock(name, command, flags);
     });
@@ -108,10 +119,10 @@ function addElect(program: Command): void {
       if (value !== undefined && flags.observe === true) {
         program.error('flotilla: use either a value or --observe, not both');
       }
-      if (value === undefined && flags.observe !== true) {
-        await warnAfterDashes('no value was given, so this prints the leader and does not campaign');
+      if (value === undefined) {
+        refuseUnused(elect, ['--ttl', '--wait', '--try'], 'without a value to campaign with');
+        refuseTrailingDashes(elect, 'Give a value to campaign with, or omit the -- to print the leader.');
       }
-      if (value === undefined) warnOfNoEffect(elect, ['--ttl', '--wait', '--try'], 'without a value to campaign with');
       const { runLeader, runLock, runObserve } = await locks();
       if (value !== undefined) await runLock(name, [], { ...flags, value });
       else await (flags.observe === true ? runObserve : runLeader)(name, flags);

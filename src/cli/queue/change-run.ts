@@ -4,7 +4,7 @@ import { checkedId } from '../../client/library/arguments.ts';
 import type { ClearOptions } from '../../client/queue/queue.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { isConfirmed, whoIsAsked } from '../terminal/confirmation.ts';
+import { canAsk, confirm } from '../terminal/confirmation.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { queueOf, resolveQueue, withQueue } from './find.ts';
 import { readJobData } from './job-data.ts';
@@ -83,15 +83,11 @@ export function runClear(path: string, flags: ClearFlags): Promise<void> {
       const count = (await queue.counts())[state];
       return printLines(flags, { queue: path, state, count, dryRun }, [`would delete up to ${jobs(count)}`]);
     }
-    const asked = flags.yes === true ? undefined : whoIsAsked();
     let shown: ReadonlySet<string> | undefined;
-    if (asked !== undefined) {
+    if (flags.yes !== true && canAsk()) {
       shown = await admin.ids(state, { leavesRetries });
       const question = `Delete ${jobs(shown.size)} of the queue ${JSON.stringify(path)}?`;
-      if (!(await isConfirmed(asked, { question, action: 'Deleting' }))) {
-        process.exitCode = exitCodes.other;
-        return printNotice('nothing was deleted');
-      }
+      if (!(await confirm(question))) return;
     }
     const cleared = await admin.clear(state, { only: shown, leavesRetries });
     return printLines(flags, { queue: path, state, cleared }, [`deleted ${jobs(cleared)}`]);

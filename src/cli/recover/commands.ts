@@ -1,7 +1,7 @@
 /** The offline recovery commands: `flotilla recover` and `flotilla unquarantine`. */
 import { InvalidArgumentError, type Command } from 'commander';
 import type { UnquarantineOptions } from '../../server/recovery/unquarantine.ts';
-import { warnOfNoEffect } from '../unused-options.ts';
+import { refuseUnused } from '../unused-options.ts';
 import type { RecoverFlags } from './recover-run.ts';
 
 export function addRecover(program: Command): void {
@@ -16,7 +16,7 @@ export function addRecover(program: Command): void {
     .option('--begin-empty', 'recreate partitions with no surviving replica as empty')
     .option('--cluster-name-is <name>', 'confirm the cluster name without a prompt')
     .action(async (flags: RecoverFlags, command: Command) => {
-      if (flags.plan !== undefined) warnOfNoEffect(command, ['--plans', '--begin-empty'], 'with --plan');
+      if (flags.plan !== undefined) refuseUnused(command, ['--plans', '--begin-empty'], 'with --plan');
       const { runRecover } = await import('./recover-run.ts');
       await runRecover(flags);
     });

@@ -1,6 +1,6 @@
 /** Lets `q` end a command that keeps a screen up to date. */
 import { isWindows } from '../../base/platform.ts';
-import { whoIsAsked } from './confirmation.ts';
+import { canAsk } from './confirmation.ts';
 
 /** In raw mode the terminal sends no signals, so Ctrl-C, Ctrl-\ and Ctrl-Z arrive as these bytes. */
 const signalKeys = Object.entries({ '\x03': 'SIGINT', '\x1c': 'SIGQUIT', '\x1a': 'SIGTSTP' });
@@ -8,7 +8,7 @@ const signalKeys = Object.entries({ '\x03': 'SIGINT', '\x1c': 'SIGQUIT', '\x1a':
 /** Returns the function that restores the terminal. Without a keyboard, as in a background job, it does nothing. */
 export function onQuitKey(quit: () => void): () => void {
   const { stdin } = process;
-  if (whoIsAsked() === undefined) return () => undefined;
+  if (!canAsk()) return () => undefined;
   const onKeys = (keys: Buffer): void => {
     if (keys.includes('q') || keys.includes('Q')) return quit();
     const [, signal] = signalKeys.find(([key]) => keys.includes(key)) ?? [];
