@@ -45,20 +45,26 @@ export async function writeAtomically<Result>(path: string, fill: (write: Write)
   });
 }
 
+/** Calls may be nested, and the first listener ends the process, so one listener deletes the paths of all. */
+const pathsToRemove = new Set<string>();
+
 /** If a stop signal ends the process during `work`, the file or directory is deleted first. */
 export async function removedAtSignal<Result>(path: string, work: () => Promise<Result>): Promise<Result> {
-  const onSignal = (signal: NodeJS.Signals): void => {
-    rmSync(path, { force: true, recursive: true, maxRetries: 3 });
-    // The listener has been removed, so this ends the process. Only process 1 in a container survives it.
-    process.kill(process.pid, signal);
-    process.exit(1);
-  };
-  for (const signal of interruptSignals) process.once(signal, onSignal);
+  if (pathsToRemove.size === 0) for (const signal of interruptSignals) process.once(signal, removeAndStop);
+  pathsToRemove.add(path);
   try {
     return await work();
   } finally {
-    for (const signal of interruptSignals) process.off(signal, onSignal);
+    pathsToRemove.delete(path);
+    if (pathsToRemove.size === 0) for (const signal of interruptSignals) process.off(signal, removeAndStop);
   }
+}
+
+function removeAndStop(signal: NodeJS.Signals): void {
+  for (const path of pathsToRemove) rmSync(path, { force: true, recursive: true, maxRetries: 3 });
+  // The listener has been removed, so this ends the process. Only process 1 in a container survives it.
+  process.kill(process.pid, signal);
+  process.exit(1);
 }
 
 async function closing<Result>(handle: FileHandle, use: (handle: FileHandle) => Promise<Result>): Promise<Result> {
