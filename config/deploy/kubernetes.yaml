@@ -186,9 +186,6 @@ spec:
                   - |
                     trap 'kill $guard $watcher 2>/dev/null; sleep 5' EXIT
                     trap 'exit 0' USR1
-                    flotilla node prepare-stop "$POD" --allow-shutdown --server localhost:7001,flotilla:7001 \
-                      --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token" &
-                    guard=$!
                     node --input-type=module -e '
                       import { lookup } from "node:dns/promises";
                       import { readFileSync } from "node:fs";
@@ -205,7 +202,34 @@ spec:
                       process.kill(hook, "SIGUSR1");
                     ' flotilla &
                     watcher=$!
-                    wait $guard
+                    # Prints the node's id, and "is idle" if it runs no replica. That needs no token or valid certificate.
+                    describe_node() {
+                      node --input-type=module -e '
+                        import { once } from "node:events";
+                        import { get } from "node:https";
+                        import { json } from "node:stream/consumers";
+                        const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(3000) };
+                        const [response] = await once(get("https://localhost:7001/readyz", options), "response");
+                        const { nodeId, noData, reasons } = await json(response);
+                        const isIdle = noData || reasons.some((reason) => reason.startsWith("the cluster is not formed"));
+                        console.log(isIdle ? `${nodeId} is idle` : nodeId);
+                      ' 2>/dev/null
+                    }
+                    id=$POD
+                    while :; do
+                      flotilla node prepare-stop "$id" --allow-shutdown --server localhost:7001,flotilla:7001 \
+                        --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token" &
+                      guard=$!
+                      wait $guard
+                      status=$?
+                      # With 4, the replication factor is 1, so no wait would help.
+                      case $status in 0 | 4) exit 0 ;; esac
+                      own=$(describe_node)
+                      # With 3, the cluster has no node of that id. That counts only if it is the id of this node.
+                      case "$status $own" in "3 $id" | *" is idle") exit 0 ;; esac
+                      id=${own:-$id}
+                      sleep 3
+                    done
           # A node responds within seconds, also while it verifies its files. An overloaded machine can take longer.
           startupProbe:
             httpGet: { path: /livez, port: http, scheme: HTTPS }

@@ -28,11 +28,17 @@ describe.skipIf(!hasHelm)('with Helm', () => {
       return directory;
     }
 
+    /** `stopping.long.test.ts` tests what the preStop hook does. */
+    function withoutHook(object: Rendered): object {
+      if (object.kind !== 'StatefulSet') return object;
+      return JSON.parse(JSON.stringify(object, (key, value: unknown) => (key === 'preStop' ? {} : value))) as object;
+    }
+
     function expectOnlyAdditions(before: Rendered[], after: Rendered[]): void {
       // The alerts have a test of their own.
       for (const old of before.filter(({ kind }) => kind !== 'PrometheusRule')) {
         const current = after.find((object) => idOf(object) === idOf(old))!;
-        expect(current).toMatchObject(old);
+        expect(withoutHook(current)).toMatchObject(withoutHook(old));
         expect(current.spec.selector).toEqual(old.spec.selector);
         expect(current.spec.volumeClaimTemplates).toEqual(old.spec.volumeClaimTemplates);
       }

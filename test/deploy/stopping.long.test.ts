@@ -1,4 +1,4 @@
-/** The scripts that run and stop a node's container, with stand-ins for `flotilla`, DNS and the passing of time. */
+/** The scripts that run and stop a node's container, with stand-ins for `flotilla`, the node, DNS and time. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -106,13 +106,23 @@ describe.skipIf(process.platform !== 'linux')('the preStop hook', () => {
   const installed = { ...uninstalled, [client]: 'found', [peer]: 'found' };
   const failing = { [client]: 'EAI_AGAIN', [peer]: 'EAI_AGAIN' };
 
-  /** DNS takes the states in turn, one for each check. The guard waits until the file `verdict` has its exit code. */
-  function startHook(states: Record<string, string>[], surroundings: Partial<Surroundings> = {}) {
+  const member = { nodeId: 'flotilla-1', reasons: ['no leader is known for partitions 0'] };
+
+  /**
+   * DNS takes the states in turn, one for each check. The guard waits until the file `verdict` has its exit code.
+   * `readyz` is the response of the pod's own node, which otherwise refuses the connection.
+   */
+  function startHook(
+    states: Record<string, string>[],
+    { readyz, ...surroundings }: Partial<Surroundings> & { readyz?: object | undefined } = {},
+  ) {
+    const preloads = ['scripted-dns.cjs', 'scripted-readyz.cjs'].map((name) => new URL(name, import.meta.url));
     const started = start(container.lifecycle!.preStop.exec.command, {
-      flotilla: 'echo "$*"; until [ -s verdict ]; do pause; done; exit $(cat verdict)',
+      flotilla: 'echo "$*"; until [ -s verdict ]; do pause; done; code=$(cat verdict); echo "exit $code"; exit $code',
       variables: {
-        NODE_OPTIONS: `--require "${fileURLToPath(new URL('scripted-dns.cjs', import.meta.url))}"`,
+        NODE_OPTIONS: preloads.map((url) => `--require "${fileURLToPath(url)}"`).join(' '),
         TEST_DNS: JSON.stringify({ zone: 'svc.corp.test.', states }),
+        TEST_READYZ: JSON.stringify(readyz ?? null),
       },
       ...surroundings,
     });
@@ -120,12 +130,54 @@ describe.skipIf(process.platform !== 'linux')('the preStop hook', () => {
     return started;
   }
 
-  test.each([0, 6])('ends 5 s after the guard, with its exit code %i', async (code) => {
-    const { printed, write, ended, output } = startHook([installed]);
+  test.each([
+    ['the node may stop', 0],
+    ['the cluster does not have the node', 3],
+    ['the replication factor is 1', 4],
+  ])('ends after 5 s if %s', async (_, code) => {
+    const { printed, write, ended, output } = startHook([installed], { readyz: member });
     await printed('node prepare-stop flotilla-1 --allow-shutdown');
     write('verdict', String(code));
-    expect(await ended).toBe(code);
+    expect(await ended).toBe(0);
     expect(output()).toContain('sleep 5');
+  });
+
+  test.each([
+    ['the join token is refused', 6, member],
+    ['no node can verify the token', 5, member],
+    ['no node responds', 5, undefined],
+    ['a file cannot be read', 2, member],
+    ['the command fails', 1, member],
+    ['the command is killed', 137, member],
+    ['the id is unknown, and the node does not confirm it', 3, undefined],
+  ])('asks again if %s', async (_, code, readyz) => {
+    const { write, ended, output } = startHook([installed], { readyz });
+    write('verdict', String(code));
+    const attempts = () => output().split(`exit ${code}\n`).length - 1;
+    await vi.waitUntil(() => attempts() > 2 || output().includes('sleep 5'), patience);
+    expect(output()).not.toContain('sleep 5');
+    write('verdict', '0');
+    expect(await ended).toBe(0);
+  });
+
+  test("asks for the node's id if that is not the name of the pod", async () => {
+    const flotilla = 'echo "$*"; [ "$3" = n2 ] || exit 3';
+    const { ended, output } = startHook([installed], { flotilla, readyz: { ...member, nodeId: 'n2' } });
+    await ended;
+    expect(output()).toContain('node prepare-stop n2 ');
+  });
+
+  test.each([
+    ['has no data', { reasons: ['waiting to join'], noData: { members: [], quarantined: false } }],
+    ['waits for the bootstrap', { reasons: ['the cluster is not formed: waiting for the other initial members'] }],
+  ])('needs no verdict for a node that %s', async (_, state) => {
+    const { write, ended } = startHook([installed], { readyz: { ...member, ...state } });
+    write('verdict', '5');
+    expect(await ended).toBe(0);
+  });
+
+  test('ends after an uninstall, although it gets no verdict', async () => {
+    expect(await startHook([uninstalled], { flotilla: 'exit 6', readyz: member }).ended).toBe(0);
   });
 
   test('ends once both Services have been gone for 45 s', async () => {
@@ -143,16 +195,18 @@ describe.skipIf(process.platform !== 'linux')('the preStop hook', () => {
     ['DNS denies every name', [{}]],
     ['the Services are gone for only 30 s at a time', [...Array<typeof uninstalled>(11).fill(uninstalled), installed]],
   ])('keeps waiting while %s', async (_, states) => {
-    const { printed, write, ended } = startHook(states);
+    const { printed, write, ended, output } = startHook(states);
     await printed('at 300 s');
-    write('verdict', '5');
-    expect(await ended).toBe(5);
+    write('verdict', '0');
+    await ended;
+    expect(output()).toContain('exit 0');
   });
 
   test('keeps waiting in a pod without the DNS of the cluster', async () => {
-    const { printed, write, ended } = startHook([uninstalled], { resolvConf: 'search corp.test\n' });
+    const { printed, write, ended, output } = startHook([uninstalled], { resolvConf: 'search corp.test\n' });
     await printed('TypeError');
-    write('verdict', '5');
-    expect(await ended).toBe(5);
+    write('verdict', '0');
+    await ended;
+    expect(output()).toContain('exit 0');
   });
 });

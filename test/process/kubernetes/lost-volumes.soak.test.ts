@@ -77,7 +77,7 @@ describe.skipIf(!hasKubernetes)('two volumes of three are lost', { timeout: 600_
     await startAndCheck();
   });
 
-  test('again, with their machines, and with a hook that would never give up', async () => {
+  test('again, with their machines, and with a hook that is told to wait', async () => {
     // A node that keeps accepting the hook's token without a quorum keeps telling it to wait.
     await run('helm upgrade flotilla config/deploy/helm --reuse-values --set settings.auth.allowStalePolicy=true');
     await run('kubectl rollout status statefulset/flotilla');

@@ -31,6 +31,25 @@ describe.skipIf(!hasKubernetes)('the preStop hook', { timeout: 600_000 }, () => 
     await expect.poll(findings, patience).toMatch(/^ok +tokens/m);
   });
 
+  test('holds a pod beside a dead node although its join token is refused', async () => {
+    await run('kubectl cordon -l kubernetes.io/hostname; kubectl delete pod flotilla-2');
+    await run(authentication.block('Rotate the join token').replace('1h', '0'));
+    await expect
+      .poll(async () => (await site.shell.attempt('flotilla doctor')).stdout, patience)
+      .toContain('the join token of flotilla-0, flotilla-1 is refused');
+    const stopped = site.machines.pods[1]!;
+    await run('kubectl delete pod flotilla-1 --wait=false');
+    const refusals = () => site.logOf('flotilla-1').split('Pass a valid token').length - 1;
+    await expect.poll(refusals, patience).toBeGreaterThan(3);
+    expect(running()).toEqual(['flotilla-0', 'flotilla-1']);
+
+    await run(page.block('Renew certificates').replace(/^flotilla cert renew.*/, ''));
+    for (const pod of site.machines.pods) await pod.writeSecrets();
+    await run('kubectl uncordon -l kubernetes.io/hostname');
+    await expect.poll(() => stopped.isRunning, patience).toBe(false);
+    await run('kubectl rollout status statefulset/flotilla');
+  });
+
   test('holds two deleted pods beside a dead node, until the release is uninstalled', async () => {
     await run('kubectl cordon -l kubernetes.io/hostname; kubectl delete pod flotilla-2');
     await run('kubectl delete pod flotilla-0 flotilla-1 --wait=false');
@@ -41,5 +60,11 @@ describe.skipIf(!hasKubernetes)('the preStop hook', { timeout: 600_000 }, () => 
 
     await run('helm uninstall flotilla');
     await expect.poll(() => site.machines.pods, patience).toEqual([]);
+  });
+
+  test('lets a pod of a cluster that has never formed stop', async () => {
+    await run('kubectl delete pvc --all; kubectl uncordon c1; helm install flotilla config/deploy/helm');
+    await expect.poll(running, patience).toHaveLength(1);
+    await run(`kubectl delete pod ${running()[0]} --timeout 4m`);
   });
 });

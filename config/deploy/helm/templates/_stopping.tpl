@@ -1,4 +1,4 @@
-{{/* How the container of a node stops. Both scripts must also work in the images of earlier releases. */}}
+{{/* How the container of a node stops. Both scripts must also work in the image of the previous release. */}}
 
 {{- define "flotilla.nodeCommand" -}}
 # Kills a node that hangs 30 s after SIGTERM. Kubernetes would wait for the rest of the long grace period.
@@ -18,6 +18,10 @@ command:
 {{- end }}
 
 {{/*
+Safety: Kubernetes stops the node when the hook ends, whatever its exit code. So a failure of `prepare-stop`, such as a
+refused token, must not end the hook. Without a verdict, it ends only if the node itself says that it runs no replica,
+or after an uninstall.
+
 Why the hook cannot take a fault for an uninstall:
 - A resolver that fails or does not respond gives another error than ENOTFOUND.
 - One that denies every name, as a DNS server may before it has read the Services, also denies Kubernetes' own.
@@ -39,9 +43,6 @@ lifecycle:
         - |
           trap 'kill $guard $watcher 2>/dev/null; sleep 5' EXIT
           trap 'exit 0' USR1
-          flotilla node prepare-stop "$POD" --allow-shutdown --server localhost:7001,{{ include "flotilla.fullname" . }}:7001 \
-            --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token" &
-          guard=$!
           node --input-type=module -e '
             import { lookup } from "node:dns/promises";
             import { readFileSync } from "node:fs";
@@ -58,5 +59,32 @@ lifecycle:
             process.kill(hook, "SIGUSR1");
           ' {{ include "flotilla.fullname" . }} &
           watcher=$!
-          wait $guard
+          # Prints the node's id, and "is idle" if it runs no replica. That needs no token or valid certificate.
+          describe_node() {
+            node --input-type=module -e '
+              import { once } from "node:events";
+              import { get } from "node:https";
+              import { json } from "node:stream/consumers";
+              const options = { rejectUnauthorized: false, signal: AbortSignal.timeout(3000) };
+              const [response] = await once(get("https://localhost:7001/readyz", options), "response");
+              const { nodeId, noData, reasons } = await json(response);
+              const isIdle = noData || reasons.some((reason) => reason.startsWith("the cluster is not formed"));
+              console.log(isIdle ? `${nodeId} is idle` : nodeId);
+            ' 2>/dev/null
+          }
+          id=$POD
+          while :; do
+            flotilla node prepare-stop "$id" --allow-shutdown --server localhost:7001,{{ include "flotilla.fullname" . }}:7001 \
+              --ca "/etc/flotilla/$POD/ca.pem" --token-file "/etc/flotilla/$POD/join.token" &
+            guard=$!
+            wait $guard
+            status=$?
+            # With 4, the replication factor is 1, so no wait would help.
+            case $status in 0 | 4) exit 0 ;; esac
+            own=$(describe_node)
+            # With 3, the cluster has no node of that id. That counts only if it is the id of this node.
+            case "$status $own" in "3 $id" | *" is idle") exit 0 ;; esac
+            id=${own:-$id}
+            sleep 3
+          done
 {{- end }}
