@@ -37,7 +37,8 @@ metadata:
 spec:
   selector: { app.kubernetes.io/name: flotilla }
   ports:
-    - { name: http, port: 7001, targetPort: http }
+    # Without appProtocol, a service mesh would conclude from the name that the port has no TLS.
+    - { name: http, port: 7001, targetPort: http, appProtocol: https }
 ---
 apiVersion: v1
 kind: Service
@@ -54,8 +55,8 @@ spec:
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: flotilla }
   ports:
-    - { name: http, port: 7001, targetPort: http }
-    - { name: peer, port: 7101, targetPort: peer }
+    - { name: http, port: 7001, targetPort: http, appProtocol: https }
+    - { name: peer, port: 7101, targetPort: peer, appProtocol: tls }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

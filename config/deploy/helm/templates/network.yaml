@@ -8,7 +8,8 @@ spec:
   {{- end }}
   selector: { app.kubernetes.io/name: {{ $name }} }
   ports:
-    - { name: http, port: 7001, targetPort: http }
+    # Without appProtocol, a service mesh would conclude from the name that the port has no TLS.
+    - { name: http, port: 7001, targetPort: http, appProtocol: https }
 ---
 apiVersion: v1
 kind: Service
@@ -19,8 +20,8 @@ spec:
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: {{ $name }} }
   ports:
-    - { name: http, port: 7001, targetPort: http }
-    - { name: peer, port: 7101, targetPort: peer }
+    - { name: http, port: 7001, targetPort: http, appProtocol: https }
+    - { name: peer, port: 7101, targetPort: peer, appProtocol: tls }
 {{- if include "flotilla.isOn" .Values.networkPolicy.enabled }}
 ---
 # Only nodes reach the peer port, and only these namespaces reach the HTTP port.
