@@ -1,5 +1,5 @@
 /** What the chart makes of its values, without a cluster. */
-import { cpSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { version } from '../../src/base/version.ts';
@@ -52,9 +52,10 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     );
 
     test('give the same objects in a dependency', () => {
-      const renderWith = (dependency: string) =>
-        render(['live', shopChart(dependency, { names: ['db'] }), '--set=db.image.tag=same,db.backup.enabled=true']);
-      expectOnlyAdditions(renderWith(releasedAtThisVersion()), renderWith(chart));
+      const values = '--set=db.image.tag=same,db.backup.enabled=true';
+      const renderWith = (dependency: string, ...flags: string[]) =>
+        render(['live', shopChart(dependency, { names: ['db'] }), values, ...flags]);
+      expectOnlyAdditions(renderWith(releasedAtThisVersion()), renderWith(chart, '--set=db.fullnameOverride=live'));
     });
   });
 
@@ -138,6 +139,7 @@ describe.skipIf(!hasHelm)('with Helm', () => {
 
   test.each([
     ['image: { pullSecrets: [{ name: a }, b] }', 'image: { pullSecrets: [a, b] }'],
+    ['image: { pullSecrets: [{ name: a }, a] }', 'image: { pullSecrets: [a] }'],
     [
       '{ image: { pullSecrets: a }, zones: { leaders: 1 }, networkPolicy: { clientNamespaces: web } }',
       "{ image: { pullSecrets: [a] }, zones: { leaders: ['1'] }, networkPolicy: { clientNamespaces: [web] } }",
@@ -179,35 +181,113 @@ describe.skipIf(!hasHelm)('with Helm', () => {
   });
 
   test("a parent chart's values remove a default with an empty string", () => {
-    const flotilla = { podSecurityContext: { fsGroup: '' }, resources: { limits: { memory: '' } } };
+    const flotilla = { nameOverride: 'db', podSecurityContext: { fsGroup: '' }, resources: { limits: { memory: '' } } };
     const { spec } = nodePod(['shop', shopChart(chart, { values: { flotilla } })]);
     expect(spec).toHaveProperty('securityContext.runAsNonRoot', true);
     expect(spec).not.toHaveProperty('securityContext.fsGroup');
     expect(spec).not.toHaveProperty('containers.0.resources.limits.memory');
   });
 
-  test.each([
-    ['shop', 'set db.fullnameOverride'],
-    ['shop-live', 'both name their objects shop-live'],
-    ['shop --set=db.nameOverride=db', undefined],
-    ['shop --set=db.fullnameOverride=shop', undefined],
-    ['live', undefined],
-    ['live --api-versions=karpenter.sh/v1', 'such as 3600'],
-    ['live --api-versions=karpenter.sh/v1 --set=db.stopTimeoutSeconds=3600', undefined],
-  ])('the warning for a dependency in the release %s is: %s', (words, expected) => {
-    const objects = render([...words.split(' '), shopChart(chart, { names: ['db'] })]);
-    const warning = ofKind(objects, 'StatefulSet').metadata.annotations?.['flotilla/warnings'];
-    expect(warning).toEqual(expected && expect.stringContaining(expected));
+  describe('as a dependency of the chart shop', () => {
+    const renderShop = (words: string) => render([...words.split(' '), shopChart(chart, { names: ['db'] })]);
+
+    test.each([
+      ['shop', 'shop'],
+      ['live', 'live'],
+      ['shop-db --set=db.nameOverride=db', 'shop-db'],
+      ['live --set=db.nameOverride=shop', 'live-shop'],
+    ])('the release %s is refused, and fullnameOverride=%s keeps its name', (words, name) => {
+      expect(() => renderShop(words)).toThrow(`set db.fullnameOverride=${name} `);
+      expect(ofKind(renderShop(`${words} --set=db.fullnameOverride=${name}`), 'StatefulSet').metadata.name).toBe(name);
+    });
+
+    test('a nameOverride that gives a name of its own is enough', () => {
+      expect(ofKind(renderShop('shop --set=db.nameOverride=db'), 'StatefulSet').metadata.name).toBe('shop-db');
+    });
+
+    test('the refusal names the whole path of a nested dependency', () => {
+      const parent = shopChart(chart, { names: [] });
+      rmSync(join(parent, 'charts/flotilla'), { recursive: true });
+      cpSync(shopChart(chart, { names: ['db'] }), join(parent, 'charts/shop'), { recursive: true });
+      expect(() => render(['live', parent])).toThrow('set shop.db.fullnameOverride=live ');
+    });
   });
 
-  test.each([
-    ['20270104', '20270104'],
-    ['0.8', '0.8'],
-    ['1.10', '1.1'],
-  ])('the unquoted tag %s is used as %s, with a warning', (typed, tag) => {
-    const nodes = ofKind(render(['db', chart], `image: { tag: ${typed} }`), 'StatefulSet');
-    expect(nodes).toHaveProperty('spec.template.spec.containers.0.image', `flotilla:${tag}`);
-    expect(nodes.metadata.annotations?.['flotilla/warnings']).toContain(`read as the number ${tag}. Quote it`);
+  describe('under Karpenter', () => {
+    const words = ['db', chart, '--api-versions=karpenter.sh/v1'];
+
+    test.each(['{}', 'stopTimeoutSeconds: 86400'])('the values %s are refused', (values) => {
+      expect(() => render(words, values)).toThrow(/stopTimeoutSeconds=3600.*allowLongStopTimeout=true/s);
+    });
+
+    test.each([
+      ['stopTimeoutSeconds: 3600', 3600],
+      ['allowLongStopTimeout: true', 604_800],
+    ])('%s is accepted', (values, seconds) => {
+      expect(nodePod(words, values).spec).toHaveProperty('terminationGracePeriodSeconds', seconds);
+    });
+  });
+
+  test.each(['1.10', '0.9', '1.0', '1234e56'])(
+    'the unquoted tag %s, which YAML may have changed, is refused',
+    (tag) => {
+      expect(() => render(['db', chart], `image: { tag: ${tag} }`)).toThrow('Quote it');
+    },
+  );
+
+  test('an unquoted tag that is a date is used as it is', () => {
+    expect(nodePod(['db', chart], 'image: { tag: 20270104 }').spec.containers[0].image).toBe('flotilla:20270104');
+  });
+
+  describe('an entry that the chart also sets', () => {
+    test.each([
+      'extraEnv: { FLOTILLA_LABELS_ZONE: a }',
+      'extraEnv: [{ name: FLOTILLA_LABELS_ZONE, value: b }, { name: FLOTILLA_LABELS_ZONE, value: a }]',
+    ])('is replaced by %s', (values) => {
+      const [{ env }] = nodePod(['db', chart], values).spec.containers;
+      expect(env.filter(({ name }) => name === 'FLOTILLA_LABELS_ZONE')).toEqual([
+        { name: 'FLOTILLA_LABELS_ZONE', value: 'a' },
+      ]);
+    });
+
+    test('is replaced by a volume of its name, and by a mount at its path', () => {
+      const volume = { name: 'db-0', secret: { secretName: 'other' } };
+      const mount = { name: 'db-0', mountPath: '/etc/flotilla/db-1/' };
+      const { spec } = nodePod(['db', chart], JSON.stringify({ extraVolumes: [volume], extraVolumeMounts: [mount] }));
+      expect(spec.volumes.filter(({ name }) => name === 'db-0')).toEqual([volume]);
+      expect(spec.containers[0].volumeMounts.filter(({ mountPath }) => mountPath.includes('db-1'))).toEqual([mount]);
+    });
+
+    test("is replaced by an annotation of the backups' claim", () => {
+      const values = 'backup: { enabled: true, storage: { annotations: { helm.sh/resource-policy: delete } } }';
+      const { annotations } = ofKind(render(['db', chart], values), 'PersistentVolumeClaim').metadata;
+      expect(annotations).toEqual({ 'helm.sh/resource-policy': 'delete' });
+    });
+
+    test('is accepted if the chart depends on it and it has the same value', () => {
+      const values = `
+        settings: { http: { port: 7001 } }
+        extraEnv:
+          - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          - { name: FLOTILLA_PEER_PORT, value: 7101 }
+          - { name: LOG, value: $(POD).log }`;
+      const names = nodePod(['db', chart], values).spec.containers[0].env.map(({ name }) => name);
+      expect(names.filter((name) => name === 'POD' || name === 'LOG')).toEqual(['POD', 'LOG']);
+    });
+  });
+
+  test('every port of a Service declares TLS, and keeps its name', () => {
+    expect(render(['db', chart]).filter(({ kind }) => kind === 'Service')).toMatchObject([
+      { spec: { ports: [{ name: 'http', appProtocol: 'https' }] } },
+      {
+        spec: {
+          ports: [
+            { name: 'http', appProtocol: 'https' },
+            { name: 'peer', appProtocol: 'tls' },
+          ],
+        },
+      },
+    ]);
   });
 
   test('a name of 53 characters is refused, unless an override replaces it', () => {

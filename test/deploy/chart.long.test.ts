@@ -44,6 +44,17 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     ['archive.url=s3://key:secret@backups', 'url'],
     ['settings.dataDir=/tmp', 'dataDir'],
     ['settings.auth.joinTokenFile=TOKEN', 'joinTokenFile'],
+    ['settings.http.port=8080', 'settings.http.port must be 7001'],
+    ['settings.peer.port=8081', 'settings.peer.port must be 7101'],
+    ['extraEnv.FLOTILLA_HTTP_PORT=8080', 'FLOTILLA_HTTP_PORT in extraEnv must be 7001'],
+    ['extraEnv.POD=other', 'extraEnv cannot change POD'],
+    ['extraVolumes[0].name=data', 'extraVolumes cannot have a volume named data'],
+    [
+      'extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/var/lib/flotilla/',
+      'cannot replace /var/lib/flotilla',
+    ],
+    ['extraContainers[0].name=flotilla', 'extraContainers cannot have a container named flotilla'],
+    ['initContainers[0].name=flotilla', 'initContainers cannot have a container named flotilla'],
     ['archive.args={--token-file,TOKEN}', 'args'],
   ])('%s is refused', (values, named) => {
     const { status, stderr } = helm(['template', chart, '--set', values.replace('TOKEN', newToken())]);

@@ -3,7 +3,7 @@
 # removes a field of the resources or of a security context.
 
 # The objects are named NAME, which is the name of the release, or RELEASE-nameOverride, or fullnameOverride. It has at
-# most 52 characters, and cannot change later. Set one of these if the chart is a dependency of another.
+# most 52 characters, and cannot change later. As a dependency of another chart, it needs a name of its own.
 nameOverride: ''
 fullnameOverride: ''
 
@@ -11,12 +11,12 @@ fullnameOverride: ''
 commonLabels: {}
 commonAnnotations: {}
 
-# At least 3. Each node needs the Secret NAME-0, NAME-1 and so on. Drain nodes before you lower this.
+# At least 3. Each node needs the Secret NAME-0, NAME-1 and so on. An upgrade removes only drained nodes.
 nodes: 3
 
 image:
   repository: flotilla
-  # Default: the chart's version. Quote a tag like '0.10', which YAML would read as 0.1.
+  # A string. Default: the chart's version.
   tag: ''
   # Default: that of Kubernetes, which depends on the tag.
   pullPolicy: ''
@@ -71,8 +71,9 @@ priorityClassName: ''
 affinity: {}
 # They replace the constraint of zones.spread.
 topologySpreadConstraints: []
-# A list, or a map like { TZ: UTC }.
+# A list, or a map like { TZ: UTC }. A variable replaces the chart's variable of that name.
 # extraEnv: []
+# A volume replaces the chart's volume of that name, and a mount the one at that path.
 extraVolumes: []
 extraVolumeMounts: []
 extraContainers: []
@@ -83,11 +84,12 @@ initContainers: []
 tlsSecrets: false
 
 # How long a deleted pod keeps running while the quorum needs it: 7 days.
-# With Karpenter, keep it well below the terminationGracePeriod of the NodePool, such as 3600 for 24h.
 stopTimeoutSeconds: 604800
+# With Karpenter, a timeout above 3600 is refused. Allow it if the NodePool has no terminationGracePeriod, or a much longer one.
+allowLongStopTimeout: false
 
 # Settings of every node, in the form of its configuration file, like { logLevel: warn, placement: { movesMax: 4 } }.
-# Helm does not check them: with a wrong one, the first pod fails and the rollout stops. Do not change the ports.
+# Helm does not check them: with a wrong one, the first pod fails and the rollout stops. The ports cannot change.
 settings: {}
 
 # The Service for clients.

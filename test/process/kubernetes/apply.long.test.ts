@@ -3,11 +3,16 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { addedValues, allValues, chart, releasedChart, shopChart } from '../../deploy/support/charts.ts';
 import { newestRelease } from '../../release/support/builds.js';
 import { ControlPlane, hasKubernetes } from './support/control-plane.ts';
-import { machine, storageClass, volumes, type Pod } from './support/objects.ts';
+import { machine, storageClass, volumes, type Container, type Pod } from './support/objects.ts';
 
 const patience = { timeout: 240_000, interval: 500 };
 const manifests = ['kubernetes', 'kubernetes-archive', 'kubernetes-backup'].map((name) => `config/deploy/${name}.yaml`);
 let plane: ControlPlane;
+
+interface Stored {
+  metadata: { uid: string };
+  spec: Record<string, unknown>;
+}
 
 const podsIn = async (namespace: string) =>
   (await plane.api<{ items: Pod[] }>('GET', `/namespaces/${namespace}/pods`))!.items;
@@ -22,6 +27,18 @@ async function selected(namespace: string, object: string, path: string): Promis
     .map(({ metadata }) => metadata.name.replace(/-\w+-\w{5}$/, ''));
 }
 
+/** What an upgrade must keep: the objects themselves, including the claims, and the fields that cannot change. */
+async function identitiesIn(namespace: string, kinds = 'statefulsets,services,pvc'): Promise<object[]> {
+  const list = async (listed: string) =>
+    (JSON.parse(await plane.run(`kubectl -n ${namespace} get ${listed} -o json`)) as { items: Stored[] }).items;
+  await expect.poll(() => list('pvc'), patience).toHaveLength(3);
+  const fields = ['selector', 'serviceName', 'podManagementPolicy', 'volumeClaimTemplates', 'clusterIPs'];
+  return (await list(kinds)).map(({ metadata, spec }) => ({
+    uid: metadata.uid,
+    ...Object.fromEntries(fields.map((field) => [field, spec[field]])),
+  }));
+}
+
 async function createRestricted(name: string): Promise<void> {
   await plane.api('POST', '/namespaces', {
     metadata: { name, labels: { 'pod-security.kubernetes.io/enforce': 'restricted' } },
@@ -32,7 +49,7 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   beforeAll(async () => {
     plane = new ControlPlane();
     await plane.start();
-    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(48)]);
+    await plane.create([storageClass, ...['m1', 'm2', 'm3'].map((name) => machine(name)), ...volumes(64)]);
   });
   afterAll(() => plane.close());
 
@@ -101,7 +118,12 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
   test('a released dependency that has the name of the application upgrades, and is not renamed by mistake', async () => {
     await plane.run(`helm -n same install shop ${shopChart(releasedChart())} --create-namespace`);
     const upgrade = `helm -n same upgrade shop ${shopChart(chart)}`;
-    expect(await plane.run(`${upgrade} --render-subchart-notes`)).toContain('WARNING: Flotilla and the chart shop');
+    // Both charts define the Service, and either may be applied last.
+    const identities = () => identitiesIn('same', 'statefulsets,pvc');
+    const before = await identities();
+    await expect(plane.run(upgrade)).rejects.toThrow('set flotilla.fullnameOverride=shop ');
+    await plane.run(`${upgrade} --set flotilla.fullnameOverride=shop`);
+    expect(await identities()).toEqual(before);
     await plane.run('kubectl -n same wait statefulset/shop --for jsonpath={.status.observedGeneration}=2 --timeout 4m');
     // No kubelet ends the pod that the rollout replaces.
     await plane.run('kubectl -n same delete pod shop-2 --force --ignore-not-found');
@@ -114,14 +136,65 @@ describe.skipIf(!hasKubernetes)('on three machines without zones', () => {
     const rename = `${upgrade} --set flotilla.fullnameOverride=store`;
     await expect(plane.run(rename)).rejects.toThrow('The cluster shop cannot be renamed to store');
     // The way out that keeps the data: the application takes another name.
-    await plane.run(`${upgrade} --set nameOverride=web`);
+    await plane.run(`${upgrade} --set nameOverride=web,flotilla.fullnameOverride=shop`);
     await expect
       .poll(() => selected('same', 'service/shop', 'selector'), patience)
       .toEqual(['shop-0', 'shop-1', 'shop-2']);
     expect(await plane.run('kubectl -n same get service shop -o jsonpath={..port}')).toBe('7001');
     await plane.run('kubectl -n same create secret generic store-0');
     await plane.run(rename);
-    await expect(plane.run(`${upgrade} --reset-values`)).rejects.toThrow('The cluster store cannot be renamed to shop');
+    const forgetting = plane.run(`${upgrade} --reset-values`);
+    await expect(forgetting).rejects.toThrow('The cluster store cannot be renamed to shop');
+  });
+
+  test.each([
+    ['server', 'true'],
+    ['client', 'false'],
+  ])(
+    'a release of the released chart upgrades and rolls back with its volumes, applied by the %s',
+    async (name, flag) => {
+      const helm = (words: string) => plane.run(`helm -n ${name} ${words} --server-side=${flag}`);
+      const read = (object: string, path: string) =>
+        plane.run(`kubectl -n ${name} get ${object} -o jsonpath={${path}}`);
+      const zone = () => read('statefulset/db', '..env[?(@.name=="FLOTILLA_LABELS_ZONE")]');
+      await helm(`install db ${releasedChart()} --create-namespace --set service.type=NodePort`);
+      const before = await identitiesIn(name);
+      const zoneBefore = await zone();
+
+      await helm(`upgrade db ${chart} --reuse-values --set extraEnv.FLOTILLA_LABELS_ZONE=a`);
+      expect(await identitiesIn(name)).toEqual(before);
+      expect(JSON.parse(await zone())).toEqual({ name: 'FLOTILLA_LABELS_ZONE', value: 'a' });
+      expect(await read('services', '..appProtocol')).toBe('https https tls');
+
+      await helm('rollback db');
+      expect(await identitiesIn(name)).toEqual(before);
+      expect(await zone()).toBe(zoneBefore);
+      expect(await read('services', '..appProtocol')).toBe('');
+    },
+  );
+
+  test('a variable that the released chart has repeated keeps its value in an upgrade', async () => {
+    const flags = '--server-side=false --set extraEnv.FLOTILLA_LABELS_ZONE=a';
+    await plane.run(`helm -n repeated install db ${releasedChart()} --create-namespace ${flags}`);
+    await plane.run(`helm -n repeated upgrade db ${chart} ${flags}`);
+    const text = await plane.run('kubectl -n repeated get statefulset/db -o jsonpath={..env}');
+    const zone = (JSON.parse(text) as Container['env']).findLast(({ name }) => name === 'FLOTILLA_LABELS_ZONE');
+    expect(zone).toEqual({ name: 'FLOTILLA_LABELS_ZONE', value: 'a' });
+  });
+
+  test('an upgrade removes no node that has not been drained', async () => {
+    await plane.run(`helm -n shrink install db ${chart} --create-namespace --set nodes=5`);
+    await expect.poll(() => podsIn('shrink'), patience).toHaveLength(5);
+    const report = (status: string) =>
+      plane.api('PATCH', '/namespaces/shrink/pods/db-4/status', {
+        status: { conditions: [{ type: 'Ready', status }] },
+      });
+    await report('True');
+    const forgetting = `helm -n shrink upgrade db ${chart} --set image.tag=new`;
+    await expect(plane.run(forgetting)).rejects.toThrow(/set nodes=5.*flotilla node drain db-4 --wait/s);
+    // A drained node fails its readiness probe.
+    await report('False');
+    await plane.run(forgetting);
   });
 
   test('the claim for backups is bound before the first backup, by a Job that a later upgrade removes', async () => {

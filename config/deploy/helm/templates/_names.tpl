@@ -15,24 +15,6 @@ claims contain it, so it is never shortened, and its default must not change.
 {{- if gt (len $name) (last .) }}{{ trunc (int (sub (last .) 9)) $name }}-{{ sha256sum $name | trunc 8 }}{{ else }}{{ $name }}{{ end }}
 {{- end }}
 
-{{- define "flotilla.checkName" -}}
-{{- $name := include "flotilla.fullname" . }}
-{{- /* Kubernetes adds 11 characters to it in a label of each pod, which may have 63. */}}
-{{- if gt (len $name) 52 }}
-{{- fail (printf "The name %s has over 52 characters, so Kubernetes would refuse its pods. Set a shorter fullnameOverride." $name) }}
-{{- end }}
-{{- /* With a changed or forgotten override, Helm would delete the nodes, and create others that cannot start. */}}
-{{- $namespace := .Release.Namespace }}
-{{- if and .Release.IsUpgrade (not (lookup "apps/v1" "StatefulSet" $namespace $name)) (not (lookup "v1" "Secret" $namespace (print $name "-0"))) }}
-{{- range (lookup "apps/v1" "StatefulSet" $namespace "").items }}
-{{- $isOfRelease := eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name }}
-{{- if and $isOfRelease (eq (first .spec.template.spec.containers).name "flotilla") }}
-{{- fail (printf "The cluster %s cannot be renamed to %s: the new nodes would have none of its data. Keep fullnameOverride and nameOverride as they were. If you do want a new cluster, first create its Secrets, from %s-0 on." .metadata.name $name $name) }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
-
 {{/* The labels that objects and pods share. Takes root and component. Selectors use only app.kubernetes.io/name. */}}
 {{- define "flotilla.labels" -}}
 {{- $name := include "flotilla.fullname" .root }}

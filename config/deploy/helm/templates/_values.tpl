@@ -20,7 +20,39 @@ defaults of the installed chart.
 {{- range kindIs "slice" . | ternary . (list .) }}
 {{- $names = append $names (include "flotilla.text" (kindIs "map" . | ternary . (dict "name" .)).name) }}
 {{- end }}
-{{- compact $names | toJson }}
+{{- compact $names | uniq | toJson }}
+{{- end }}
+
+{{/* The value extraEnv as a JSON list in the form of Kubernetes. */}}
+{{- define "flotilla.extraEnv" -}}
+{{- $variables := list }}
+{{- range $key, $item := .Values.extraEnv }}
+{{- $variable := kindIs "string" $key | ternary (dict "name" $key "value" $item) $item }}
+{{- $text := hasKey $variable "value" | ternary (dict "value" (include "flotilla.text" $variable.value)) dict }}
+{{- $variables = append $variables (merge $text (omit $variable "value")) }}
+{{- end }}
+{{- toJson $variables }}
+{{- end }}
+
+{{/*
+Takes the field that identifies an entry, the chart's list as YAML, and a list of extra entries. Prints both, with only the
+last of the entries that share that field, because Kubernetes refuses duplicates. `clean` makes /a/ the same path as /a.
+*/}}
+{{- define "flotilla.withExtras" -}}
+{{- $field := first . }}
+{{- $own := index . 1 }}
+{{- with last . }}
+{{- $entries := list }}
+{{- $seen := dict }}
+{{- range concat (fromYamlArray $own) . | reverse }}
+{{- $key := get . $field | toString | clean }}
+{{- if not (hasKey $seen $key) }}{{ $entries = prepend $entries . }}{{ end }}
+{{- $_ := set $seen $key true }}
+{{- end }}
+{{- toYaml $entries }}
+{{- else }}
+{{- trim $own }}
+{{- end }}
 {{- end }}
 
 {{/* Takes a field's name and then maps, of which later ones win. Prints the field with strings as values, if it has any. */}}

@@ -1,7 +1,7 @@
 {{- $name := include "flotilla.fullname" . }}
 {{- if include "flotilla.isOn" (.Values.backup).enabled }}
 {{- $storage := .Values.backup.storage }}
-{{- $annotations := merge (dict "helm.sh/resource-policy" "keep") ($storage.annotations | default dict) }}
+{{- $annotations := merge dict ($storage.annotations | default dict) (dict "helm.sh/resource-policy" "keep") }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {{- include "flotilla.metadata" (dict "root" . "name" (print $name "-backup") "component" "backup" "labels" $storage.labels "annotations" $annotations) | nindent 2 }}

@@ -1,7 +1,5 @@
-{{- include "flotilla.checkName" . }}
+{{- include "flotilla.check" . }}
 {{- $name := include "flotilla.fullname" . }}
-{{- /* Secrets are mounted in steps of nine, so that most changes of the count restart no pod. */}}
-{{- $ordinals := until (int (mul 9 (div (add .Values.nodes 8) 9))) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
@@ -12,9 +10,7 @@ spec:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-{{- $warnings := dict }}
-{{- with include "flotilla.warnings" . }}{{ $warnings = dict "flotilla/warnings" . }}{{ end }}
-metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node" "annotations" $warnings) | nindent 2 }}
+metadata: {{- include "flotilla.metadata" (dict "root" . "name" $name "component" "node") | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peer
   # To change this, see docs/operations/kubernetes.md#grow.
@@ -104,22 +100,7 @@ spec:
             {{- end }}
             {{- end }}
           env:
-            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            # A node's host is its machine, and not the DNS name that `flotilla init` has recorded.
-            - { name: FLOTILLA_LABELS_HOST, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
-            - { name: FLOTILLA_APPLY_LABELS, value: 'true' }
-            # Kubernetes 1.35 and later copy this label from the machine to the pod. Elsewhere it is empty, and ignored.
-            - name: FLOTILLA_LABELS_ZONE
-              valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } }
-            # Forwarding also works through `kubectl port-forward` and an ingress; redirects do not.
-            - { name: FLOTILLA_ROUTING, value: forward }
-            # A drained node serves until its readiness probe has failed three times, and proxies have dropped it.
-            - { name: FLOTILLA_PLACEMENT_REMOVAL_DELAY_MS, value: '25000' }
-            {{- range $key, $item := .Values.extraEnv }}
-            {{- $variable := kindIs "string" $key | ternary (dict "name" $key "value" $item) $item }}
-            {{- $text := hasKey $variable "value" | ternary (dict "value" (include "flotilla.text" $variable.value)) dict }}
-            - {{ merge $text (omit $variable "value") | toJson }}
-            {{- end }}
+            {{- include "flotilla.mergedEnv" . | nindent 12 }}
           ports:
             - { name: http, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
@@ -141,41 +122,14 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 3
           volumeMounts:
-            - { name: data, mountPath: /var/lib/flotilla }
-            {{- range $ordinals }}
-            - { name: {{ $name }}-{{ . }}, mountPath: /etc/flotilla/{{ $name }}-{{ . }}, readOnly: true }
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "flotilla.withExtras" (list "mountPath" (include "flotilla.nodeMounts" .) .Values.extraVolumeMounts) | nindent 12 }}
         {{- with .Values.extraContainers }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       # Pods share one template, so each mounts the Secrets of all nodes, including those that may be added. A subPath
       # mount would not see a renewed certificate. The mode 288 is 0440.
       volumes:
-        {{- range $ordinals }}
-        {{- $node := print $name "-" . }}
-        {{- if include "flotilla.isOn" $.Values.tlsSecrets }}
-        - name: {{ $node }}
-          projected:
-            defaultMode: 288
-            sources:
-              - secret:
-                  name: {{ $node }}
-                  optional: {{ ge . 3 }}
-                  items: [{ key: config.json, path: config.json }, { key: join.token, path: join.token }]
-              - secret:
-                  name: {{ $node }}-tls
-                  optional: {{ ge . 3 }}
-                  items: [{ key: tls.crt, path: cert.pem }, { key: tls.key, path: key.pem }, { key: ca.crt, path: ca.pem }]
-        {{- else }}
-        - { name: {{ $node }}, secret: { secretName: {{ $node }}, defaultMode: 288{{ if ge . 3 }}, optional: true{{ end }} } }
-        {{- end }}
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "flotilla.withExtras" (list "name" (include "flotilla.nodeVolumes" .) .Values.extraVolumes) | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
