@@ -5,6 +5,18 @@ export function isReplicationFactor(value: unknown): value is number {
   return typeof value === 'number' && replicationFactors.includes(value);
 }
 
+/** The factor that `auto` stands for, once the cluster has that many nodes. */
+export const autoFactor = 3;
+
+/** The replicas per partition with which these initial members begin. */
+export function initialFactor(bootstrap: {
+  readonly replicationFactor: number | 'auto';
+  readonly nodes: readonly unknown[];
+}): number {
+  if (bootstrap.replicationFactor !== 'auto') return bootstrap.replicationFactor;
+  return bootstrap.nodes.length < autoFactor ? 1 : autoFactor;
+}
+
 /** More partitions would make a node host thousands of groups. Marks and cursors are sized for this many. */
 export const partitionsMax = 4096;
 

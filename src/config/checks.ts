@@ -1,6 +1,7 @@
 /** Validates a configuration: first each setting against the schema, with ajv, then the settings against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { isLoopback } from '../base/loopback.ts';
+import { initialFactor } from '../base/replication.ts';
 import { defaults, type Config } from './config.ts';
 import { isSection, type Schema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';
@@ -294,7 +295,7 @@ function initialMembers({ nodeId, bootstrap }: Config): Problem[] {
       ];
     }),
     [
-      bootstrap.replicationFactor <= members.length,
+      initialFactor(bootstrap) <= members.length,
       'bootstrap.replicationFactor',
       `at most the number of initial members (${members.length})`,
       bootstrap.replicationFactor,

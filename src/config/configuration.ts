@@ -255,13 +255,9 @@ function derive(draft: ConfigDraft, file: string | undefined): void {
   }
   if (!alone) return;
   fill('bootstrap.partitions', 12);
-  fill('bootstrap.replicationFactor', 1);
+  fill('bootstrap.replicationFactor', 'auto');
   const self = { nodeId: draft.get('nodeId'), peer: draft.get('peer.advertise'), http: draft.get('http.advertise') };
   fill('bootstrap.nodes', [self]);
-  draft.notices.push(
-    'running as a single-node store: the replication factor is 1, so data is not replicated, until you add nodes ' +
-      'and run "flotilla replicas 3"',
-  );
 }
 
 function ownEntry(draft: ConfigDraft): Record<string, unknown> | undefined {

@@ -32,7 +32,7 @@ export function embeddedConfig({ dataDir, isTemporary }: { dataDir: string; isTe
   return {
     ...defaults,
     ...{ nodeId, clusterName, dataDir, http, peer },
-    bootstrap: { partitions, replicationFactor: 1, nodes },
+    bootstrap: { partitions, replicationFactor: 'auto', nodes },
     storage: { ...storage, sync: !isTemporary },
   };
 }

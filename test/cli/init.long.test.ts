@@ -139,8 +139,8 @@ test('a forgotten node frees its address, and is neither renewed nor joined', as
 });
 
 test('one node is a valid cluster, with a warning', async () => {
-  expect((await flotilla('init --nodes n1=localhost --out .')).stdout).toContain('Data is not replicated');
-  expect((await flotilla('config --config n1/config.json')).stdout).toMatch(/^bootstrap.replicationFactor +1 /m);
+  expect((await flotilla('init --nodes n1=localhost --out .')).stdout).toContain('once the cluster has three nodes');
+  expect((await flotilla('config --config n1/config.json')).stdout).toMatch(/^bootstrap.replicationFactor +"auto" /m);
 });
 
 test.each([

@@ -131,7 +131,7 @@ describe('the schema', () => {
 });
 
 describe('a single-node store', () => {
-  it('needs only a port and a directory, and prints a notice', () => {
+  it('needs only a port and a directory', () => {
     const { config, notices } = loaded(
       load({
         flags: [
@@ -147,20 +147,18 @@ describe('a single-node store', () => {
       peer: { host: '127.0.0.1', port: 7601, advertise: '127.0.0.1:7601' },
       bootstrap: {
         partitions: 12,
-        replicationFactor: 1,
+        replicationFactor: 'auto',
         nodes: [{ nodeId: 'n1', peer: '127.0.0.1:7601', http: 'http://127.0.0.1:7501' }],
       },
     });
-    expect(notices).toEqual([
-      'running as a single-node store: the replication factor is 1, so data is not replicated, until you add nodes and run "flotilla replicas 3"',
-    ]);
+    expect(notices).toEqual([]);
   });
 
   it('is not implied by a file without initial members', () => {
     const { bootstrap: _, ...withoutFounders } = good;
     expect(problems(load({ file: writeFile(withoutFounders) }))).toEqual([
       'bootstrap.partitions: expected a whole number from 1 to 4096, or auto, found nothing',
-      'bootstrap.replicationFactor: expected one of 1, 3, 5, 7, found nothing',
+      'bootstrap.replicationFactor: expected one of 1, 3, 5, 7, auto, found nothing',
       'bootstrap.nodes: expected 1 to 256 initial members, each { "nodeId", "peer": "host:port", "http": "http://host:port", "labels"? }, found nothing',
     ]);
   });

@@ -12,7 +12,7 @@ import { fourNodes } from '../cluster/controller/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/controller/move-world.ts';
 import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
-import { restartEmpty, startGrown } from '../server/node/lifecycle/grown-cluster.ts';
+import { change, grow, restartEmpty, startGrown } from '../server/node/lifecycle/grown-cluster.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
 import { staleRead, startDamageable, turnBit } from '../server/node/corrupt-replicas.ts';
@@ -38,6 +38,19 @@ export const stories: readonly Story[] = [
     },
     without: 'stays removed',
     planted: 'is back',
+  },
+  {
+    bug: 'raise-overrides-chosen-factor',
+    title: 'an operator chooses one copy, and then adds two nodes',
+    run: async () => {
+      const nodes = await startGrown([], { nodes: 1, replicationFactor: 'auto' });
+      await change(nodes, 'n1', { type: 'set_replicas', factor: 1 });
+      await grow(nodes, ['n2', 'n3']);
+      await nodes.run(5000);
+      return nodes.node('n1').map()?.replicationFactor;
+    },
+    without: 1,
+    planted: 3,
   },
   {
     bug: 'status-ignores-cuts',

@@ -1,5 +1,6 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
 import { killCommand } from '../../base/platform.ts';
+import { initialFactor } from '../../base/replication.ts';
 import { shortPath } from '../terminal/report.ts';
 import { table } from '../terminal/table.ts';
 import { version } from '../../base/version.ts';
@@ -41,7 +42,7 @@ export async function readySummary(options: ReadySummaryOptions): Promise<string
   ]);
   const [most] = nodes.toSorted((a, b) => (leads.get(b.config.nodeId) ?? 0) - (leads.get(a.config.nodeId) ?? 0));
   const count = (number: number, word: string): string => `${number} ${word}${number === 1 ? '' : 's'}`;
-  const shape = `${count(nodes.length, 'node')}, ${count(leaders.size || 1, 'partition')}${bootstrap.partitions === 'auto' ? ' (auto)' : ''}, ${count(bootstrap.replicationFactor, 'replica')} each`;
+  const shape = `${count(nodes.length, 'node')}, ${count(leaders.size || 1, 'partition')}${bootstrap.partitions === 'auto' ? ' (auto)' : ''}, ${count(initialFactor(bootstrap), 'replica')} each`;
   const state = needsToken
     ? `${count(nodes.length, 'node')} ready. The cluster requires a token, so its leaders are not shown.`
     : `${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`;

@@ -26,7 +26,7 @@ export function addInitCommands(program: Command): void {
     .addOption(
       new Option(
         '--replication-factor <count>',
-        'replicas per partition (default: 3, or 1 with fewer than three nodes)',
+        'replicas per partition (default: 3, or 1 until the cluster has three nodes)',
       ).choices(['1', '3', '5', '7']),
     )
     .option('--leader-zones <list>', 'zones in which leaders run while they can; repeatable (default: any)', list)

@@ -19,7 +19,10 @@ export interface InitOptions {
 export interface Layout {
   readonly nodes: NodeAddress[];
   readonly partitions: number | 'auto';
+  /** The initial number of copies. */
   readonly replicationFactor: number;
+  /** The factor is 1 only for lack of nodes, and rises at the third. */
+  readonly isFactorAuto: boolean;
   readonly leaders: 'together' | undefined;
 }
 
@@ -42,5 +45,7 @@ export function layoutOf(options: InitOptions): Layout {
     throw new SetupError(`--replication-factor ${replicationFactor} needs at least as many nodes, not ${count}.`);
   }
   const nodes = parseNodes(repeatPerHost(options.nodes, nodesPerHost));
-  return { nodes, partitions, replicationFactor, leaders: replicationFactor === count ? 'together' : undefined };
+  const isFactorAuto = options.replicationFactor === undefined && replicationFactor === 1;
+  const leaders = replicationFactor === count ? 'together' : undefined;
+  return { nodes, partitions, replicationFactor, isFactorAuto, leaders };
 }

@@ -40,13 +40,14 @@ export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {
     const { out: directory, clusterName, altNames = [], days = nodeDays } = options;
     const layout = layoutOf(options);
-    const { nodes, partitions, replicationFactor, leaders } = layout;
+    const { nodes, partitions, replicationFactor, isFactorAuto, leaders } = layout;
     const leaderZones = options.leaderZones && checkLeaderZones(options.leaderZones, nodes);
     const inventory = { clusterName, altNames: altNames.map(parseHost), nodes, leaders, leaderZones };
-    const issued = await createCluster({ directory, days }, inventory, { partitions, replicationFactor });
+    const shape = { partitions, replicationFactor: isFactorAuto ? 'auto' : replicationFactor } as const;
+    const issued = await createCluster({ directory, days }, inventory, shape);
     return [
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
-      ...(replicationFactor === 1 ? ['Data is not replicated until you add nodes and run: flotilla replicas 3'] : []),
+      ...(isFactorAuto ? ['Data gets three copies once the cluster has three nodes.'] : []),
       ...survivalLines({ partitions, replicationFactor, nodes: nodes.map(initialMember) }),
       ...zoneWarnings(issued),
       ...tooFewHosts(issued, replicationFactor),

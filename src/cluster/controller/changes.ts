@@ -1,8 +1,10 @@
 /** Checks, plans and records the changes that operators request. The controller's passes then carry them out. */
 import type { Clock } from '../../base/clock.ts';
+import { autoFactor } from '../../base/replication.ts';
 import { labelsAtAdmission } from '../addresses/label-edits.ts';
 import type { ChangeOptions, ClusterChange, ClusterChangeOutcome, NodeAddition } from '../admin/change-types.ts';
 import type { Admission } from './members/admission.ts';
+import { autoFactorRaise, factorAfterJoin, isRaiseDue } from './members/auto-factor.ts';
 import type { MoveStarter } from './moves/move-starter.ts';
 import type { PartitioningGoal } from './splits/partitioning-goal.ts';
 import type { Partitioning } from './splits/partitioning.ts';
@@ -66,6 +68,19 @@ export class RequestedChanges {
     }
   }
 
+  /** Call it in every pass. It takes its turn like a request, because a drain may be leaving too few nodes. */
+  async maybeRaiseFactor(deadlineAt: number): Promise<void> {
+    const { view, state, writer, clock, logger } = this.#ports;
+    if (!isRaiseDue(view.current())) return;
+    await this.#serialized({ dryRun: false, deadlineAt }, async () => {
+      if (!isRaiseDue(view.current())) return;
+      // The rebalance of the join may have ended already, with every leader still on the first node.
+      const changes = [autoFactorRaise, ...(state.balance === undefined ? [rebalanceStart(clock)] : [])];
+      if ((await writer.write(changes, deadlineAt)) !== 'written') return;
+      logger.info({ from: 1, to: autoFactor }, 'replication factor raised, because the cluster has three nodes');
+    });
+  }
+
   /** These changes may be valid singly but not together, so each is checked after the previous write. */
   #serialized<T>({ deadlineAt }: ChangeOptions, work: () => Promise<T>): Promise<T | undefined> {
     const { isConfirmedLeader } = this.#ports;
@@ -86,7 +101,8 @@ export class RequestedChanges {
     const cluster = view.current();
     const disks =
       found.state.phase === 'joining' ? cluster.disks?.including(node.nodeId, found.state.space) : undefined;
-    const moves = describePlan({ ...cluster, disks }, { balance: true, joining });
+    const replicationFactor = factorAfterJoin(cluster, joining);
+    const moves = describePlan({ ...cluster, disks, replicationFactor }, { balance: true, joining });
     const plan = {
       ...moves,
       risks: [

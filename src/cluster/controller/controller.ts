@@ -5,7 +5,8 @@
  * `Controller` is a loop of passes. Each pass compares the current state (the metadata records, the groups'
  * configurations, node reachability) with the desired state, and lets each of these parts take one step:
  *
- * - `members/`: `Admission` admits joining and wiped nodes, and `Removals` removes drained ones.
+ * - `members/`: `Admission` admits joining and wiped nodes, and `Removals` removes drained ones. The third node raises an
+ *   automatic replication factor.
  * - `moves/`: `Plans` calls the planner (`../planner/`) and caches its result. `MoveStarter` records the planned moves
  *   that may start, and redirects stalled ones. `Moves` takes each recorded move one step further.
  * - `splits/`: `Partitioning` decides which partition splits next, and `Splits` follows the splits in flight.
@@ -292,6 +293,7 @@ export class Controller {
     if (!(await this.#isConfirmedLeader(this.#deadline()))) return;
     // Leader balancing waits for a node that may be restarting, but not for one that is lost.
     if (this.#view.observeNodes()) this.#leaders.postpone();
+    if (this.#ports.map.awaitsThirdNode) await this.#changes.maybeRaiseFactor(this.#deadline());
     await this.#teams.step(this.#deadline());
     await this.#admission.startPurges(
       config.placement.movesMax - this.#moves.tracker.advancing().length,

@@ -2,7 +2,7 @@
  * The bootstrap list in the canonical form that the initial members agree on. Each stores it, and it alone determines
  * the initial partition map, so the format is frozen: version 1 means exactly the placement of `map/partition-map.ts`.
  */
-import { partitionsMax, replicationFactors } from '../../base/replication.ts';
+import { initialFactor, partitionsMax, replicationFactors } from '../../base/replication.ts';
 import { withScheme } from '../../base/url-scheme.ts';
 import type { BootstrapConfig, InitialMemberConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
@@ -14,10 +14,21 @@ const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
  * embedded store. No configured label can have this name.
  */
 const autoLabel = '_auto';
+/**
+ * An automatic factor that begins at 1 is stored in the same way. Version 0.8 reads it as a fixed factor of 1 and keeps
+ * the list as it is, so the mark outlasts a rollback. A list that an earlier version wrote never has it.
+ */
+const autoFactorLabel = '_autoFactor';
+
+/** Whether the cluster begins with one copy only because it has too few nodes for more. */
+export function beginsBelowAutoFactor(bootstrap: BootstrapConfig): boolean {
+  return bootstrap.replicationFactor === 'auto' && initialFactor(bootstrap) === 1;
+}
 
 /** Validates a bootstrap section, and returns one line per problem. */
 export function bootstrapProblems(bootstrap: BootstrapConfig): readonly string[] {
-  const { partitions, replicationFactor, nodes } = bootstrap;
+  const { partitions, nodes } = bootstrap;
+  const replicationFactor = initialFactor(bootstrap);
   const problems: string[] = [];
   if (partitions !== 'auto' && (!Number.isInteger(partitions) || partitions < 1 || partitions > partitionsMax)) {
     problems.push(`partitions is ${partitions}: expected a whole number from 1 to ${partitionsMax}, or auto`);
@@ -50,16 +61,20 @@ function repeated(nodes: readonly InitialMemberConfig[], field: 'nodeId' | 'peer
 /** The bootstrap section as canonical JSON: the same text whatever the order of nodes, labels or fields. */
 export function encodeBootstrapList(bootstrap: BootstrapConfig): string {
   const isAuto = bootstrap.partitions === 'auto';
+  const marks = {
+    ...(isAuto && { [autoLabel]: '' }),
+    ...(beginsBelowAutoFactor(bootstrap) && { [autoFactorLabel]: '' }),
+  };
   const nodes = bootstrap.nodes
     .toSorted((a, b) => compareText(a.nodeId, b.nodeId))
     .map(({ nodeId, peer, http, labels }, at) => {
-      const marked = isAuto && at === 0 ? { ...labels, [autoLabel]: '' } : labels;
+      const marked = at === 0 ? { ...labels, ...marks } : labels;
       return { nodeId, peer, http, labels: sortedLabels(marked ?? {}) };
     });
   return JSON.stringify({
     version: formatVersion,
     partitions: isAuto ? 1 : bootstrap.partitions,
-    replicationFactor: bootstrap.replicationFactor,
+    replicationFactor: initialFactor(bootstrap),
     nodes,
   });
 }
@@ -85,11 +100,11 @@ export function parseBootstrapList(text: string): ParsedBootstrapList {
   }
   const members = nodes.map(parseMember);
   if (!members.every((member) => member !== undefined)) return unreadable('a node in it is malformed');
-  const isAuto = members[0]?.labels?.[autoLabel] !== undefined;
+  const isMarked = (label: string): boolean => members[0]?.labels?.[label] !== undefined;
   const bootstrap: BootstrapConfig = {
-    partitions: isAuto ? 'auto' : partitions,
-    replicationFactor,
-    nodes: members.map(withoutAutoLabel),
+    partitions: isMarked(autoLabel) ? 'auto' : partitions,
+    replicationFactor: isMarked(autoFactorLabel) ? 'auto' : replicationFactor,
+    nodes: members.map(withoutMarks),
   };
   const problems = bootstrapProblems(bootstrap);
   if (problems.length > 0) return unreadable(problems.join('; '));
@@ -117,8 +132,8 @@ function parseMember(value: unknown): InitialMemberConfig | undefined {
   return { nodeId, peer, http, labels: Object.fromEntries(labels) };
 }
 
-function withoutAutoLabel(member: InitialMemberConfig): InitialMemberConfig {
-  const { [autoLabel]: _, ...labels } = member.labels ?? {};
+function withoutMarks(member: InitialMemberConfig): InitialMemberConfig {
+  const { [autoLabel]: _partitions, [autoFactorLabel]: _factor, ...labels } = member.labels ?? {};
   return { ...member, labels };
 }
 
@@ -152,13 +167,16 @@ export function bootstrapListDifference(ours: string, theirs: string): string | 
   return `initial member ${extra?.nodeId ?? '?'} is listed there but not here`;
 }
 
-/** Whether two lists agree apart from labels and URL schemes, which an operator may have changed for zones or TLS. */
+/**
+ * Whether two lists agree apart from labels and URL schemes, which an operator may have changed for zones or TLS. An
+ * automatic factor counts as the number with which it begins.
+ */
 export function describesSameCluster(ours: string, theirs: string): boolean {
   const [mine, other] = [ours, theirs].map((text) => {
     const parsed = parseBootstrapList(text);
     if (parsed.type === 'unreadable') return text;
     const nodes = parsed.bootstrap.nodes.map((node) => ({ ...node, http: withScheme(node.http, 'https'), labels: {} }));
-    return encodeBootstrapList({ ...parsed.bootstrap, nodes });
+    return encodeBootstrapList({ ...parsed.bootstrap, replicationFactor: initialFactor(parsed.bootstrap), nodes });
   });
   return mine === other;
 }

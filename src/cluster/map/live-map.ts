@@ -54,6 +54,11 @@ export class LiveMap implements PartitionMap {
     return this.#current.replicationFactor;
   }
 
+  /** Any recorded factor ends the wait, whether the controller raised it or an operator chose it. */
+  get awaitsThirdNode(): boolean {
+    return this.initial.awaitsThirdNode === true && this.#replication === undefined;
+  }
+
   get revoked(): RevocationsRecord['certificates'] {
     return this.#revocations?.record.certificates ?? [];
   }

@@ -1,10 +1,11 @@
 /** Which partition owns a hash, and which nodes hold the partition. */
 import { assert } from '../../base/assert.ts';
+import { initialFactor } from '../../base/replication.ts';
 import type { BootstrapConfig } from '../../config/config.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
-import { bootstrapProblems } from './bootstrap-list.ts';
+import { beginsBelowAutoFactor, bootstrapProblems } from './bootstrap-list.ts';
 import { textHash } from '../../base/key-hash.ts';
 import { balanceLeaders, balanceReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
@@ -25,6 +26,8 @@ export interface PartitionMap {
   readonly epoch: number;
   /** The target number of replicas. While a change is in progress, a group has more or fewer. */
   readonly replicationFactor: number;
+  /** The factor is 1, was not chosen, and rises at the third node: see `controller/members/auto-factor.ts`. */
+  readonly awaitsThirdNode?: boolean;
   /** Sorted by node id. Includes removed nodes. */
   readonly nodes: readonly MapNode[];
   /** The data partitions, sorted by range. */
@@ -94,9 +97,10 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     nodes.map(({ nodeId, labels }) => ({ nodeId, labels, weight: 1 })),
     bootstrapVirtualNodes,
   );
+  const replicationFactor = initialFactor(bootstrap);
   const count = bootstrap.partitions === 'auto' ? 1 : bootstrap.partitions;
   const ids = Array.from({ length: count }, (_, i) => (i + 1) as PartitionId);
-  const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), bootstrap.replicationFactor));
+  const proposed = ids.map((id) => replicasFor(ring, textHash(`partition ${id}`), replicationFactor));
   const placements = balanceReplicas(proposed, ring.nodes).map((replicas) => replicas.map(({ nodeId }) => nodeId));
   const leaders = balanceLeaders(placements);
   const partitions = ids.map((id, i) => ({
@@ -108,7 +112,7 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     replicas: (placements[i] ?? []).map((nodeId, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: leaders[i] as NodeId,
   }));
-  const metadataNodes = replicasFor(ring, textHash(`partition ${metadataPartition}`), bootstrap.replicationFactor);
+  const metadataNodes = replicasFor(ring, textHash(`partition ${metadataPartition}`), replicationFactor);
   const metadata: PartitionDescriptor = {
     id: metadataPartition,
     from: 0,
@@ -118,7 +122,8 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     replicas: metadataNodes.map(({ nodeId }, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: metadataNodes[0]?.nodeId as NodeId,
   };
-  return createPartitionMap({ epoch: 1, replicationFactor: bootstrap.replicationFactor, nodes, partitions, metadata });
+  const map = createPartitionMap({ epoch: 1, replicationFactor, nodes, partitions, metadata });
+  return beginsBelowAutoFactor(bootstrap) ? { ...map, awaitsThirdNode: true } : map;
 }
 
 /** The start of the i-th of `count` equal ranges. Exact, because i * 2^32 stays below 2^53. */

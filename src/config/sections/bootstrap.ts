@@ -1,5 +1,5 @@
 import { partitionsMax, replicationFactors } from '../../base/replication.ts';
-import { oneOf, section, setting, type Format } from '../declaration.ts';
+import { section, setting, type Format } from '../declaration.ts';
 import { hostPort, httpUrl, labels, name } from '../formats.ts';
 
 /** One initial member of a new cluster. */
@@ -39,6 +39,12 @@ const partitionCount: Format = {
   check: { anyOf: [{ type: 'integer', minimum: 1, maximum: partitionsMax }, { const: 'auto' }] },
 };
 
+const factor: Format = {
+  reads: 'number or word',
+  expected: `one of ${replicationFactors.join(', ')}, auto`,
+  check: { enum: [...replicationFactors, 'auto'] },
+};
+
 export const bootstrap = section('Creates a new cluster. A node has either this section or `join`.', {
   partitions: setting<number | 'auto'>(partitionCount, {
     defaultText: '12 in a single-node store',
@@ -48,13 +54,13 @@ export const bootstrap = section('Creates a new cluster. A node has either this 
       'Initial number of partitions. With `auto`, the cluster starts with one and splits as it grows. Change either ' +
       'with `flotilla partition`, not here.',
   }),
-  replicationFactor: oneOf<number>(replicationFactors, {
-    defaultText: '1 in a single-node store',
+  replicationFactor: setting<number | 'auto'>(factor, {
+    defaultText: '`auto` in a single-node store',
     required: true,
     public: true,
     description:
-      'Initial replicas per partition, at most the number of initial members. Change it with `flotilla replicas`, ' +
-      'not here.',
+      'Initial replicas per partition, at most the number of initial members. With `auto`, it is 1 until the ' +
+      'cluster has three nodes, and 3 from then on. Change it with `flotilla replicas`, not here.',
   }),
   nodes: setting<readonly InitialMemberConfig[]>(members, {
     defaultText: 'this node in a single-node store',

@@ -63,7 +63,7 @@ interface Issuer {
 export async function createCluster(
   target: Target,
   inventory: Inventory,
-  shape: { readonly partitions: number | 'auto'; readonly replicationFactor: number },
+  shape: { readonly partitions: number | 'auto'; readonly replicationFactor: number | 'auto' },
 ): Promise<Issued> {
   const { directory } = target;
   const { nodes } = checkInventory(inventory);

@@ -18,7 +18,7 @@ export type Membership =
       readonly type: 'bootstrap';
       readonly nodes: readonly NodeAddress[];
       readonly partitions: number | 'auto';
-      readonly replicationFactor: number;
+      readonly replicationFactor: number | 'auto';
       readonly adminTokenHash: string;
       readonly joinTokenHash: string;
     }

@@ -39,6 +39,15 @@ test('auto is stored as one partition and a label, which parsing removes', () =>
   expect(parseBootstrapList(text.replace('"partitions":1', '"partitions":2')).type).toBe('unreadable');
 });
 
+test('an automatic factor is stored as the number that it begins with, and a label if that is 1', () => {
+  const alone: BootstrapConfig = { ...bootstrap(1), replicationFactor: 'auto' };
+  const text = encodeBootstrapList(alone);
+  expect(text).toMatch(/"replicationFactor":1,.*"labels":\[\["_autoFactor",""\]\]/);
+  expect(parseBootstrapList(text)).toMatchObject({ type: 'founding', bootstrap: alone });
+  expect(describesSameCluster(text, encodeBootstrapList({ ...alone, replicationFactor: 1 }))).toBe(true);
+  expect(encodeBootstrapList({ ...bootstrap(3), replicationFactor: 'auto' })).toBe(encodeBootstrapList(bootstrap(3)));
+});
+
 test('parsing returns the same list, with any label names', () => {
   const list = bootstrap(3, () => ({ zone: 'a', __proto__x: 'y', 7: 'seven' }));
   const parsed = parseBootstrapList(encodeBootstrapList(list));

@@ -144,7 +144,7 @@ describe('a node that was started', () => {
   it('prints one line on stdout, and only logs on stderr', async () => {
     expect(running.stdout()).toBe(`ready nodeId=n1 http=http://127.0.0.1:${ports[0]}\n`);
     expect(said(running.stderr())).toEqual([]);
-    expect(running.stderr()).toContain('single-node store: the replication factor is 1');
+    expect(running.stderr()).toContain('"nodeId":"n1"');
   });
 
   it('survives the exit of the process that reads its output', async () => {

@@ -32,7 +32,7 @@ export interface NodesOptions {
   /** Instead of n1, n2, …: by their names the ring gives them what they hold. */
   readonly names?: readonly string[];
   readonly labelsOf?: (nodeId: NodeId) => Readonly<Record<string, string>>;
-  readonly replicationFactor?: number;
+  readonly replicationFactor?: number | 'auto';
   /** Default 1. The helpers below that name no partition use the first. */
   readonly partitions?: number | 'auto';
   /** See `World.announces`. */

@@ -11,7 +11,10 @@ import type { MoveReason, MoveRecord } from '../../map/records.ts';
 import type { DiskSurvey } from '../space/disk-survey.ts';
 
 export interface Cluster {
-  readonly map: Pick<PartitionMap, 'nodes' | 'node' | 'partitions' | 'forming' | 'metadata' | 'partition'>;
+  readonly map: Pick<
+    PartitionMap,
+    'nodes' | 'node' | 'partitions' | 'forming' | 'metadata' | 'partition' | 'awaitsThirdNode'
+  >;
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
   /** Reachable from the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
@@ -70,7 +73,8 @@ export function planFor(cluster: Cluster, { balance, leaving, joining, avoided =
     partitions: allPartitions(cluster).map((id) => ({ id, replicas: placementOf(cluster, id), bytes: bytesOf(id) })),
     replicationFactor,
     virtualNodes,
-    balance,
+    // Spreading only copies would make every node essential, and the third node will get all of them anyway.
+    balance: balance && !(cluster.map.awaitsThirdNode === true && replicationFactor === 1),
     // The planner takes moves in flight as finished, and must not redirect a repair for the sake of teams.
     teams: cluster.teams === true && ![...cluster.moves.values()].some(({ record }) => isRequired(record)),
   });
@@ -236,7 +240,7 @@ function risksOf(cluster: Cluster): readonly string[] {
 
 /** Adding a node adds no copies. The warning holds without a planned move too, because a later split can cause one. */
 export function singleCopyRisks(cluster: Cluster, joining: NodeId): readonly string[] {
-  if (cluster.replicationFactor > 1) return [];
+  if (cluster.replicationFactor > 1 || cluster.map.awaitsThirdNode === true) return [];
   const others = members(cluster).filter(({ nodeId, standing }) => nodeId !== joining && standing !== 'draining');
   const advice = others.length < 2 ? 'Add a third node, then run' : 'To keep three copies, run';
   return [

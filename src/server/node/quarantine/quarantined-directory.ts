@@ -8,6 +8,7 @@
  *
  * The whole directory is quarantined because one log batch or table block holds records of many groups.
  */
+import { initialFactor } from '../../../base/replication.ts';
 import type { Config } from '../../../config/config.ts';
 import { parseBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import { onlyCopiesOn } from '../../../cluster/map/partition-map.ts';
@@ -58,7 +59,10 @@ export function rebuildSources(known: Known): readonly string[] {
  */
 function mayHoldOnlyCopy({ config, identity }: Known): boolean {
   const map = identity && unlessCorrupt(() => storedMap(identity));
-  if (map === undefined) return bootstrapOf({ config, identity })?.replicationFactor === 1;
+  if (map === undefined) {
+    const bootstrap = bootstrapOf({ config, identity });
+    return bootstrap !== undefined && initialFactor(bootstrap) === 1;
+  }
   return map.replicationFactor === 1 || onlyCopiesOn(map, config.nodeId as NodeId).length > 0;
 }
 

@@ -41,6 +41,18 @@ export const clusterMutants = {
     description: 'Wiped initial members form a new, empty cluster, although later members with the data dial them.',
     edits: [{ file: 'server/node/wiring/subsystems', find: 'return isEmbedded ||', replace: 'return true ||' }],
   },
+  'raise-overrides-chosen-factor': {
+    description: 'The third node raises the replication factor to 3, although an operator has set it to 1.',
+    storyOnly: true,
+    edits: [
+      { file: 'cluster/map/live-map', find: ' && this.#replication === undefined', replace: '' },
+      {
+        file: 'cluster/controller/changes',
+        find: '[autoFactorRaise,',
+        replace: '[{ ...autoFactorRaise, revision: state.replication?.revision ?? 0 },',
+      },
+    ],
+  },
   'rejoin-only-by-configuration': {
     description: 'A wiped node asks only the members in its configuration, although none of them is left.',
     edits: [

@@ -8,13 +8,17 @@ const changeWithinMs = 120_000;
 export async function startGrown(added: readonly string[], options: NodesOptions = {}): Promise<Nodes> {
   const settings = { limits: { bootstrapWaitMs: 1000 }, ...options.settings };
   const nodes = await Nodes.start({ announces: true, ...options, settings });
+  await grow(nodes, added);
+  return nodes;
+}
+
+export async function grow(nodes: Nodes, added: readonly string[]): Promise<void> {
   for (const name of added) {
     nodes.addMachine(name).start();
     const node = { nodeId: name as NodeId, http: `http://${name}:1`, peer: `${name}:1`, labels: {}, weight: 1 };
     await change(nodes, 'n1', { type: 'add_node', node });
     await nodes.until(() => nodes.node(name).admin()?.readiness().ready === true, changeWithinMs);
   }
-  return nodes;
 }
 
 export async function change(nodes: Nodes, at: string, request: ClusterChange): Promise<void> {
