@@ -12,6 +12,7 @@ import { checkStandardStreams } from './cli/terminal/write-failure.ts';
 import { version } from './base/version.ts';
 import { AssertionError } from './base/assert.ts';
 import { limitBufferPool } from './base/buffer-pool.ts';
+import { DuplicateCluster } from './base/duplicate-cluster.ts';
 import { hostNames } from './base/host-names.ts';
 import { lookUpIsolated } from './base/system-lookup.ts';
 import { findRemovalNotice, NodeRemoved, removalAdvice } from './base/removal-notice.ts';
@@ -46,7 +47,7 @@ await runCommandLine(process.argv.slice(2), (start) => {
 });
 
 /** Runs until the process is asked to stop or the node cannot continue. */
-async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeStart): Promise<void> {
+async function runNode({ config, advertiseOrigins, setsLabels, servesDuplicate, notices }: NodeStart): Promise<void> {
   const nodeModule = import('./server/node/node.ts');
   const joinModule = import('./cli/cluster/join.ts');
   const ask =
@@ -69,6 +70,7 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
         config,
         advertiseOrigins,
         setsLabels,
+        servesDuplicate,
         certificates,
         logger,
         auditLogger,
@@ -141,12 +143,12 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
       if (!hasPrintedReady) process.stdout.write(`ready nodeId=${config.nodeId} http=${node.advertised.http}\n`);
       hasPrintedReady = true;
       failure = await node.failed;
-    } else if (!(failure instanceof NodeRemoved) && node.rejoinAddresses(failure) === undefined) {
+    } else if (!endsService(failure) && node.rejoinAddresses(failure) === undefined) {
       // Before the node is ready, a failure counts as a failed start, such as an initial member of another cluster.
       exitForFailedStart(failure);
     }
-    if (failure instanceof NodeRemoved) {
-      // The next start finds the removal in the data directory, and serves only the health checks.
+    if (endsService(failure)) {
+      // The next start finds the cause in the data directory, and serves only the health checks.
       await (ending.ended ??= http.close(config.limits.drainTimeoutMs).then(() => node.close()));
       continue;
     }
@@ -159,6 +161,11 @@ async function runNode({ config, advertiseOrigins, setsLabels, notices }: NodeSt
       exitOnFailure(failure, logger),
     );
   }
+}
+
+/** Whether the node stays alive but serves no more. If it exited, its supervisor would restart it forever. */
+function endsService(failure: Error): boolean {
+  return failure instanceof NodeRemoved || failure instanceof DuplicateCluster;
 }
 
 /** Runs before the data directory is opened, so that a bad file changes nothing. Undefined without TLS. */

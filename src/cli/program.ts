@@ -29,6 +29,7 @@ export interface NodeStart {
   readonly config: Config;
   readonly advertiseOrigins: AdvertiseOrigins;
   readonly setsLabels: boolean;
+  readonly servesDuplicate: boolean;
   readonly notices: readonly string[];
 }
 
@@ -106,10 +107,11 @@ function usageError(message: string, command: Command): string {
 function addStart(program: Command, runNode: (start: NodeStart) => Promise<void>): void {
   nodeOptions(program.command('start'))
     .description('start one node (a single-node store unless configured otherwise)')
-    .action(async (options: NodeOptions) => {
+    .option('--serve-duplicate', 'serve although this cluster duplicates an older one, to export its keys')
+    .action(async (options: NodeOptions & { readonly serveDuplicate?: boolean }) => {
       (await import('../base/output.ts')).protectStandardStreams();
       const loaded = configurationOf(options);
-      if (loaded.type === 'ok') await runNode(loaded);
+      if (loaded.type === 'ok') await runNode({ ...loaded, servesDuplicate: options.serveDuplicate === true });
     });
 }
 

@@ -13,6 +13,7 @@ import { FakeGroup, promotionLagMax, viewOf } from '../cluster/controller/move-w
 import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
 import { config, identityOf } from '../server/node/quarantine/identities.ts';
 import { change, grow, restartEmpty, startGrown } from '../server/node/lifecycle/grown-cluster.ts';
+import { loseQuorumAtIntroduction, returnAmongDuplicates } from '../server/node/lifecycle/duplicate-world.ts';
 import { JoinWorld, p1 as joined } from '../server/node/lifecycle/join-world.ts';
 import { append, bytes, hardState, logWrite, p1 } from '../storage/building.ts';
 import { staleRead, startDamageable, turnBit } from '../server/node/corrupt-replicas.ts';
@@ -51,6 +52,20 @@ export const stories: readonly Story[] = [
     },
     without: 1,
     planted: 3,
+  },
+  {
+    bug: 'duplicate-by-clock-alone',
+    title: 'a node returns with its data, among empty ones whose clocks were an hour behind',
+    run: returnAmongDuplicates,
+    without: [],
+    planted: ['n1'],
+  },
+  {
+    bug: 'duplicate-of-lost-quorum',
+    title: 'the original loses its quorum just after it has introduced itself',
+    run: loseQuorumAtIntroduction,
+    without: [],
+    planted: ['n1'],
   },
   {
     bug: 'status-ignores-cuts',

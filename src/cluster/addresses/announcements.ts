@@ -35,6 +35,10 @@ type Announcement = Announced & PeerIncarnation;
 
 const [peerShape, httpShape] = [new RegExp(hostPortPattern), new RegExp(httpUrlPattern)];
 
+export function isPeerAddress(value: unknown): value is string {
+  return typeof value === 'string' && peerShape.test(value);
+}
+
 /** The response says whether the announcement was accepted. */
 export const announceRpc: Rpc<Announcement, boolean> = {
   name: 'member.address',

@@ -171,6 +171,11 @@ export class Controller {
     return replicas.leader(metadataPartition)?.nodeId === nodeId;
   }
 
+  /** Whether a quorum confirms that this node leads, in a read that begins now. The map is then current. */
+  async confirmLeadership(deadlineAt: number): Promise<boolean> {
+    return (await this.#isConfirmedLeader(deadlineAt)) && this.#confirm(deadlineAt);
+  }
+
   /** Whether the cluster chooses its own partition count. */
   isAuto(): boolean {
     return this.#goal.record.auto;

@@ -93,6 +93,8 @@ export interface TransportHandlers {
   onMemberDialed?(peer: NodeId, clusterId: string): void;
   /** A handshake failed, in either direction, because the peer belongs to this other cluster. */
   onOtherCluster?(peer: NodeId, clusterId: string): void;
+  /** The request of a probe, whose sender is no peer and may belong to any cluster. */
+  onProbe?(from: NodeId, kind: string, payload: unknown): Promise<unknown>;
 }
 
 /** The peers that a node refuses. Each function returns the reason, or undefined. The result may change at any time. */
@@ -132,4 +134,6 @@ export interface Hello {
   readonly nonce: string;
   /** The sender's HTTP server checks the query parameter `body_length`. Nodes before 0.8 refuse that parameter. */
   readonly checksBodyLength?: true;
+  /** The connection is a probe (`network/transport/probe.ts`). */
+  readonly isProbe?: true;
 }

@@ -19,6 +19,8 @@ export interface TransportSelf {
   readonly clusterId: string | undefined;
   /** See `Hello`. */
   readonly checksBodyLength?: true;
+  /** Set only for the connection of a probe. */
+  readonly isProbe?: true;
 }
 
 export interface TransportContext extends ConnectionContext {
@@ -40,7 +42,7 @@ export interface TransportContext extends ConnectionContext {
 }
 
 export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId; readonly lane: Lane }): Hello {
-  const { featureLevel, clusterId, nodeId, incarnation, nonce, checksBodyLength } = self;
+  const { featureLevel, clusterId, nodeId, incarnation, nonce, checksBodyLength, isProbe } = self;
   return {
     lane,
     featureLevel,
@@ -50,6 +52,7 @@ export function helloTo(self: TransportSelf, { to, lane }: { readonly to: NodeId
     incarnation,
     nonce,
     ...(checksBodyLength && { checksBodyLength }),
+    ...(isProbe && { isProbe }),
   };
 }
 
@@ -64,6 +67,9 @@ export function refusalOf(
   const self = context.self();
   if (hello.to !== self.nodeId) return `this is node ${self.nodeId}, not ${hello.to}`;
   if (hello.nodeId === self.nodeId) return `node ${self.nodeId} connected to itself, or two nodes have that name`;
+  if (self.isProbe !== hello.isProbe) return 'only one end of the connection takes it for a probe';
+  // Safety: the other end of a probe is no peer, so its start must not be recorded.
+  if (self.isProbe) return undefined;
   if (self.clusterId !== undefined && hello.clusterId !== undefined && self.clusterId !== hello.clusterId) {
     return `this node belongs to cluster ${self.clusterId}, ${hello.nodeId} to cluster ${hello.clusterId}`;
   }

@@ -19,6 +19,7 @@ const noCluster = '0'.repeat(2 * idBytes);
 const reasonBytesMax = 512;
 /** A bit of the first byte of the extension, a field that nodes before 0.8 send empty and skip. */
 const checksBodyLengthBit = 0x80;
+const probeBit = 0x40;
 
 export function helloBytes(hello: Hello): number {
   return (
@@ -64,8 +65,9 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   return at + extension.length;
 }
 
-function extensionOf({ checksBodyLength }: Hello): readonly number[] {
-  return checksBodyLength ? [checksBodyLengthBit] : [];
+function extensionOf({ checksBodyLength, isProbe }: Hello): readonly number[] {
+  const flags = (checksBodyLength ? checksBodyLengthBit : 0) | (isProbe ? probeBit : 0);
+  return flags === 0 ? [] : [flags];
 }
 
 /** Throws a WireError. Ignores the bits and bytes of the extension that it does not know. */
@@ -94,6 +96,7 @@ export function decodeHello(reader: WireReader): Hello {
     incarnation,
     nonce,
     ...((flags & checksBodyLengthBit) !== 0 && { checksBodyLength: true }),
+    ...((flags & probeBit) !== 0 && { isProbe: true }),
   };
 }
 

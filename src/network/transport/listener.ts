@@ -15,6 +15,7 @@ import type { Frame } from './frames.ts';
 import { congestionReasons } from '../../core/ports/failure-reasons.ts';
 import { encodeTransient } from './payloads.ts';
 import { createPeerAcceptor, impersonation, revocation } from './peer-tls.ts';
+import { acceptProbe } from './probe.ts';
 
 /** The peer listener could not start. `code` is stable, and the message includes the address. */
 export class ListenError extends Error {
@@ -155,10 +156,17 @@ export class PeerListener {
       return;
     }
     let inbound: Inbound | undefined;
+    let onProbeFrame: ((frame: Frame) => void) | undefined;
     const cancelTimeout = clock.after(config.handshakeTimeoutMs, () => connection.close('handshake timeout'));
     const connection = new PeerConnection((onBytes) => readInPlace(accepted, onBytes), this.#context, {
       onFrame: (frame, body) => {
         if (inbound !== undefined) return this.#onFrame(inbound, frame, body);
+        if (onProbeFrame !== undefined) return onProbeFrame(frame);
+        if (frame.type === 'hello' && frame.hello.isProbe) {
+          // The connection stays pending, so the handshake's timeout ends it at the latest.
+          onProbeFrame = acceptProbe(this.#context, connection, frame.hello);
+          return;
+        }
         cancelTimeout();
         this.#pending.delete(connection);
         inbound = this.#finishHandshake(connection, frame, remote);

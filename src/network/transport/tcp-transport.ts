@@ -12,6 +12,7 @@ import { Outbound, type PeerAddress } from './outbound.ts';
 import { Peer } from './peer.ts';
 import { systemSockets, type PeerSockets } from './peer-sockets.ts';
 import type { PeerTls } from './peer-tls.ts';
+import { sendProbe, type Probe, type ProbeRequest } from './probe.ts';
 import { requestFailure } from './requests.ts';
 
 export interface TransportOptions {
@@ -69,6 +70,8 @@ export interface TcpTransport extends Transport {
   dropExcluded(): void;
   /** Dials a node that `exclusions` refuses, once, and sends it the reason after the handshake. */
   dismiss(address: PeerAddress): void;
+  /** Sends one request to a node of another cluster, on a connection of its own. Rejects with a `RequestFailure`. */
+  probe(request: ProbeRequest): Promise<unknown>;
   statistics(): readonly PeerStatistics[];
   /** To all peers, since the start. */
   sent(): SentTotals;
@@ -88,6 +91,7 @@ class TcpNodeTransport implements TcpTransport {
   readonly #listener: PeerListener;
   readonly #peers = new Map<NodeId, Peer>();
   readonly #dismissals = new Set<Outbound>();
+  readonly #probes = new Set<Probe>();
   #self: TransportSelf;
   #port = 0;
   #closed = false;
@@ -179,6 +183,13 @@ class TcpNodeTransport implements TcpTransport {
     this.#dismissals.add(outbound);
   }
 
+  probe(request: ProbeRequest): Promise<unknown> {
+    if (this.#closed) return Promise.reject(requestFailure({ sent: false, reason: 'this node is shutting down' }));
+    const probe = sendProbe(this.#context, request);
+    this.#probes.add(probe);
+    return probe.response.finally(() => this.#probes.delete(probe));
+  }
+
   send(to: NodeId, partition: PartitionId, message: PeerMessage): void {
     this.#peers.get(to)?.send(partition, message);
   }
@@ -247,6 +258,7 @@ class TcpNodeTransport implements TcpTransport {
     for (const peer of this.#peers.values()) peer.close('this node is shutting down');
     this.#peers.clear();
     for (const outbound of this.#dismissals) outbound.close('this node is shutting down');
+    for (const probe of this.#probes) probe.close('this node is shutting down');
     await this.#listener.close();
   }
 
@@ -288,6 +300,10 @@ class TcpNodeTransport implements TcpTransport {
       },
       onOtherCluster: (peer, clusterId) => {
         if (!this.#closed) handlers.onOtherCluster?.(peer, clusterId);
+      },
+      onProbe: (from, kind, payload) => {
+        const response = this.#closed ? undefined : handlers.onProbe?.(from, kind, payload);
+        return response ?? Promise.reject(new Error('this node accepts no probes'));
       },
       onDialFailed: (peer, reason) => {
         if (!this.#closed) handlers.onDialFailed?.(peer, reason);

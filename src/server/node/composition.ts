@@ -32,6 +32,7 @@ import type { Exclusions, Hello, Transport, TransportHandlers } from '../../core
 import { RpcServer } from '../../network/rpc/server.ts';
 import { registerTable } from '../../network/rpc/tables.ts';
 import type { SentTotals } from '../../network/transport/connection.ts';
+import type { ProbeRequest } from '../../network/transport/probe.ts';
 import type { PeerStatistics } from '../../network/transport/tcp-transport.ts';
 import type { NodeReadings } from '../metrics/ports.ts';
 import type { Admin } from '../service/admin.ts';
@@ -44,9 +45,10 @@ import type { DiskStall } from './admission/storage-watch.ts';
 import { withAutoLimits } from './auto-limits.ts';
 import { partitionLimits } from './groups/partition-limits.ts';
 import { logWhileNotReady } from './lifecycle/connectivity.ts';
+import { Duplicates } from './lifecycle/duplicates.ts';
 import { memberSeenRpc, seenResponse } from './lifecycle/incarnations.ts';
 import { registerLeaving } from './lifecycle/leaving.ts';
-import { OtherClusters } from './lifecycle/other-clusters.ts';
+import { OtherClusters, type OtherMember } from './lifecycle/other-clusters.ts';
 import { isSuperseded, Rebuilding } from './quarantine/rebuilding.ts';
 import { transportBinding, type PeerListeners } from './wiring/peers.ts';
 import { nodeReadings } from './wiring/readings.ts';
@@ -70,6 +72,8 @@ export interface NodeTransport extends Transport {
   dropExcluded?(): void;
   /** Sends a removed node its notice, if it listens at this address. */
   dismiss?(target: DialTarget): void;
+  /** Sends one request to a node of another cluster. */
+  probe?(request: ProbeRequest): Promise<unknown>;
   close(): Promise<void>;
   statistics?(): readonly PeerStatistics[];
   sent?(): SentTotals;
@@ -145,6 +149,8 @@ export interface NodeParts {
   readonly onSuperseded?: () => void;
   /** This node was removed from the cluster. It has stored that and halted. */
   readonly onRemoved?: () => void;
+  /** The node must stop serving, because its cluster duplicates that of `original`. Without it, the node never checks. */
+  readonly onDuplicate?: ((original: OtherMember) => void) | undefined;
   /** The serial number of the certificate that this node presents to peers now. Absent without peer TLS. */
   readonly ownSerial?: (() => string) | undefined;
   readonly quarantineStore: QuarantineStore;
@@ -194,7 +200,8 @@ export async function composeNode(given: NodeParts): Promise<ComposedNode> {
   const subsystems = buildBackups(buildControl(buildRouting(groups), () => wired.health.readiness()));
   const { map, announcements, disks, host, dialer, metadata, formation, sharedReads, changes } = subsystems;
   const server = serveSubsystems(subsystems);
-  attached.listeners = { host, server, metadata, formation, announcements, sharedReads, changes };
+  const duplicates = new Duplicates({ ...parts, map, transport, controller: metadata.controller });
+  attached.listeners = { host, server, metadata, formation, announcements, sharedReads, changes, duplicates };
   dialer.connect();
 
   const rebuilding = followRebuild(base);

@@ -167,6 +167,10 @@ export class MetadataHost {
     });
   }
 
+  get controller(): Pick<Controller, 'leads' | 'confirmLeadership'> {
+    return this.#controller;
+  }
+
   start(): void {
     // The local replica of the metadata group may have been ahead of the stored map.
     this.#maybeSaveEssentials();

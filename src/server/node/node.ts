@@ -1,6 +1,7 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
+import { DuplicateCluster } from '../../base/duplicate-cluster.ts';
 import { supportedLevel } from '../../base/feature-levels.ts';
 import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
 import { canonicalSerial } from '../../base/serial-numbers.ts';
@@ -46,19 +47,15 @@ import {
   rebuildSources,
 } from './quarantine/quarantined-directory.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
+import { duplicateAdvice, isMarkedDuplicate, markDuplicate } from './lifecycle/duplicate-marker.ts';
 import { createFailure } from './lifecycle/failure.ts';
 import { isRemoved } from './lifecycle/exclusions.ts';
+import type { OtherMember } from './lifecycle/other-clusters.ts';
 import { reviewLabels } from './lifecycle/own-labels.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
-import {
-  noteMembers,
-  planJoin,
-  reviewQuarantined,
-  unquarantineCommand,
-  warnIfOnlyInitialMember,
-} from './lifecycle/rejoin.ts';
+import { noteMembers, planJoin, reviewQuarantined, unquarantineCommand } from './lifecycle/rejoin.ts';
 import { StorageWatch } from './admission/storage-watch.ts';
 import { asError } from '../../base/errors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
@@ -80,6 +77,8 @@ export interface NodeOptions {
   readonly askToJoin: (request: JoinRequest) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
+  /** The node serves even if its cluster duplicates an older one, so that its keys can be exported. */
+  readonly servesDuplicate?: boolean | undefined;
   /** See `lifecycle/standalone.ts`. */
   readonly isStandalone?: true;
   /** Postpones the copies of splits. Only an embedded store has one. */
@@ -129,7 +128,7 @@ export interface RunningNode {
  * Opens the data directory, listens for peers and starts the node. Resolves before the cluster is bootstrapped or has
  * leaders: see `ready`. A corrupt or stale directory is quarantined, and the node rejoins empty
  * (`quarantine/quarantined-directory.ts`). Rejects with a one-line message if the directory or a port cannot be used.
- * Never settles for a removed node.
+ * Never settles for a removed node, or for one of a duplicate cluster.
  */
 export function startNode(options: NodeOptions): Promise<RunningNode> {
   return startOrQuarantine(options, { listeners: [] });
@@ -225,12 +224,15 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     // Storage opens before any connection, so no peer sees a start that fails on a corrupt disk.
     const storage = await opening;
     opened.storage = storage;
+    // A standalone node has no port at which the original's clients could reach it.
+    const stopsIfDuplicate = options.servesDuplicate !== true && options.isStandalone !== true;
+    if (stopsIfDuplicate && isMarkedDuplicate(config.dataDir, identity))
+      return await stayStopped(options, storage, duplicateAdvice(config.dataDir));
     const stale = await checkStale(options, { identity, listen });
     if (stale !== undefined) throw quarantineError(stale);
-    if (isRemoved(storedMap(identity), identity)) return await stayRemoved(options, storage);
+    if (isRemoved(storedMap(identity), identity)) return await stayStopped(options, storage, removalAdvice(nodeId));
     await joinIfNeeded(options, { identity, storage, listen });
     reviewQuarantined(config.dataDir, identity, logger);
-    warnIfOnlyInitialMember(config, identity, logger);
     const { addresses: advertised, warnings } = advertisedOf(options, identity);
     for (const warning of warnings) logger.warn(warning);
     const map = storedMap(identity);
@@ -281,6 +283,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       onSuperseded: () =>
         failure.report(quarantineError({ kind: 'old copy', reason: 'the cluster has replaced its replicas' })),
       onRemoved: () => failure.report(new NodeRemoved(removalAdvice(nodeId))),
+      onDuplicate: stopsIfDuplicate
+        ? (original) => failure.report(recordDuplicate(options, identity, original))
+        : undefined,
       ownSerial: tls && (() => canonicalSerial(tls.certificates.current.certificate.serialNumber)),
       onRebuilt: () => {
         if (isInPlace()) forgetRebuild(config.dataDir);
@@ -337,10 +342,22 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
 }
 
 /** Waits to be stopped. If the process exited instead, its supervisor would restart it forever. */
-async function stayRemoved({ config, onWaiting }: NodeOptions, storage: Storage): Promise<never> {
+async function stayStopped({ onWaiting }: NodeOptions, storage: Storage, advice: string): Promise<never> {
   await storage.close();
-  onWaiting(removalAdvice(config.nodeId));
+  onWaiting(advice);
   return new Promise(() => undefined);
+}
+
+/** Returns the failure with which the node stops. Without its marker it must exit, or it would at once serve again. */
+function recordDuplicate({ config, logger }: NodeOptions, identity: OpenIdentity, original: OtherMember): Error {
+  logger.error({ peer: original.nodeId, clusterId: original.clusterId }, 'this cluster duplicates an older one');
+  try {
+    identity.checkFilesSync();
+    markDuplicate(config.dataDir, identity, original);
+    return new DuplicateCluster(duplicateAdvice(config.dataDir));
+  } catch (error) {
+    return asError(error);
+  }
 }
 
 function advertisedOf({ config, advertiseOrigins: origins }: NodeOptions, identity: OpenIdentity): Advertised {

@@ -78,6 +78,14 @@ describe.each(['main', 'bulk'] as const)('a listener, on the %s lane,', (lane) =
   });
 });
 
+it.each(wrongCertificates)('a listener refuses a probe with %s', async (_, credentials, reason) => {
+  const { a } = await startA('required');
+  const peer = await dialTls(a.port, credentials);
+  peer.sendHello(helloFrom(nodeB, nodeA, { isProbe: true }));
+  await until('it is closed', () => peer.closed);
+  expect(peer.frames).toEqual([{ type: 'refusal', reason: expect.stringMatching(reason) as string }]);
+});
+
 it("keeps a node's connection when another node claims its id", async () => {
   const { a } = await startA('required');
   const real = await dialTls(a.port, ofB);
@@ -103,6 +111,15 @@ describe('a dialer', () => {
     onTestFinished(() => void server.close());
     return { port: (server.address() as AddressInfo).port, peers };
   }
+
+  it.each(wrongCertificates)('takes no response to a probe from a listener with %s', async (_, credentials, reason) => {
+    const { a } = await startA('dial');
+    const address = addressOf(nodeB, await listenAsB(credentials));
+    await expect(a.probe({ address, kind: 'echo', payload: 1, timeoutMs: 30_000 })).rejects.toMatchObject({
+      sent: false,
+      reason: expect.stringMatching(reason) as string,
+    });
+  });
 
   it.each(wrongCertificates)('sends nothing to a listener with %s', async (_, credentials, reason) => {
     const { a, verifyHello, warnings } = await startA('dial');

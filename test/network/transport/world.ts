@@ -114,6 +114,10 @@ export class Witness implements TransportHandlers {
     this.otherClusters.push(`${peer} ${theirs}`);
   }
 
+  onProbe(from: NodeId, kind: string, payload: unknown): Promise<unknown> {
+    return this.answer(kind, { from, payload });
+  }
+
   onPeerRefused(peer: NodeId): void {
     this.refused.push(peer);
   }

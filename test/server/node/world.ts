@@ -194,7 +194,7 @@ export class Nodes {
     };
   }
 
-  #machine(nodeId: NodeId, number: number, joins: boolean): SimNode {
+  #machine(nodeId: NodeId, number: number, joins: boolean, world = this.world, wallOffsetMs = 0): SimNode {
     const { scheduler, config } = this.world;
     const after = (delayMs: number, run: () => void): (() => void) =>
       scheduler.after(delayMs, () => {
@@ -209,12 +209,12 @@ export class Nodes {
       faults: () => (this.hung.has(nodeId) ? hungDisk : this.slow.has(nodeId) ? slowDisk : this.usualDisk),
     });
     return new SimNode({
-      world: this.world,
+      world,
       nodeId,
       number,
       disk,
-      random: new Random(seed, `node ${nodeId}`),
-      clock: { rate: 1, wallOffsetMs: 0 },
+      random: new Random(seed, `${world === this.world ? 'node' : 'duplicate'} ${nodeId}`),
+      clock: { rate: 1, wallOffsetMs },
       joins,
       corruptionExpected: () => false,
       onStopped: () => undefined,
@@ -233,6 +233,14 @@ export class Nodes {
     const machine = this.#machine(name as NodeId, number, true);
     this.#nodes[number] = machine;
     return machine;
+  }
+
+  /** Empty machines in the place of the initial members. They may bootstrap a cluster, with checkers of its own. */
+  duplicateMachines(wallOffsetMs = 0): SimNode[] {
+    const { world } = this;
+    const raftChecker = new RaftChecker((id) => world.map.partition(id)?.replicas ?? []);
+    const own = { ...world, raftChecker, watches: new WatchChecker(), digests: this.#digests() };
+    return world.map.nodes.map(({ nodeId }, number) => this.#machine(nodeId, number, false, own, wallOffsetMs));
   }
 
   /** A further machine, not started yet, that will wait to be added. */

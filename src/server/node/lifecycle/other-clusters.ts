@@ -1,6 +1,6 @@
 /**
  * Notices a second cluster under the same names and addresses, from the handshakes that either side refuses. Clients may
- * then reach either one. The node only reports that and keeps serving, because a non-member must not be able to stop it.
+ * then reach either one. Anyone can cause a refusal, so this only reports it. `duplicates.ts` decides whether to stop.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';

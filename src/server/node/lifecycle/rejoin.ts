@@ -13,7 +13,6 @@ import { ownerOf } from '../../../storage/directory/identity.ts';
 import { noteName, supersededName } from '../../../storage/directory/layout.ts';
 import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 import { addressesOfOthers } from '../quarantine/quarantined-directory.ts';
-import { otherMembers } from './stale-copy.ts';
 
 export interface JoinPlan {
   readonly addresses: readonly string[];
@@ -61,17 +60,6 @@ export function planJoin(options: {
 export function noteMembers(dataDir: string, joinAt: readonly string[]): void {
   const note = rebuildNote(dataDir);
   if (note !== undefined) writeChecked(path.join(dataDir, noteName), { ...note, joinAt });
-}
-
-/** A sole initial member with an empty directory starts a new store, unless another member dials it in time. */
-export function warnIfOnlyInitialMember(config: Config, identity: IdentityStore, logger: Logger): void {
-  if (config.bootstrap?.nodes.length !== 1) return;
-  const [member] = otherMembers(identity);
-  if (member === undefined) return;
-  logger.warn(
-    'the cluster has grown, but this node is still configured to bootstrap alone, and would create a new, empty ' +
-      `store if it lost its data directory while the other nodes were down. Remove any bootstrap section and start it with --join ${member.http}`,
-  );
 }
 
 export function unquarantineCommand(dataDir: string): string {

@@ -11,6 +11,7 @@ import type { PeerStatistics } from '../../../network/transport/tcp-transport.ts
 import type { ChangeSource } from '../../service/watch/change-source.ts';
 import type { TransportBinding } from '../composition.ts';
 import type { GroupHost } from '../groups/group-host.ts';
+import type { Duplicates } from '../lifecycle/duplicates.ts';
 import { exclusionsOf, onExclusionsChanged, takeRemovalNotice } from '../lifecycle/exclusions.ts';
 import { verifyIncarnation } from '../lifecycle/incarnations.ts';
 import type { MetadataHost } from '../metadata-host.ts';
@@ -24,6 +25,7 @@ export interface PeerListeners {
   readonly sharedReads: SharedReads;
   readonly changes: ChangeSource;
   readonly announcements: Announcements | undefined;
+  readonly duplicates: Duplicates;
 }
 
 /** Lets the response to a removal or revocation leave first, in case the excluded node forwarded that request. */
@@ -67,7 +69,12 @@ export function transportBinding(base: NodeBase, listeners: () => PeerListeners 
       onDialFailed: (_peer, reason) => takeRemovalNotice(map, identity, reason),
       onDismissed: (_peer, notice) => takeRemovalNotice(map, identity, notice),
       onMemberDialed: (peer, theirs) => listeners()?.formation.memberDialed({ nodeId: peer, clusterId: theirs }),
-      onOtherCluster: (peer, theirs) => otherClusters.refused({ nodeId: peer, clusterId: theirs }),
+      onOtherCluster: (peer, theirs) => {
+        otherClusters.refused({ nodeId: peer, clusterId: theirs });
+        void listeners()?.duplicates.introduceTo(peer);
+      },
+      onProbe: (from, kind, payload) =>
+        listeners()?.duplicates.onProbe(from, kind, payload) ?? Promise.reject(new Error('the node is starting')),
     },
     exclusions: exclusionsOf(map, identity),
     verifyHello: (hello) => {

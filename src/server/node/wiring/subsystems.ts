@@ -12,6 +12,7 @@ import { SpaceFigures } from '../../../cluster/admin/space-figures.ts';
 import type { Readiness } from '../../../cluster/admin/status-types.ts';
 import { collectStatus, type StatusReports } from '../../../cluster/admin/status.ts';
 import { StopGuard } from '../../../cluster/admin/stop-guard.ts';
+import { datedClusterId } from '../../../cluster/bootstrap/cluster-age.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
 import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
@@ -280,7 +281,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     clock,
     founding,
     initialMembers: map.initial.nodes.map((node) => node.nodeId),
-    drawClusterId: parts.drawClusterId,
+    drawClusterId: () => datedClusterId(parts.drawClusterId(), clock.wallMs()),
     limits: config.limits,
     listenMs: bootstrapListenMs(parts),
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),

@@ -53,6 +53,17 @@ export const clusterMutants = {
       },
     ],
   },
+  'duplicate-by-clock-alone': {
+    description:
+      'The original cluster stops for its empty duplicate, which was bootstrapped with a clock that was behind.',
+    storyOnly: true,
+    edits: [{ file: 'server/node/lifecycle/duplicate-rule', find: 'return hasOutgrownOwn &&', replace: 'return' }],
+  },
+  'duplicate-of-lost-quorum': {
+    description: 'A cluster stops for an older one whose leader has lost its quorum, and has not noticed yet.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/controller/controller', find: ' && this.#confirm(deadlineAt);', replace: ';' }],
+  },
   'rejoin-only-by-configuration': {
     description: 'A wiped node asks only the members in its configuration, although none of them is left.',
     edits: [
