@@ -3,7 +3,7 @@
  *
  * A member never sends that token, so nothing fails when it is rotated or revoked and the file stays as it was. The
  * failures come later, at the worst time: the node cannot rejoin after losing its data, and a supervisor that uses the
- * file for `prepare-stop` is refused. Kubernetes then stops the node regardless of the quorum.
+ * file for `prepare-stop` is refused. On Kubernetes, a deleted pod then keeps waiting.
  */
 import { readFile, stat } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
@@ -32,7 +32,7 @@ const problems: Readonly<Record<Exclude<JoinTokenState, 'valid'>, string>> = {
   refused: 'the cluster refuses the token in auth.joinTokenFile',
   unreadable: 'auth.joinTokenFile cannot be read',
 };
-const advice = 'Put a current join token there: this node needs it to rejoin, and Kubernetes to delay its stop';
+const advice = 'Put a current join token there: this node needs it to rejoin, and on Kubernetes to stop';
 
 export class JoinTokenCheck {
   readonly #ports: JoinTokenCheckPorts;
