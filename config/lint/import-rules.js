@@ -132,7 +132,7 @@ const modules = {
     packages: ['node:', 'croner', '@noble/hashes'],
   },
   'client/import-export': {
-    values: ['api/backup', 'client/connect', 'client/library-hooks', 'api/ttl', ...shared],
+    values: ['api/backup', 'client/connect', 'client/library-hooks', 'api/limits', 'api/ttl', ...shared],
     packages: ['node:'],
   },
   /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */

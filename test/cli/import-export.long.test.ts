@@ -199,9 +199,9 @@ describe('export', () => {
     writeFileSync(join(scratch, 'kept.jsonl'), 'earlier');
     const script: Script = ({ url }) =>
       url.searchParams.has('cursor') ? refusal('forbidden') : ok({ items: [item('a')], cursor: 'c' });
-    expect((await stubbed(script, ['export', '--output', 'kept.jsonl'])).code).toBe(6);
+    expect((await stubbed(script, ['export', '--no-atomic', '--output', 'kept.jsonl'])).code).toBe(6);
     expect(readFileSync(join(scratch, 'kept.jsonl'), 'utf8')).toBe('earlier');
-    expect((await stubbed(script, ['export'])).stdout).not.toContain('"end"');
+    expect((await stubbed(script, ['export', '--no-atomic'])).stdout).not.toContain('"end"');
   });
 
   it('continues with gets when a page reaches a node of the first release', async () => {
@@ -213,7 +213,7 @@ describe('export', () => {
       if (searchParams.get('start') === 'a') return ok({ items: [item('a'), item('b')] });
       return searchParams.has('cursor') ? { ...unknown, body } : ok({ items: [item('a')], cursor: 'c' });
     };
-    expect((await stubbed(script, ['export'])).stdout).toContain(
+    expect((await stubbed(script, ['export', '--no-atomic'])).stdout).toContain(
       lines(
         { key: 'a', value: 'v' },
         { key: 'b', value: '7', contentType: 'application/json' },

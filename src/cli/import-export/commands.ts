@@ -18,11 +18,12 @@ function addExport(program: Command): void {
   // Commander would replace the collected values at a --prefix without one.
   const given: (string | null)[] = [];
   clientCommand(program, 'export')
-    .description('print keys with their values, content types and TTLs as JSON Lines')
+    .description('print keys with their values, content types and TTLs as JSON Lines, as of one moment')
     .argument('[prefix]', 'only keys with this prefix')
     .option('--prefix [prefix]', 'the same as the argument; repeatable')
     .on('option:prefix', (value: string | null) => given.push(value))
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
+    .option('--no-atomic', 'read each key at another moment: pauses no writes, but may show part of a transaction')
     .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
       const last = argumentOrPrefix(program, argument, flags) ?? '';
       const { runExport } = await import('./export-run.ts');

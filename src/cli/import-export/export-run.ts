@@ -1,31 +1,54 @@
 /** `flotilla export`. After a failure the last line is missing, which lets import detect it. */
-import type { Store } from '../../client/connect.ts';
-import { ExportWriter } from '../../client/import-export/export-format.ts';
+import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { FlotillaError, type Store } from '../../client/connect.ts';
+import { ExportWriter, type ExportRecord } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
+import { readMoment, type RecordBuffer } from '../../client/import-export/one-moment.ts';
 import { print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
-import { isStream, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
+import { isStream, removedAtSignal, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
+import { SortedRecords } from './sorted-records.ts';
 
 export interface ExportFlags extends ClientFlags {
   readonly output?: string;
+  /** False with `--no-atomic`. */
+  readonly atomic?: boolean;
 }
 
 interface Counts {
   readonly keys: number;
-  readonly leasedKeys: number;
+  /** Undefined if their number is unknown. */
+  readonly leasedKeys: number | undefined;
 }
+
+/** Resolves to false once the reader has gone. */
+type WriteText = (text: string) => Promise<boolean>;
+
+/** Passes the records to `use` in key order, and resolves with the number of leased keys that it has omitted. */
+type RecordSource = (use: (records: AsyncIterable<ExportRecord>) => Promise<void>) => Promise<number | undefined>;
 
 /** Lines are collected up to this length before they are written. */
 const writeCharacters = 64 * 1024;
 
+const failureCauses = {
+  changed: 'The keys kept changing while they were read',
+  mark_expired: 'The cluster took too many writes to tell whether the keys changed while they were read',
+} as const;
+
 export async function runExport(prefixes: readonly string[], flags: ExportFlags): Promise<void> {
   const { output = '-' } = flags;
+  const isPrinted = output === '-' || output === '/dev/stdout';
+  // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
+  const progress = isPrinted ? undefined : new ProgressBar({ label: 'Exporting', unit: 'keys' });
   await withStore(flags, async (store) => {
-    if (output === '-' || output === '/dev/stdout') return exportTo(print, store, prefixes);
+    const source = flags.atomic === false ? scanned(store, prefixes) : atOneMoment(store, prefixes, !isPrinted);
+    if (isPrinted) return exportTo(print, source, progress);
     const fill = (write: Write): Promise<Counts> =>
-      exportTo((text) => write(Buffer.from(text)).then(() => true), store, prefixes);
+      exportTo((text) => write(Buffer.from(text)).then(() => true), source, progress);
     try {
       const counts = await ((await isStream(output)) ? writeStream : writeAtomically)(output, fill);
       return await printLines(flags, counts, [`exported ${countOf(counts.keys, 'key')}`]);
@@ -35,29 +58,59 @@ export async function runExport(prefixes: readonly string[], flags: ExportFlags)
   });
 }
 
-/** `write` resolves to false once the reader has gone. */
-async function exportTo(
-  write: (text: string) => Promise<boolean>,
-  store: Store,
-  prefixes: readonly string[],
-): Promise<Counts> {
+async function exportTo(write: WriteText, source: RecordSource, progress: ProgressBar | undefined): Promise<Counts> {
   const writer = new ExportWriter();
-  // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
-  const progress = write === print ? undefined : new ProgressBar({ label: 'Exporting', unit: 'keys' });
-  let text = writer.header();
-  let leasedKeys = 0;
-  try {
-    for await (const record of exportRecords(store, prefixes, () => (leasedKeys += 1))) {
+  // Safety: the header comes first, so that a failed export also shows among others that are appended to one file.
+  await write(writer.header());
+  const leasedKeys = await source(async (records) => {
+    let text = '';
+    for await (const record of records) {
       text += writer.record(record);
       progress?.add(1);
       if (text.length < writeCharacters) continue;
-      if (!(await write(text))) return { keys: writer.keys, leasedKeys };
+      if (!(await write(text))) return;
       text = '';
     }
     await write(text + writer.trailer());
-  } finally {
-    progress?.clear();
+  }).finally(() => progress?.clear());
+  if (leasedKeys !== 0) {
+    const omitted = leasedKeys === undefined ? 'any leased keys' : countOf(leasedKeys, 'leased key');
+    printNotice(`Leases are not carried over: omitted ${omitted}.`);
   }
-  if (leasedKeys > 0) printNotice(`Leases are not carried over: omitted ${countOf(leasedKeys, 'leased key')}.`);
   return { keys: writer.keys, leasedKeys };
+}
+
+function scanned(store: Store, prefixes: readonly string[]): RecordSource {
+  return async (use) => {
+    let leasedKeys = 0;
+    await use(exportRecords(store, prefixes, () => (leasedKeys += 1)));
+    return leasedKeys;
+  };
+}
+
+function atOneMoment(store: Store, prefixes: readonly string[], showsProgress: boolean): RecordSource {
+  const directory = join(tmpdir(), `flotilla-export-${randomUUID()}`);
+  const records = new SortedRecords(directory);
+  const progress = showsProgress ? new ProgressBar({ label: 'Reading', unit: 'keys' }) : undefined;
+  const buffer: RecordBuffer = {
+    add: (record) => {
+      progress?.add(1);
+      return records.add(record);
+    },
+    clear: () => records.clear(),
+  };
+  return (use) =>
+    removedAtSignal(directory, async () => {
+      const moment = await readMoment(store, prefixes, buffer).finally(() => progress?.clear());
+      if (moment.type !== 'read') throw notOneMoment(failureCauses[moment.type]);
+      await use(records.sorted());
+      return moment.leasedKeys;
+    }).finally(() => records.clear());
+}
+
+function notOneMoment(cause: string): FlotillaError {
+  const detail =
+    `${cause}, so the export would not show one moment. Stop the writers, export a smaller prefix, or use a token ` +
+    'with the backup role. To accept keys from different moments, pass --no-atomic.';
+  return new FlotillaError({ code: 'precondition_failed', detail, outcome: 'not_applied', retryable: true });
 }

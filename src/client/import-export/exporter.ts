@@ -1,4 +1,4 @@
-/** Reads the keys for an export, in key order and with bounded memory. */
+/** Scans the keys for an export, in key order and with bounded memory. Each page shows another moment. */
 import { FlotillaError, type Key, type Store } from '../connect.ts';
 import { flexibleSize } from '../library-hooks.ts';
 import type { ExportRecord } from './export-format.ts';
@@ -18,7 +18,7 @@ export async function* exportRecords(
 }
 
 /** Omits each prefix that another covers, so that no key is read twice. */
-function disjointInOrder(prefixes: readonly string[]): string[] {
+export function disjointInOrder(prefixes: readonly string[]): string[] {
   return [...new Set(prefixes)]
     .filter((prefix) => !prefixes.some((other) => other !== prefix && prefix.startsWith(other)))
     .sort((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)));
