@@ -102,9 +102,9 @@ async function write(file: InputFile, store: Store, dump: CheckedDump, flags: Im
   }
 }
 
-function refuse(path: string, { problems, moreProblems }: CheckedDump): void {
+function refuse(path: string, { problems, isFullyChecked }: CheckedDump): void {
   for (const problem of problems) printProblem(path, problem);
-  const more = moreProblems === 0 ? '' : `${countOf(moreProblems, 'more problem')} not shown. `;
+  const more = isFullyChecked ? '' : 'The rest of the input was not checked. ';
   printNotice(`${more}Nothing was imported.`);
 }
 

@@ -20,6 +20,9 @@ const measures: readonly ((shape: Shape) => number)[] = [
 /** For each limit, at most this many offending records are named. */
 const largestMax = 10;
 
+/** A value beyond this size is probably over the limit, so it is tried at once and not after the whole input. */
+const suspectValueBytes = 4 * 1024 * 1024;
+
 /** The statuses of a key, body, URL or header that is too large. */
 const tooLarge = [400, 413, 414, 431];
 
@@ -28,6 +31,8 @@ export class ClusterCheck {
   readonly #grants: readonly (readonly [access: string, prefixes: readonly Buffer[]])[];
   /** For each measure, the largest records in descending order. */
   readonly #rankings = measures.map((measure) => ({ measure, largest: [] as Shape[] }));
+  readonly #verdicts = new Map<Shape, InputError | undefined>();
+  #triedValueBytes = suspectValueBytes;
 
   private constructor(store: Store, principal: Principal | undefined, reads: boolean) {
     const bytes = (prefixes: readonly Key[]): Buffer[] => prefixes.map((prefix) => Buffer.from(prefix));
@@ -73,9 +78,16 @@ export class ClusterCheck {
     return this.#grants.find(([, prefixes]) => !prefixes.some(covers))?.[0];
   }
 
+  /** Whether `oversized` should be called now that this record has been added. */
+  isSuspect({ value }: ImportRecord): boolean {
+    if (value.length <= this.#triedValueBytes) return false;
+    this.#triedValueBytes = value.length;
+    return true;
+  }
+
   /** Limits are settings that no route reports, so this tries the largest records until one is accepted. */
   async oversized(): Promise<InputError[]> {
-    const verdicts = new Map<Shape, InputError | undefined>();
+    const verdicts = this.#verdicts;
     for (const { largest } of this.#rankings) {
       for (const shape of largest) {
         if (!verdicts.has(shape)) verdicts.set(shape, await this.#probe(shape));

@@ -27,6 +27,8 @@ export class DumpParser {
   isBackup = false;
   /** Possible problems that do not prevent the import. Complete after `end`. */
   readonly warnings = new Set<string>();
+  /** The length of all objects so far. */
+  characters = 0;
   readonly #options: DumpOptions;
   /** Records since the last header, trailer or etcd response, including bad ones. Dumps may be concatenated. */
   #records = 0;
@@ -44,6 +46,7 @@ export class DumpParser {
   /** Returns undefined for an object that is not a record. Parsing can continue after a bad object. */
   parse({ text, place, parent }: JsonObjectText): ImportRecord | InputError | undefined {
     this.#records += 1;
+    this.characters += text.length;
     try {
       const fields = parseJson(text);
       this.format ??= detect(fields, parent);

@@ -31,7 +31,7 @@ export function checkEtcdShape(fields: Fields, records: number): void {
   if (!('kvs' in fields) && !(isNested(header) && 'revision' in header)) {
     throw unknownFormat('this object has a "header", but is no etcd response');
   }
-  if (!Number.isInteger(Number(count ?? 0))) throw new InputError('"count" must be a number.');
+  if (isNested(count) || !Number.isInteger(Number(count ?? 0))) throw new InputError('"count" must be a number.');
 }
 
 /** The name of the first field that holds an object or an array. */

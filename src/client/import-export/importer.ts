@@ -31,7 +31,8 @@ export interface CheckedDump {
   readonly dropped: { readonly lease: number; readonly flags: number };
   /** The first problems, in the order of the input. Nothing may be written unless this is empty. */
   readonly problems: readonly InputError[];
-  readonly moreProblems: number;
+  /** False if the check stopped early, so that there may be more problems. */
+  readonly isFullyChecked: boolean;
   /** Possible problems that do not prevent the import. */
   readonly warnings: readonly string[];
 }
@@ -39,7 +40,9 @@ export interface CheckedDump {
 /** The number of records with each outcome. The last three kinds were skipped. */
 export type ImportCounts = Record<'created' | 'replaced' | 'existing' | 'expired' | 'leased', number>;
 
+/** After a problem, the check goes on only up to these limits, so that a huge wrong file is refused quickly. */
 const problemsMax = 20;
+const charactersAfterProblemMax = 16 * 1024 * 1024;
 
 /** Writes are sent in waves of at most this size, which the client packs into batches. */
 const waveRecordsMax = 2000;
@@ -51,11 +54,13 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const dropped = { lease: 0, flags: 0 };
   const keys = options.prune === true ? new KeySet() : undefined;
   const unmatched = new Set(options.prefixes.filter((prefix) => prefix !== ''));
-  let [records, moreProblems] = [0, 0];
+  let records = 0;
+  let isFullyChecked = true;
+  let charactersMax = Infinity;
   const report = (problem: InputError | undefined): void => {
     if (problem === undefined) return;
-    if (problems.length < problemsMax) problems.push(problem);
-    else moreProblems += 1;
+    problems.push(problem);
+    charactersMax = Math.min(charactersMax, parser.characters + charactersAfterProblemMax);
   };
   try {
     for await (const record of selected(read, parser, options, (prefix) => unmatched.delete(prefix))) {
@@ -65,9 +70,12 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
       else if (!isSkipped(record, options)) {
         report(cluster.add(record));
         if (record.dropped !== undefined) dropped[record.dropped] += 1;
+        if (cluster.isSuspect(record) && (await cluster.oversized()).length > 0) charactersMax = 0;
       }
+      isFullyChecked = problems.length < problemsMax && parser.characters <= charactersMax;
+      if (!isFullyChecked) break;
     }
-    if (parser.isBackup) await readBackup(read());
+    if (parser.isBackup && isFullyChecked) await readBackup(read());
   } catch (error) {
     if (!(error instanceof InputError || error instanceof BackupError)) throw error;
     problems.push(error instanceof InputError ? error : new InputError(error.message));
@@ -87,7 +95,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
   const warnings = records === 0 && noMatch !== undefined ? noMatches : [...parser.warnings, ...noMatches];
-  return { format, records, keys, dropped, problems, moreProblems, warnings };
+  return { format, records, keys, dropped, problems, isFullyChecked, warnings };
 }
 
 export function targetPrefix({ prefixes: [prefix = ''], into = prefix }: ImportOptions): string {

@@ -27,5 +27,6 @@ export function unknownFormat(finding: string, place?: Place): InputError {
 /** Quotes the start of a user's text for a message. */
 export function quoted(text: string | Buffer): string {
   const shownMax = 60;
-  return JSON.stringify(text.length > shownMax ? `${String(text).slice(0, shownMax)}…` : text.toString());
+  const start = typeof text === 'string' ? text : text.toString('utf8', 0, 4 * shownMax);
+  return JSON.stringify(text.length > shownMax ? `${start.slice(0, shownMax)}…` : start);
 }

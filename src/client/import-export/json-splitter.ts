@@ -5,7 +5,11 @@
  * - each top-level object, whether on one line or on several;
  * - each element of a top-level array, as Consul writes them;
  * - each element of a top-level object's `kvs` array, as etcd writes them, and then that object with `kvs` empty.
+ *
+ * Safety: `JSON.parse` takes 30 times the size of a text such as `[{},{},…]`, and gzip shrinks that text to a thousandth.
+ * So the size, the structure and the depth of an object are limited while it arrives, before anything parses it.
  */
+import { lineBytesMax } from '../../api/backup/format.ts';
 import { InputError, unknownFormat, type Place } from './input-error.ts';
 
 export interface JsonObjectText {
@@ -16,13 +20,29 @@ export interface JsonObjectText {
 
 /** Twice the largest value that a cluster can be configured for, which allows for base64 or escaped quotes. */
 const objectCharactersMax = 129 * 1024 * 1024;
+/**
+ * The characters outside strings, from the end of one object to the end of the next. A record has a few dozen, and the
+ * header of a backup with the most roles and tokens has three quarters of this.
+ */
+const plainCharactersMax = 1024 * 1024;
+const depthMax = 32;
+/** More text than this is kept outside the JavaScript heap until its object is complete. */
+const heapCharactersMax = 1024 * 1024;
+/** Enough to recognize `"kvs": [`. */
+const tailCharacters = 100;
 
 /** Commas are optional between objects. A byte order mark appears there when files are concatenated. */
 const separators = ' \t\r\n,\ufeff';
 const withinString = /["\\\n]/g;
 
 interface OpenObject {
+  /** The text is that of `earlier`, followed by `text`. */
+  readonly earlier: Buffer[];
   text: string;
+  /** The end of the text. Slicing it from `text` would copy all of that each time. */
+  tail: string;
+  characters: number;
+  escapes: number;
   readonly place: Place;
   /** The number of open braces and brackets. */
   depth: number;
@@ -41,6 +61,7 @@ export class JsonSplitter {
   /** Where the line begins, relative to the current chunk. */
   #lineStart = 0;
   #lastObjectLine = 0;
+  #plainCharacters = 0;
 
   constructor(charactersMax = objectCharactersMax) {
     this.#charactersMax = charactersMax;
@@ -57,7 +78,8 @@ export class JsonSplitter {
       at = this.#readObject(object, chunk, at);
       if (object.depth > 0) continue;
       this.#object = undefined;
-      yield { text: object.text, place: object.place, parent: this.#parent };
+      this.#plainCharacters = 0;
+      yield { text: takeText(object), place: object.place, parent: this.#parent };
     }
     this.#lineStart -= chunk.length;
   }
@@ -71,8 +93,13 @@ export class JsonSplitter {
 
   #stepBetweenObjects(chunk: string, at: number): number {
     const character = chunk.charAt(at);
+    this.#plainCharacters += 1;
+    if (this.#plainCharacters > plainCharactersMax) {
+      throw new InputError('There is no record in the last MiB of text. Check what wrote it.', { line: this.#line });
+    }
     if (character === '{') {
-      this.#object = { text: '{', place: this.#placeAt(at), depth: 1 };
+      const place = this.#placeAt(at);
+      this.#object = { earlier: [], text: '{', tail: '{', characters: 1, escapes: 0, place, depth: 1 };
       this.#lastObjectLine = this.#line;
       this.#previous = character;
     } else if (character === '[' && this.#parent === 'none') {
@@ -98,7 +125,7 @@ export class JsonSplitter {
     let opensList = false;
     while (at < chunk.length && object.depth > 0 && !opensList) {
       if (this.#state !== 'plain') {
-        at = this.#skipString(chunk, at);
+        at = this.#skipString(object, chunk, at);
         continue;
       }
       const character = chunk.charAt(at);
@@ -111,22 +138,39 @@ export class JsonSplitter {
       else if (character === '}' || character === ']') object.depth -= 1;
       else if (character === '\n') this.#startLine(at);
       if (character > ' ') this.#previous = character;
+      this.#plainCharacters += 1;
+      if (this.#plainCharacters > plainCharactersMax) throw noRecord('too large', object.place);
+      if (object.depth > depthMax) throw noRecord('nested too deeply', object.place);
       opensList = character === '[' && object.depth === 2 && this.#parent === 'none';
       at += 1;
     }
-    object.text += chunk.slice(from, at);
-    if (object.text.length > this.#charactersMax) {
-      throw new InputError('This record is larger than any cluster accepts.', object.place);
-    }
-    if (opensList && /"kvs"\s*:\s*\[$/.test(object.text.slice(-100))) {
+    this.#append(object, chunk.slice(from, at));
+    if (opensList && /"kvs"\s*:\s*\[$/.test(object.tail)) {
       [this.#object, this.#envelope] = [undefined, object];
       this.#parent = 'kvs';
     }
     return at;
   }
 
-  #skipString(chunk: string, at: number): number {
+  #append(object: OpenObject, text: string): void {
+    object.text += text;
+    object.characters += text.length;
+    // Without its escapes, a record is no longer than a line of a backup.
+    if (object.characters > this.#charactersMax || object.characters - object.escapes > lineBytesMax) {
+      throw new InputError('This record is larger than any cluster accepts.', object.place);
+    }
+    if (object.depth === 0) return;
+    object.tail = (object.tail + text.slice(-tailCharacters)).slice(-tailCharacters);
+    if (object.text.length <= heapCharactersMax) return;
+    // The decoder never ends a chunk within a surrogate pair.
+    object.earlier.push(Buffer.from(object.text));
+    object.text = '';
+  }
+
+  #skipString(object: OpenObject, chunk: string, at: number): number {
     if (this.#state === 'escape') {
+      // Of the six characters of `\u00e9`, five are overhead.
+      object.escapes += chunk.charAt(at) === 'u' ? 5 : 1;
       this.#state = 'string';
       return at + 1;
     }
@@ -149,4 +193,13 @@ export class JsonSplitter {
   #placeAt(at: number): Place {
     return { line: this.#line, column: this.#lastObjectLine === this.#line ? at - this.#lineStart + 1 : undefined };
   }
+}
+
+function takeText({ earlier, text }: OpenObject): string {
+  return earlier.length === 0 ? text : Buffer.concat([...earlier.splice(0), Buffer.from(text)]).toString();
+}
+
+function noRecord(finding: string, place: Place): InputError {
+  const advice = 'If it wraps the records, unwrap them, for example with jq.';
+  return new InputError(`This JSON object is ${finding} to be a record. ${advice}`, place);
 }

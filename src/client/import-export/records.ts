@@ -26,6 +26,11 @@ export const decoders: Readonly<Record<RecordFormat, (fields: Fields) => Decoded
 
 const empty = Buffer.alloc(0);
 
+/** The highest values of the settings with these names. Anything longer is not even sent to the cluster. */
+const keyBytesMax = 64 * 1024;
+const contentTypeBytesMax = 4 * 1024;
+const durationCharactersMax = 100;
+
 const flotillaFields = ['key', 'keyBase64', 'value', 'valueBase64', 'contentType', 'ttlMs', 'ttl', 'expiresAt'];
 /** `scan --json` and `get --json` print these too. */
 const flotillaIgnored = ['revision', 'etag', 'stalenessMs'];
@@ -54,14 +59,14 @@ function decodeFlotilla(fields: Fields): DecodedRecord {
 function decodeEtcd(fields: Fields): DecodedRecord {
   checkNames(fields, ['key', 'value', 'lease'], ['create_revision', 'mod_revision', 'version']);
   const key = checkedKey(base64Of(fields, 'key'));
-  return { key, value: base64Of(fields, 'value') ?? empty, dropped: isNonZero(fields['lease']) ? 'lease' : undefined };
+  return { key, value: base64Of(fields, 'value') ?? empty, dropped: isNonZero(fields, 'lease') ? 'lease' : undefined };
 }
 
 /** A folder is an ordinary key that ends with a slash. Only Consul Enterprise writes `namespace` and `partition`. */
 function decodeConsul(fields: Fields): DecodedRecord {
   checkNames(fields, ['key', 'value', 'flags'], ['namespace', 'partition']);
   const key = checkedKey(textOf(fields, 'key'));
-  return { key, value: base64Of(fields, 'value') ?? empty, dropped: isNonZero(fields['flags']) ? 'flags' : undefined };
+  return { key, value: base64Of(fields, 'value') ?? empty, dropped: isNonZero(fields, 'flags') ? 'flags' : undefined };
 }
 
 function checkNames(fields: Fields, used: readonly string[], ignored: readonly string[]): void {
@@ -72,6 +77,7 @@ function checkNames(fields: Fields, used: readonly string[], ignored: readonly s
 function checkedKey(key: Buffer | undefined): Buffer {
   if (key === undefined) throw new InputError('The record has no "key".');
   if (key.length === 0) throw new InputError('The key is empty.');
+  if (key.length > keyBytesMax) throw new InputError(`The key ${quoted(key)} is longer than any cluster accepts.`);
   return key;
 }
 
@@ -107,6 +113,9 @@ function stringOf(fields: Fields, name: string): string | undefined {
 }
 
 function contentTypeOf(type: unknown): string | undefined {
+  if (typeof type === 'string' && type.length > contentTypeBytesMax) {
+    throw new InputError('"contentType" is longer than any cluster accepts.');
+  }
   if (type === undefined || (typeof type === 'string' && /^[\t\x20-\x7e\x80-\xff]*$/.test(type))) return type;
   throw new InputError('"contentType" must be a string that an HTTP header can carry, such as "text/plain".');
 }
@@ -117,8 +126,9 @@ function millisecondsOf(ms: unknown): number | undefined {
 }
 
 function durationOf(ttl: unknown): number {
+  if (typeof ttl === 'object') throw new InputError('"ttl" must be a duration such as "1h", or a number of seconds.');
   const text = typeof ttl === 'string' ? ttl : JSON.stringify(ttl);
-  const ms = parseTtl(text);
+  const ms = text.length > durationCharactersMax ? undefined : parseTtl(text);
   if (ms === undefined) throw new InputError(explainDuration('ttl', text));
   return ms;
 }
@@ -133,6 +143,9 @@ function timeOf(time: unknown): number | undefined {
   return ms;
 }
 
-function isNonZero(number: unknown): boolean {
-  return Number(number ?? 0) !== 0;
+/** etcd's HTTP gateway writes its 64-bit numbers as strings. */
+function isNonZero(fields: Fields, name: string): boolean {
+  const number = fields[name] ?? 0;
+  if (typeof number === 'object') throw new InputError(`"${name}" must be a number.`);
+  return Number(number) !== 0;
 }
