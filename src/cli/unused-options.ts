@@ -97,14 +97,6 @@ export function isRepeatable({ variadic, description }: Option): boolean {
   return variadic || /\brepeatable\b/.test(description);
 }
 
-/** A value is null if the option came without one. `condition` says when the option takes only one. */
-export function warnOfEarlierValues(flag: string, values: readonly (string | null)[], condition = ''): void {
-  const ignored = new Set(values.filter((value) => value !== null && value !== values.at(-1)));
-  if (ignored.size === 0) return;
-  const quoted = Array.from(ignored, (value) => JSON.stringify(value)).join(', ');
-  printWarning(`only the last ${flag} is used${condition && ` ${condition}`}, not ${quoted}`);
-}
-
 /** Warns of each of these options that was given. `condition` completes "has no effect", as in "without --seed". */
 export function warnOfNoEffect(command: Command, flags: readonly string[], condition: string): void {
   for (const option of command.options.filter(({ long = '' }) => flags.includes(long))) {

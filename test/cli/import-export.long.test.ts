@@ -241,7 +241,8 @@ describe('one prefix', () => {
       [],
     ]);
     expect((await flotilla([...words, '--prune', '--yes'], file, token)).code).toBe(2);
-    expect((await flotilla(['import', '-', '--prefix', 'party', '--into', ''], file)).stderr).toContain('is empty');
+    const stripped = await flotilla(['import', '-', '--prefix', 'party', '--strip-prefix'], file);
+    expect(stripped.stderr).toContain('the key "party" is empty');
   });
 
   it('is pruned only with a whole input that matches it, and after an answer', async () => {
@@ -283,32 +284,13 @@ describe('several prefixes', () => {
     expect([stdout.match(/out\/[^"]*/g), stderr]).toEqual([['out/a/1', 'out/c/1'], '']);
   });
 
-  it('are all imported from an archive, with a warning of one that matches nothing', async () => {
+  it('are all imported from an archive', async () => {
     const archive = new TestArchive();
     await archive.pointWith({ 'in/user/1': 'v', 'in/other/1': 'v' });
     await archive.pointWith({ 'in/order/1': 'v', 'in/user/2': 'v' });
-    const words = ['import', archive.directory, ...prefixes('in/user/', 'in/typo/', 'in/user/1', 'in/order/')];
-    const { code, stdout, stderr } = await flotilla(words);
+    const words = ['import', archive.directory, ...prefixes('in/user/', 'in/user/1', 'in/order/')];
+    const { code, stdout } = await flotilla(words);
     expect([code, stdout]).toEqual([0, 'imported 3 keys: 3 new, 0 replaced\n']);
-    expect(stderr.match(/(?<=warning: ).*/gi)).toEqual(['No key in it has the prefix "in/typo/".']);
     expect(await keysWith('in/')).toEqual(['in/order/1', 'in/user/1', 'in/user/2']);
-  });
-
-  it.each([
-    [
-      ['--prune', '--yes'],
-      ['last/a/extra', 'last/b/1'],
-    ],
-    [
-      ['--into', 'last/c/'],
-      ['last/a/extra', 'last/c/1'],
-    ],
-  ])('with %j are cut to the last, with a warning', async (words, keys) => {
-    await store.deletePrefix('last/');
-    await store.set('last/a/extra', 'v');
-    const input = lines({ key: 'last/a/2', value: 'v' }, { key: 'last/b/1', value: 'v' });
-    const { code, stderr } = await flotilla(['import', '-', ...prefixes('last/a/', 'last/b/'), ...words], input);
-    expect([code, await keysWith('last/')]).toEqual([0, keys]);
-    expect(stderr).toContain(`warning: only the last --prefix is used with ${words[0]}, not "last/a/"`);
   });
 });

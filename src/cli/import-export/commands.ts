@@ -1,13 +1,14 @@
 /** The commands that copy keys out of and into a live cluster. */
-import { Option, type Command } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addPointOptions } from '../backup/archive-options.ts';
-import { argumentOrPrefix, clientCommand, type PrefixOption } from '../keys/commands.ts';
-import { printWarning } from '../terminal/report.ts';
-import { warnOfEarlierValues } from '../unused-options.ts';
+import { argumentOrPrefix, clientCommand } from '../keys/commands.ts';
 import type { ExportFlags } from './export-run.ts';
 import type { ImportFlags } from './import-run.ts';
 
-type GivenImportFlags = Omit<ImportFlags, 'prefixes'> & { readonly prefix?: readonly string[] };
+type GivenImportFlags = Omit<ImportFlags, 'prefixes'> & {
+  readonly prefix?: readonly string[];
+  readonly stripPrefix?: boolean;
+};
 
 export function addImportExportCommands(program: Command): void {
   addExport(program);
@@ -24,10 +25,14 @@ function addExport(program: Command): void {
     .on('option:prefix', (value: string | null) => given.push(value))
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
     .option('--no-atomic', 'read each key at another moment: pauses no writes, but may show part of a transaction')
-    .action(async (argument: string | undefined, flags: ExportFlags & PrefixOption) => {
-      const last = argumentOrPrefix(program, argument, flags) ?? '';
+    .action(async (argument: string | undefined, flags: ExportFlags) => {
+      const values = given.filter((value) => value !== null);
+      // A --prefix without a value only marks the argument as a prefix, as in etcdctl.
+      if (argument === undefined && given.includes(null)) program.error('flotilla: --prefix needs a value');
+      const [first] = values;
+      const one = argumentOrPrefix(program, argument, first === undefined ? {} : { prefix: first });
       const { runExport } = await import('./export-run.ts');
-      await runExport(withoutOverriddenEmpty([...given.filter((value) => value !== null), last]), flags);
+      await runExport(values.length > 0 ? values : [one ?? ''], flags);
     });
 }
 
@@ -39,10 +44,11 @@ function addImport(program: Command): void {
     .argument('<file>', 'the file, - for standard input, or an archive: a directory or s3://bucket/path')
     .option(
       '--prefix <prefix>',
-      'take only the keys with this prefix; repeatable, except with --into or --prune',
+      'take only the keys with this prefix; repeatable, except with --into, --strip-prefix or --prune',
       collect,
     )
-    .option('--into <prefix>', 'put them under this prefix instead')
+    .option('--into <prefix>', 'put them under this prefix instead', nonEmptyTarget)
+    .addOption(new Option('--strip-prefix', 'remove the prefix from their keys').conflicts(['into', 'prune']))
     .addOption(prune.conflicts('allowPartial'))
     .option('--keep-changed', 'with --prune, do not delete keys that are written after they were counted')
     .option('-y, --yes', 'prune without asking')
@@ -52,52 +58,35 @@ function addImport(program: Command): void {
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, given: GivenImportFlags, command: Command) => {
-      const flags = { ...given, prefixes: usedPrefixes(given) };
-      if (flags.keepChanged === true && flags.prune !== true) {
-        command.error('flotilla: --keep-changed needs --prune. To overwrite no key, use --if-absent');
-      }
-      await checkScope(file, flags, command);
+      checkCombination(given, command);
+      const into = given.stripPrefix === true ? '' : given.into;
       const { runImport } = await import('./import-run.ts');
-      await runImport(file, flags);
+      await runImport(file, { ...given, prefixes: given.prefix ?? [], into });
     });
 }
 
 function collect(text: string, previous: readonly string[] = []): readonly string[] {
-  return [...previous, text];
+  return previous.includes(text) ? previous : [...previous, text];
 }
 
-/** Safety: a script may repeat `--prefix` to override it. That must not prune more keys, or select all of them. */
-function usedPrefixes({ prefix: given = [], into, prune }: GivenImportFlags): readonly string[] {
-  if (prune === true || into !== undefined) {
-    warnOfEarlierValues('--prefix', given, prune === true ? 'with --prune' : 'with --into');
-    return given.slice(-1);
-  }
-  return withoutOverriddenEmpty(given);
+function nonEmptyTarget(text: string): string {
+  if (text !== '') return text;
+  throw new InvalidArgumentError(
+    'It is empty, perhaps because a variable is not set. To remove the prefix, use --strip-prefix.',
+  );
 }
 
-function withoutOverriddenEmpty(given: readonly string[]): readonly string[] {
-  if (given.at(-1) === '' || !given.includes('')) return given;
-  printWarning('an empty --prefix is ignored, because another follows it');
-  return given.filter((prefix) => prefix !== '');
-}
-
-/**
- * An unset shell variable widens an import to all keys. Scripts rely on that to load a file, which gets a warning.
- * From an archive it would set back a live cluster, and with `--prune` it would delete keys.
- */
-async function checkScope(file: string, { prefixes, into, prune }: ImportFlags, command: Command): Promise<void> {
-  const prefix = prefixes.at(-1);
-  if (prune === true && (!prefix || into === '')) {
-    command.error('flotilla: --prune needs a --prefix, and neither that nor --into may be empty');
+function checkCombination(
+  { prefix = [], into, stripPrefix, prune, keepChanged }: GivenImportFlags,
+  command: Command,
+): void {
+  if (keepChanged === true && prune !== true) {
+    command.error('flotilla: --keep-changed needs --prune. To overwrite no key, use --if-absent');
   }
-  // Without quotes, an unset variable turns the next option into the value.
-  const [name] = into?.split('=') ?? [];
-  if (name !== undefined && command.options.some(({ long, short }) => name === long || name === short)) {
-    command.error(`flotilla: --into needs a prefix, but is followed by the option ${name}`);
+  const needsPrefix = prune === true ? '--prune' : stripPrefix === true ? '--strip-prefix' : undefined;
+  if (needsPrefix !== undefined && prefix.length === 0) command.error(`flotilla: ${needsPrefix} needs a --prefix`);
+  const takesOnePrefix = needsPrefix ?? (into === undefined ? undefined : '--into');
+  if (takesOnePrefix !== undefined && prefix.length > 1) {
+    command.error(`flotilla: ${takesOnePrefix} takes only one --prefix. Run the command once for each prefix.`);
   }
-  const empty = prefix === '' ? '--prefix' : prefix === undefined && into === '' ? '--into' : undefined;
-  if (empty === undefined) return;
-  const { isArchive } = await import('../backup/archive-input.ts');
-  if (await isArchive(file)) command.error(`flotilla: ${empty} is empty. Omit it to import all keys of the archive.`);
-  printWarning(`${empty} is empty, so all keys are imported${into ? '' : ' under their own names'}`);
 }

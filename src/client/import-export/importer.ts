@@ -53,7 +53,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const problems: InputError[] = [];
   const dropped = { lease: 0, flags: 0 };
   const keys = options.prune === true ? new KeySet() : undefined;
-  const unmatched = new Set(options.prefixes.filter((prefix) => prefix !== ''));
+  const unmatched = new Set(options.prefixes);
   let records = 0;
   let isFullyChecked = true;
   let charactersMax = Infinity;
@@ -81,20 +81,16 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
     problems.push(error instanceof InputError ? error : new InputError(error.message));
   }
   problems.push(...(await cluster.oversized()));
-  const noMatches = Array.from(unmatched, (prefix) => `No key in it has the prefix ${quoted(prefix)}.`);
-  const [noMatch] = noMatches;
-  if (keys !== undefined && problems.length === 0) {
-    // Safety: a mistyped prefix, or a point from before the keys existed, would delete them all.
-    report(
-      noMatch === undefined
-        ? cluster.uncovered(targetPrefix(options))
-        : new InputError(`${noMatch} So nothing is pruned.`),
-    );
+  if (problems.length === 0) {
+    // Safety: with a mistyped prefix, or a point from before the keys existed, `prune` would delete them all.
+    for (const prefix of unmatched)
+      report(new InputError(`No key in it has the prefix ${quoted(prefix)}. Correct or omit that --prefix.`));
+    if (keys !== undefined) report(cluster.uncovered(targetPrefix(options)));
   }
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
-  const warnings = records === 0 && noMatch !== undefined ? noMatches : [...parser.warnings, ...noMatches];
+  const warnings = [...parser.warnings];
   return { format, records, keys, dropped, problems, isFullyChecked, warnings };
 }
 
