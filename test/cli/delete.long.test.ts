@@ -182,6 +182,7 @@ describe('what is written during a question', () => {
   it.each<[string, string[], number]>([
     ['del', [], 4],
     ['del', ['--keep-changed'], 0],
+    ['import', [], 4],
     ['import', ['--keep-changed'], 0],
   ])('is kept by %s %j, which exits with %i', async (command, flags, exitCode) => {
     const { code, stdout, stderr, exist } = await deleteBesideWriter(command, flags);

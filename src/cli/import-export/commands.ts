@@ -50,7 +50,7 @@ function addImport(program: Command): void {
     .option('--into <prefix>', 'put them under this prefix instead', nonEmptyTarget)
     .addOption(new Option('--strip-prefix', 'remove the prefix from their keys').conflicts(['into', 'prune']))
     .addOption(prune.conflicts('allowPartial'))
-    .option('--keep-changed', 'with --prune, do not delete keys that are written after they were counted')
+    .option('--keep-changed', 'with --prune, keep the keys that are written meanwhile, as after a question')
     .option('-y, --yes', 'prune without asking')
     .option('--dry-run', 'check the file and count the changes, but write nothing')
     .option('--if-absent', 'skip keys that already exist')

@@ -15,7 +15,7 @@ import { withPoint } from '../backup/archive-input.ts';
 import type { PointFlags } from '../backup/archive-options.ts';
 import { deleteShown } from '../keys/delete-run.ts';
 import { definedOnly } from '../keys/run.ts';
-import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatCount, ProgressBar } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 import { confirmPrune } from './prune-run.ts';
@@ -61,11 +61,16 @@ async function apply(
   const { keys, records, format, dropped } = dump;
   const dryRun = flags.dryRun === true;
   const prefix = targetPrefix(flags);
-  const surplus = keys && (await findSurplus(store, { prefix, imported: keys, keepChanged: flags.keepChanged }));
-  if (surplus && !(await confirmPrune({ prefix, records, surplus }, dryRun || flags.yes === true))) return;
+  const asks = !dryRun && flags.yes !== true;
+  // Safety: an answer covers only the values that existed at the question, so a key that is written later stays.
+  const keepChanged = asks || flags.keepChanged === true;
+  const surplus = keys && (await findSurplus(store, { prefix, imported: keys, keepChanged }));
+  if (surplus && !(await confirmPrune({ prefix, records, surplus }, !asks))) return;
   const counts = await write(file, store, dump, flags);
   // The deletes come last, so that an interrupted import leaves too many keys rather than too few.
   const outcome = surplus && (dryRun ? { deleted: surplus.keys, kept: 0 } : await deleteShown(store, surplus));
+  // With --keep-changed, that outcome is what was asked for.
+  if (asks && flags.keepChanged !== true && (outcome?.kept ?? 0) > 0) process.exitCode = exitCodes.conflict;
   for (const note of notes(dump, flags)) printNotice(note);
   const point = pointMs === undefined ? undefined : new Date(pointMs);
   const summary = { format, dryRun, ...counts, dropped, ...outcome, spared: surplus?.leased, point };

@@ -2,7 +2,6 @@
 import { quoteKey } from '../../base/quote-key.ts';
 import type { Key } from '../../client/connect.ts';
 import type { Surplus } from '../../client/import-export/prune.ts';
-import { fateOfChanged } from '../keys/delete-run.ts';
 import { printNotice } from '../session/session.ts';
 import { canAsk, confirm } from '../terminal/confirmation.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
@@ -27,11 +26,5 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
     printNotice('Nothing was changed. Pass --yes to go on without a terminal.');
     return false;
   }
-  return confirm(questionAbout(surplus));
-}
-
-/** Applications keep writing while the question waits, so it says what happens to their writes. */
-function questionAbout(surplus: Surplus): string {
-  if (surplus.keys === 0) return 'Go on?';
-  return `Of the other keys, those that are changed meanwhile are ${fateOfChanged(surplus)}. Go on?`;
+  return confirm('Go on?');
 }

@@ -88,12 +88,6 @@ export async function deleteShown(store: Store, shown: Surplus): Promise<Pruned>
   return { deleted, kept };
 }
 
-/** What happens to keys that are rewritten during a question. `--keep-changed` needs a token that can list them. */
-export function fateOfChanged(shown: Surplus | undefined): string {
-  if (shown === undefined) return 'deleted too';
-  return shown.scope.keepChanged === true ? 'kept' : 'deleted too, unless you pass --keep-changed';
-}
-
 /** Safety: an answer covers only the values that existed at the question, so a key that is written later stays. */
 async function countKeys(store: Store, prefix: string): Promise<Surplus> {
   try {

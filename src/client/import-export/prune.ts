@@ -6,7 +6,7 @@ export interface PruneScope {
   readonly prefix: string;
   /** The keys of an import. They are spared, and so are leased keys, which a backup never has. Without it, none is. */
   readonly imported?: KeySet;
-  /** Keeps a key that is written after it was counted. By default it is deleted, so that no key in use survives. */
+  /** Keeps a key that is written after it was counted. Otherwise it is deleted, so that no key in use survives. */
   readonly keepChanged?: boolean | undefined;
 }
 
