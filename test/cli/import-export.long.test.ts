@@ -140,7 +140,7 @@ describe('import', () => {
     const skipping = await flotilla(['import', fixture('etcd.json'), '--skip-leased']);
     expect(skipping).toEqual({ code: 0, stdout: 'imported 5 keys: 5 new, 0 replaced; skipped 1 leased\n', stderr: '' });
     expect(await text('/service/web-1')).toBeUndefined();
-    expect((await flotilla(['import', fixture('etcd.json')])).stderr).toMatch(/Leases are not carried over: 1 key/);
+    expect((await flotilla(['import', fixture('etcd.json'), '--keep-leased'])).code).toBe(0);
     expect((await flotilla(['import', fixture('consul.json')])).stderr).toMatch(/Flags are not carried over: 1 key/);
     expect(await Promise.all(['/service/web-1', 'app/folder/'].map(text))).toEqual(['10.0.0.1', '']);
   });

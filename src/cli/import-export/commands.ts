@@ -55,6 +55,11 @@ function addImport(program: Command): void {
     .option('--dry-run', 'check the file and count the changes, but write nothing')
     .option('--if-absent', 'skip keys that already exist')
     .option('--skip-leased', 'skip keys that had a lease in etcd')
+    .addOption(
+      new Option('--keep-leased', 'import such keys without a lease, so that they never expire').conflicts(
+        'skipLeased',
+      ),
+    )
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, given: GivenImportFlags, command: Command) => {

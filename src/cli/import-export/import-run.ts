@@ -121,11 +121,8 @@ function printProblem(path: string, { message, place }: InputError): void {
   process.exitCode = usageExitCode;
 }
 
-function notes({ format, dropped: { lease, flags } }: CheckedDump, options: ImportOptions): string[] {
+function notes({ format, dropped: { flags } }: CheckedDump, options: ImportOptions): string[] {
   return [
-    lease > 0 &&
-      `Leases are not carried over: ${countOf(lease, 'key')} that had one in etcd will never expire. ` +
-        'Use --skip-leased to omit such keys.',
     flags > 0 && `Flags are not carried over: ${countOf(flags, 'key')} had them in Consul.`,
     format === 'backup' &&
       targetPrefix(options) === '' &&

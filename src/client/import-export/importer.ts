@@ -12,7 +12,9 @@ import type { RecordFormat } from './records.ts';
 export interface ImportOptions extends DumpOptions {
   readonly dryRun?: boolean | undefined;
   readonly ifAbsent?: boolean | undefined;
+  /** A dump with leased keys is refused without one of these two. */
   readonly skipLeased?: boolean | undefined;
+  readonly keepLeased?: boolean | undefined;
   /** Takes only the records whose keys start with one of them, or all without any. `into` and `prune` allow one. */
   readonly prefixes: readonly string[];
   /** Replaces the prefix in their keys. */
@@ -55,6 +57,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const keys = options.prune === true ? new KeySet() : undefined;
   const unmatched = new Set(options.prefixes);
   let records = 0;
+  let firstLeased: ImportRecord | undefined;
   let isFullyChecked = true;
   let charactersMax = Infinity;
   const report = (problem: InputError | undefined): void => {
@@ -70,6 +73,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
       else if (!isSkipped(record, options)) {
         report(cluster.add(record));
         if (record.dropped !== undefined) dropped[record.dropped] += 1;
+        if (record.dropped === 'lease') firstLeased ??= record;
         if (cluster.isSuspect(record) && (await cluster.oversized()).length > 0) charactersMax = 0;
       }
       isFullyChecked = problems.length < problemsMax && parser.characters <= charactersMax;
@@ -87,11 +91,22 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
       report(new InputError(`No key in it has the prefix ${quoted(prefix)}. Correct or omit that --prefix.`));
     if (keys !== undefined) report(cluster.uncovered(targetPrefix(options)));
   }
+  if (firstLeased !== undefined && options.keepLeased !== true) report(leaseProblem(firstLeased, dropped.lease));
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
   const warnings = [...parser.warnings];
   return { format, records, keys, dropped, problems, isFullyChecked, warnings };
+}
+
+/** Without its lease, a lock or the registration of a service would stay for ever. */
+function leaseProblem({ key, place }: ImportRecord, count: number): InputError {
+  const others = count === 1 ? '' : `, like ${count - 1} more,`;
+  return new InputError(
+    `The key ${quoted(key)}${others} has a lease in etcd, which cannot be imported. ` +
+      'Pass --skip-leased to omit such keys, or --keep-leased to import them as keys that never expire.',
+    place,
+  );
 }
 
 export function targetPrefix({ prefixes: [prefix = ''], into = prefix }: ImportOptions): string {
