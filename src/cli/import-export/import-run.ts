@@ -41,7 +41,6 @@ export async function runImport(path: string, flags: ImportFlags): Promise<void>
         file = await InputFile.open(point?.path ?? path);
         const dump = await check(file, cluster, flags);
         if (dump.problems.length > 0) return refuse(path, dump);
-        for (const warning of dump.warnings) printNotice(`Warning: ${warning}`);
         await apply(file, store, { dump, flags, pointMs: point?.timeMs });
       } catch (error) {
         if (!(error instanceof InputError)) throw error;

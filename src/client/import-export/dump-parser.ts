@@ -25,8 +25,6 @@ export class DumpParser {
   format: RecordFormat | undefined;
   /** A backup has Flotilla's records, and a checksum that the caller must verify. */
   isBackup = false;
-  /** Possible problems that do not prevent the import. Complete after `end`. */
-  readonly warnings = new Set<string>();
   /** The length of all objects so far. */
   characters = 0;
   readonly #options: DumpOptions;
@@ -53,10 +51,12 @@ export class DumpParser {
       if (this.#readFrame(fields)) return undefined;
       const record = decoders[this.format](fields);
       this.#values[record.value.length > 0 ? 'filled' : 'empty'] += 1;
-      this.#hasRecords = true;
       this.#allLookEncoded &&= looksEncoded(fields);
-      if (this.format === 'consul' && typeof fields['value'] !== 'string') {
-        this.warnings.add('Some records have no "value", which Consul always writes. Their keys get an empty one.');
+      this.#hasRecords = true;
+      if (this.format === 'consul' && typeof fields['value'] !== 'string' && this.#options.format === undefined) {
+        throw new InputError(
+          'The record has no "value", which Consul always writes. To make it empty, pass --format consul.',
+        );
       }
       return { ...record, place };
     } catch (error) {
@@ -65,14 +65,13 @@ export class DumpParser {
     }
   }
 
-  /** Throws an `InputError` if the dump is incomplete. */
+  /** Throws an `InputError` if the dump is incomplete or ambiguous. */
   end(): void {
     this.#checkNotTruncated();
     if (this.format === 'etcd') this.#checkEtcdValues();
-    if (!this.#hasRecords) this.warnings.add('The input has no keys. Check the command that wrote it, and its prefix.');
-    else if (this.#allLookEncoded && this.format === 'flotilla' && this.#options.format === undefined) {
-      this.warnings.add(
-        'All keys and values look like base64, but are imported as text. If they come from etcd, pass --format etcd.',
+    if (this.#hasRecords && this.#allLookEncoded && this.format === 'flotilla' && this.#options.format === undefined) {
+      throw new InputError(
+        'All keys and values look like base64. Pass --format etcd to decode them, or --format flotilla to import them as text.',
       );
     }
   }
@@ -146,14 +145,8 @@ export class DumpParser {
     const { empty, filled } = this.#values;
     this.#values = { empty: 0, filled: 0 };
     if (empty === 0 || filled > 0 || this.#options.format !== undefined) return;
-    if (empty > 1) {
-      throw new InputError(
-        'No key has a value. Run etcdctl without --keys-only, or pass --format etcd if all values really are empty.',
-      );
-    }
-    this.warnings.add(
-      'The only key of an etcd dump has no value, so it gets an empty one. If etcdctl ran with --keys-only, ' +
-        'run it again without, and import that dump.',
+    throw new InputError(
+      'No key has a value. Run etcdctl without --keys-only, or pass --format etcd if all values really are empty.',
     );
   }
 }
@@ -182,10 +175,14 @@ function detect(fields: Fields, parent: JsonObjectText['parent']): RecordFormat 
   return 'flotilla';
 }
 
-/** Whether a record could be etcd's, reduced to its key and value. Base64 of a text key seldom occurs by chance. */
+/**
+ * Whether a record could be etcd's, reduced to its key and value. Base64 of a text key seldom occurs by chance, except
+ * in a word of four letters such as `blog`, so the value of such a key must be text too.
+ */
 function looksEncoded({ key, value, ...others }: Fields): boolean {
   const isBase64 = (text: unknown): text is string =>
     typeof text === 'string' && Buffer.from(text, 'base64').toString('base64') === text;
   if (Object.keys(others).length > 0 || !isBase64(key) || !isBase64(value)) return false;
-  return /^[\x20-\x7e]+$/.test(Buffer.from(key, 'base64').toString('latin1'));
+  const encodesText = (text: string): boolean => /^[\x20-\x7e]+$/.test(Buffer.from(text, 'base64').toString('latin1'));
+  return encodesText(key) && (key.length > 4 || encodesText(value));
 }

@@ -35,8 +35,6 @@ export interface CheckedDump {
   readonly problems: readonly InputError[];
   /** False if the check stopped early, so that there may be more problems. */
   readonly isFullyChecked: boolean;
-  /** Possible problems that do not prevent the import. */
-  readonly warnings: readonly string[];
 }
 
 /** The number of records with each outcome. The last three kinds were skipped. */
@@ -95,8 +93,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   const lineOf = ({ place }: InputError): number => place?.line ?? Number.MAX_SAFE_INTEGER;
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const format = parser.isBackup ? 'backup' : parser.format;
-  const warnings = [...parser.warnings];
-  return { format, records, keys, dropped, problems, isFullyChecked, warnings };
+  return { format, records, keys, dropped, problems, isFullyChecked };
 }
 
 /** Without its lease, a lock or the registration of a service would stay for ever. */

@@ -270,25 +270,19 @@ describe('JSON of another shape', () => {
     [`${bare}\n${bare}`, '--keys-only'],
   ])('is refused with the cause: %s', async (input, cause) => expect(await problemsOf(input)).toContain(cause));
 
-  async function warningsOf(input: string, options: DumpOptions = {}): Promise<string> {
-    const parser = new DumpParser(options);
-    for await (const item of readDump(() => [Buffer.from(input)], parser)) expect(item).not.toBeInstanceOf(InputError);
-    return [...parser.warnings].join('\n');
-  }
-
   it.each([
-    [response(bare), '--keys-only'],
-    [bare, '--keys-only'],
-    ['[{"key":"a","flags":0}]', 'no "value"'],
-    ['{"key":"L2FwcC9h","value":"Yg=="}', '--format etcd'],
-    ['[]', 'no keys'],
-    [fixture('etcd-empty.json'), 'no keys'],
-  ])('warns if it is ambiguous: %s', async (input, warning) => expect(await warningsOf(input)).toContain(warning));
-
-  it('does not warn of complete dumps, or of a format that was named', async () => {
-    for (const input of [...Object.values(dumps), response(kv), '{"key":"name","value":"abcd"}']) {
-      expect(await warningsOf(input)).toBe('');
-    }
-    expect(await warningsOf(response(bare), { format: 'etcd' })).toBe('');
+    [response(bare), 'etcd'],
+    [bare, 'etcd'],
+    ['[{"key":"a","flags":0}]', 'consul'],
+    ['{"key":"L2FwcC9h","value":"Yg=="}', 'etcd'],
+    ['{"key":"Zm9v","value":"YmFy"}', 'flotilla'],
+  ] as const)('needs its format named if it is ambiguous: %s', async (input, format) => {
+    expect(await problemsOf(input)).toContain(`--format ${format}`);
+    expect(await read(input, { format })).toMatchObject({ records: { length: 1 }, problems: [] });
   });
+
+  it.each([response(kv), '[]', '{"key":"name","value":"abcd"}', '{"key":"blog","value":"test"}'])(
+    'is not ambiguous: %s',
+    async (input) => expect(await problemsOf(input)).toBe(''),
+  );
 });
