@@ -60,6 +60,7 @@ function addImport(program: Command): void {
         'skipLeased',
       ),
     )
+    .option('--pause-ttls', 'give each key the TTL that it had left, instead of counting the time since the backup')
     .option('--allow-partial', 'accept a file that lacks some of the keys it declares')
     .addOption(new Option('--format <name>', 'format of the file (default: detected)').choices(formats))
     .action(async (file: string, given: GivenImportFlags, command: Command) => {

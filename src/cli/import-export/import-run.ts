@@ -1,13 +1,8 @@
 import { FlotillaError, type Store } from '../../client/connect.ts';
+import { checkDump, type CheckedDump } from '../../client/import-export/check-dump.ts';
 import { ClusterCheck } from '../../client/import-export/cluster-check.ts';
-import {
-  checkDump,
-  targetPrefix,
-  writeDump,
-  type CheckedDump,
-  type ImportCounts,
-  type ImportOptions,
-} from '../../client/import-export/importer.ts';
+import { targetPrefix, type ImportOptions } from '../../client/import-export/import-options.ts';
+import { writeDump, type ImportCounts, type RecordOutcome } from '../../client/import-export/importer.ts';
 import { InputError } from '../../client/import-export/input-error.ts';
 import { InputFile } from '../../client/import-export/input-file.ts';
 import { findSurplus } from '../../client/import-export/prune.ts';
@@ -27,7 +22,7 @@ export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions,
 
 export async function runImport(path: string, flags: ImportFlags): Promise<void> {
   await withStore(flags, async (store) => {
-    const { at, cluster: clusterId, prefixes, ifAbsent, dryRun, prune } = flags;
+    const { at, cluster: clusterId, prefixes, ifAbsent, dryRun, prune, pauseTtls } = flags;
     // First, so that a wrong address or token shows before a long pipe is read.
     const cluster = await ClusterCheck.create(store, ifAbsent === true || dryRun === true || prune === true);
     const wanted = definedOnly({
@@ -35,7 +30,7 @@ export async function runImport(path: string, flags: ImportFlags): Promise<void>
       cluster: clusterId,
       prefixes: prefixes.length === 0 ? undefined : prefixes.map((prefix) => Buffer.from(prefix)),
     });
-    await withPoint(path, { ...wanted, isForRestore: false }, async (point) => {
+    await withPoint(path, { ...wanted, isForRestore: false, pauseTtls }, async (point) => {
       let file: InputFile | undefined;
       try {
         file = await InputFile.open(point?.path ?? path);
@@ -57,7 +52,8 @@ async function apply(
   store: Store,
   { dump, flags, pointMs }: { dump: CheckedDump; flags: ImportFlags; pointMs: number | undefined },
 ): Promise<void> {
-  const { keys, records, format, dropped } = dump;
+  const { keys, format, dropped } = dump;
+  const records = dump.records - dump.expired;
   const dryRun = flags.dryRun === true;
   const prefix = targetPrefix(flags);
   const asks = !dryRun && flags.yes !== true;
@@ -65,9 +61,10 @@ async function apply(
   const keepChanged = asks || flags.keepChanged === true;
   const surplus = keys && (await findSurplus(store, { prefix, imported: keys, keepChanged }));
   if (surplus && !(await confirmPrune({ prefix, records, surplus }, !asks))) return;
-  const counts = await write(file, store, dump, flags);
+  const { pruned: expiredDeletes, ...counts } = await write(file, store, dump, flags);
   // The deletes come last, so that an interrupted import leaves too many keys rather than too few.
-  const outcome = surplus && (dryRun ? { deleted: surplus.keys, kept: 0 } : await deleteShown(store, surplus));
+  const shown = surplus && (dryRun ? { deleted: surplus.keys, kept: 0 } : await deleteShown(store, surplus));
+  const outcome = shown && { ...shown, deleted: shown.deleted + expiredDeletes };
   // With --keep-changed, that outcome is what was asked for.
   if (asks && flags.keepChanged !== true && (outcome?.kept ?? 0) > 0) process.exitCode = exitCodes.conflict;
   for (const note of notes(dump, flags)) printNotice(note);
@@ -86,16 +83,22 @@ async function check(file: InputFile, cluster: ClusterCheck, flags: ImportFlags)
   return checkDump(read, cluster, flags).finally(() => progress.clear());
 }
 
-async function write(file: InputFile, store: Store, dump: CheckedDump, flags: ImportFlags): Promise<ImportCounts> {
+async function write(
+  file: InputFile,
+  store: Store,
+  dump: CheckedDump,
+  flags: ImportFlags,
+): Promise<Record<RecordOutcome, number>> {
   const label = flags.dryRun === true ? 'Comparing' : 'Importing';
   const progress = new ProgressBar({ label, unit: 'keys', total: dump.records });
-  const counts: ImportCounts = { created: 0, replaced: 0, existing: 0, expired: 0, leased: 0 };
-  const onDone = (outcome: keyof ImportCounts): void => {
+  const counts = { created: 0, replaced: 0, existing: 0, expired: 0, leased: 0, pruned: 0 };
+  const onDone = (outcome: RecordOutcome): void => {
     counts[outcome] += 1;
+    if (outcome === 'pruned') counts.expired += 1;
     progress.add(1);
   };
   try {
-    await writeDump(() => file.read(), store, flags, onDone).finally(() => progress.clear());
+    await writeDump(() => file.read(), store, { ...flags, spared: dump.keys }, onDone).finally(() => progress.clear());
     return counts;
   } catch (error) {
     if (flags.dryRun !== true && (error instanceof FlotillaError || error instanceof InputError)) {

@@ -10,6 +10,8 @@ import { decoders, type DecodedRecord, type RecordFormat } from './records.ts';
 
 export interface ImportRecord extends DecodedRecord {
   readonly place: Place;
+  /** Set in a backup: when it was taken, in ms since 1970. */
+  readonly createdAtMs?: number | undefined;
 }
 
 export interface DumpOptions {
@@ -35,6 +37,7 @@ export class DumpParser {
   #hasRecords = false;
   #allLookEncoded = true;
   #awaitsTrailer = false;
+  #createdAtMs: number | undefined;
 
   constructor(options: DumpOptions) {
     this.format = options.format;
@@ -58,7 +61,7 @@ export class DumpParser {
           'The record has no "value", which Consul always writes. To make it empty, pass --format consul.',
         );
       }
-      return { ...record, place };
+      return { ...record, place, createdAtMs: this.#createdAtMs };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       return new InputError(error.message, place);
@@ -98,14 +101,18 @@ export class DumpParser {
     return true;
   }
 
-  #readHeader({ format, version }: Fields): void {
+  #readHeader({ format, version, createdAt }: Fields): void {
     this.#checkNotTruncated();
     this.#allLookEncoded = false;
     this.#awaitsTrailer = true;
     if (format === incrementFormatName) throw onlyAnIncrement();
-    if (format === backupFormatName) this.isBackup = true;
-    else if (format !== exportFormatName) throw unknownFormat('the header names another one');
-    else if (version !== exportFormatVersion) {
+    if (format === backupFormatName) {
+      this.isBackup = true;
+      // The caller's verification of the backup refuses a header without a valid time.
+      this.#createdAtMs = typeof createdAt === 'string' ? Date.parse(createdAt) : undefined;
+    } else if (format !== exportFormatName) {
+      throw unknownFormat('the header names another one');
+    } else if (version !== exportFormatVersion) {
       throw new InputError(
         `The export's version is not the number ${exportFormatVersion}. It may need a newer Flotilla.`,
       );

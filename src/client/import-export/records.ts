@@ -7,7 +7,7 @@ export interface DecodedRecord {
   readonly key: Buffer;
   readonly value: Buffer;
   readonly contentType?: string | undefined;
-  /** Counts from the moment of the import. */
+  /** Counts from the moment of the import, or in a backup from when that was taken. */
   readonly ttlMs?: number | undefined;
   /** In ms since 1970. Never set together with `ttlMs`. */
   readonly expiresAt?: number | undefined;
