@@ -44,7 +44,7 @@ function flotilla(words: readonly string[], role: keyof typeof tokens, input = '
 
 /** Runs `write` whenever a scan of values has yielded `key`, at most `times` times. */
 function afterReading(key: string, write: () => Promise<unknown>, times = Infinity): void {
-  const { scan } = Store.prototype;
+  const scan = Reflect.get(Store.prototype, 'scan');
   let left = times;
   async function* interrupted(this: Store, ...given: Parameters<Store['scan']>): AsyncGenerator<{ key: unknown }> {
     for await (const item of scan.apply(this, given)) {
@@ -86,7 +86,7 @@ it.each([
 
 it('a cut has the same lines as a scan, and does not count as a backup', async () => {
   await store.set('bank/f1', Buffer.of(0, 0xff), { contentType: 'image/png' });
-  onTestFinished(async () => void (await store.set('bank/f1', '0')));
+  onTestFinished(() => store.set('bank/f1', '0').then(() => undefined));
   const backup = vi.spyOn(Store.prototype, 'backup');
   const scanned = await flotilla(['export', 'bank/'], 'admin');
   expect(backup, 'a quiet prefix pauses no writes').not.toHaveBeenCalled();
@@ -95,7 +95,7 @@ it('a cut has the same lines as a scan, and does not count as a backup', async (
 });
 
 it('a cut that breaks off is taken again', async () => {
-  const { backup } = Store.prototype;
+  const backup = Reflect.get(Store.prototype, 'backup');
   vi.spyOn(Store.prototype, 'backup').mockImplementationOnce(async function* (this: Store, options) {
     const chunks: Uint8Array[] = [];
     for await (const chunk of backup.call(this, options)) chunks.push(chunk);

@@ -80,7 +80,7 @@ describe('--prune beside a writer', () => {
 
   it('deletes a rewritten key with --yes', async () => {
     // The import writes its own key after the count, and before the deletes.
-    const { set } = Store.prototype;
+    const set = Reflect.get(Store.prototype, 'set');
     const spy = vi.spyOn(Store.prototype, 'set').mockImplementation(async function (this: Store, ...given) {
       if (given[2]?.ifMatch === undefined) await set.call(store, 'a/rewritten', 'new');
       return set.apply(this, given);
