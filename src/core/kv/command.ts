@@ -121,6 +121,14 @@ export function settlesTransaction(body: Buffer): boolean {
   return isSettlement(body, commandStart(body));
 }
 
+/**
+ * Whether the command passes the queues and limits that client load can fill. Clients can keep a node at its limits,
+ * which must not expire leases, keep keys locked or stall a split.
+ */
+export function ignoresLoad(body: Buffer): boolean {
+  return isLeaseRenewal(body) || settlesTransaction(body) || isSplitStep(body);
+}
+
 /** The operations of an encoded command, which is not decoded. For a transaction or a lease step, it is an estimate. */
 export function operationsIn(body: Buffer): number {
   const start = commandStart(body);

@@ -203,6 +203,23 @@ describe('a write', () => {
     world.node('n1').drive();
     expect(world.put('n1', 'a', '3').outcomes).toEqual([expect.objectContaining({ type: 'overloaded' })]);
   });
+
+  test.each([{ pendingRequestsMax: 1 }, { pendingBytesMax: 100 }])(
+    'that renews a lease is taken beyond %o',
+    async (limits) => {
+      const world = await World.start(undefined, limits);
+      await world.elect('n1');
+      world.stalled.add(n1);
+      world.put('n1', 'a', 'x'.repeat(200));
+      world.node('n1').drive();
+      expect(world.put('n1', 'a', '3').outcomes).toMatchObject([{ type: 'overloaded' }]);
+      const ids = [{ home: 1, revision: 1 }];
+      const renewal = world.propose('n1', { type: 'lease', step: 'renew', ids, owner: undefined });
+      world.stalled.delete(n1);
+      await world.settle();
+      expect(renewal.outcomes).toMatchObject([{ type: 'result' }]);
+    },
+  );
 });
 
 describe('a read', () => {

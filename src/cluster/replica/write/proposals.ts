@@ -8,7 +8,7 @@
 import { unreachable } from '../../../base/assert.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { appended, emptyList } from '../../../base/lists.ts';
-import { decodeCommand, isSplitStep, settlesTransaction, stampCommand } from '../../../core/kv/command.ts';
+import { decodeCommand, ignoresLoad, stampCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { Applied } from '../../../core/kv/machine.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
@@ -211,11 +211,6 @@ export class Proposals {
     const { idempotency, leadership, logClock } = this.#options;
     return idempotency.refuse(body, refusal, { term: leadership.term, logTime: logClock.now() });
   }
-}
-
-/** Clients can keep a node at its limits, which must neither keep keys locked nor stall a split. */
-function ignoresLoad(body: Buffer): boolean {
-  return settlesTransaction(body) || isSplitStep(body);
 }
 
 function answerUnknown(writes: readonly Waiting<ReplicaOutcome>[], detail: string): void {

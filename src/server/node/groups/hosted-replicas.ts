@@ -9,7 +9,7 @@ import { ownsKey } from '../../../core/kv/range-record.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { LeaseId } from '../../../core/kv/leases.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
-import { isLeaseRenewal, isSplitStep, settlesTransaction } from '../../../core/kv/command.ts';
+import { ignoresLoad } from '../../../core/kv/command.ts';
 import type { RaftStatus, Term } from '../../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
@@ -323,10 +323,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   #write(replica: Replica, write: Write): void {
     const { body, conditions, respond } = write;
-    // Client load must not block metadata writes, expire leases, keep keys locked or stall a split. A follower
-    // redirects instead of reporting its load.
-    const isUrgent = isLeaseRenewal(body) || settlesTransaction(body) || isSplitStep(body);
-    if (replica.partition === metadataPartition || !replica.leads || isUrgent) {
+    // Client load must not block metadata writes either. A follower redirects instead of reporting its load.
+    if (replica.partition === metadataPartition || !replica.leads || ignoresLoad(body)) {
       replica.split.follower?.charge(body);
       return replica.propose(body, conditions, respond);
     }
