@@ -28,7 +28,7 @@ export interface BatchFailure {
   readonly partition: PartitionId;
   /** `not_retained`: an earlier attempt recorded this get without its value. */
   readonly cause: KvOutcome | ReadRefusal | { readonly type: 'not_retained' };
-  /** Set if the operation was not sent: the position of the operation on the same key that failed with `cause`. */
+  /** Set if the operation was not sent: the position of the operation on the same key that failed. */
   readonly blockedBy?: number;
 }
 
@@ -264,9 +264,17 @@ class Batch {
     if (cause.type === 'reads_too_large' || cause.type === 'not_retained') return;
     // The operation can still take effect after its successors: through a retry, or because it is in flight.
     if (dedup !== undefined || (operation.type !== 'get' && mayApply(cause))) {
-      this.#blocked.set(keyId, { ...failure, blockedBy: position });
+      this.#blocked.set(keyId, { ...failure, cause: causeOfSkip(cause), blockedBy: position });
     }
   }
+}
+
+/**
+ * An operation that was never sent has had no effect, even if the one that blocked it may have. `in_progress` stays,
+ * because the earlier attempt that is still running may go on to send it.
+ */
+function causeOfSkip(cause: BatchFailure['cause']): BatchFailure['cause'] {
+  return cause.type === 'unknown' ? { type: 'no_leader', partition: cause.partition, detail: cause.detail } : cause;
 }
 
 function isStalled(cause: BatchFailure['cause']): boolean {

@@ -76,3 +76,16 @@ test('beyond the read limit, the key of a get whose placeholder may be missing i
   await run(operations, (request) => (stepOf(request) === 'delete' ? unknown : serve(partition, request)), 1);
   expect(partition.value('{t}k')).toBe('v');
 });
+
+test.each<[string, Operation]>([
+  ['put', put('k', 'v')],
+  ['recorded get', get('k')],
+])('a delete that is skipped after a %s with an unknown outcome is reported as not applied', async (_, first) => {
+  const results = await run([first, del('k')], () => unknown);
+  expect(results).toMatchObject([{ cause: unknown }, { cause: { type: 'no_leader' }, blockedBy: 0 }]);
+});
+
+test('a delete that an attempt in progress may still send is not reported as not applied', async () => {
+  const inProgress = { type: 'in_progress', partition: p1, detail: 'no majority' } as const;
+  expect(await run([put('k', 'v'), del('k')], () => inProgress)).toMatchObject([{}, { cause: inProgress }]);
+});
