@@ -383,16 +383,24 @@ export class AuthService {
 
   async #change(
     change: PolicyChange,
-    { principal, deadlineAt }: AuthCall,
+    call: AuthCall,
     audited: { readonly action: string; readonly target?: string; readonly [detail: string]: unknown },
   ): Promise<Changed> {
     const { backend, access, audit } = this.#ports;
-    const refused = this.#checkFeature();
+    const { principal, deadlineAt } = call;
+    // Safety: the leader sees only the token's id, which is public, so this node must have verified the secret. It may
+    // have begun to require tokens since the call's first check.
+    const refused = this.#checkFeature() ?? this.#check(call, audited.action);
     if (refused !== undefined) return refused;
     // Looked up first, because the change may revoke the caller's own token.
     const actor = access.actorOf(principal);
     const by = access.required || change.type === 'enable' ? tokenIdOf(principal.tokenHash ?? '') : null;
     const response = (await backend.changePolicy({ change, by }, deadlineAt)) ?? noLeader;
+    if (by === null && response.type === 'refused' && response.code === 'forbidden') {
+      // Enabling has begun, and this node has not learned that yet. It requires tokens once it has read the policy.
+      await backend.readPolicy(deadlineAt);
+      return access.required ? this.#change(change, call, audited) : noLeader;
+    }
     const outcome = response.type === 'changed' ? 'done' : response.type === 'unknown' ? 'unknown' : response.code;
     audit.change({ ...audited, outcome, ...actor });
     if (response.type === 'refused') return refusal(response.code, response.detail);
