@@ -113,8 +113,8 @@ export class LeaderCalls {
       const answer = await call.handle(partition, payload, clock.monotonicMs() + leftMs);
       if (answer !== undefined) return { type: 'answer', answer };
       const known = replicas.leader(partition);
-      const hint = known === undefined || known.nodeId === nodeId ? null : { ...known };
-      const next = passTo && (hint?.nodeId ?? passTo);
+      const hint = known === undefined ? null : { ...known };
+      const next = passTo && (known === undefined || known.nodeId === nodeId ? passTo : known.nodeId);
       if (next === undefined || !transport.connected(next)) return { type: 'not_leader', hint };
       // A failure reaches the caller as a lost response, since the call may have taken effect.
       const passed = { partition, payload, remainingMs: remainingAtPeer(this.#ports, next, leftMs) };
@@ -150,8 +150,7 @@ export class LeaderCalls {
       const answer = await call.handle(partition, payload, deadlineAt);
       if (answer !== undefined) return answer;
       search.mayHaveRun = before;
-      const known = replicas.leader(partition);
-      return refute(hints, search, { wrong: hint, newer: known?.nodeId === nodeId ? undefined : known });
+      return refute(hints, search, { wrong: hint, newer: replicas.leader(partition) });
     }
     const detour = findDetour(this.#ports, search.partition, hint);
     if (detour !== undefined) {

@@ -75,12 +75,22 @@ function unlistedNode(
   return found;
 }
 
-/** Records that `wrong` does not lead. Retries immediately if `newer` names a later leader or `wrong` was a guess. */
+/**
+ * Records that `wrong` has declined a request as not the leader. Retries immediately if `newer` names a later leader or
+ * `wrong` was a guess.
+ *
+ * A leader also declines while it transfers its leadership, and then names itself. Its term is not refuted, because the
+ * transfer may be aborted. Nor does that time count as a wait for a missing leader.
+ */
 export function refute(
   hints: LeaderHints,
   search: LeaderSearch,
   { wrong, newer }: { readonly wrong: LeaderHint; readonly newer: LeaderHint | undefined },
 ): Next {
+  if (isSameLeader(wrong, newer)) {
+    search.waitUntil = undefined;
+    return 'wait';
+  }
   const { id } = search.partition;
   hints.drop(id, wrong);
   search.refutedTerm = Math.max(search.refutedTerm, wrong.term);
@@ -89,6 +99,10 @@ export function refute(
     return 'again';
   }
   return afterFailure(wrong);
+}
+
+export function isSameLeader(one: LeaderHint, other: LeaderHint | undefined): boolean {
+  return one.nodeId === other?.nodeId && one.term === other.term;
 }
 
 /** After a harmless failure to reach `asked`: move on to the next node if it was only a guess, and otherwise wait. */

@@ -24,6 +24,7 @@ import {
   beginSearch,
   congested,
   isCongestion,
+  isSameLeader,
   leaderWaitExpired,
   neverRan,
   peerToAsk,
@@ -212,6 +213,10 @@ export class Router {
     if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;
     state.mayApply = false;
+    // Most transfers end within one wait. After that, a peer does its own waiting, where this node's stop cannot leave
+    // the outcome unknown.
+    const hasPeerWaited = state.options.isFromPeer === true && state.waitUntil !== undefined;
+    if (hasPeerWaited && isSameLeader(hint, outcome.hint)) return this.#notLeader(state, hint);
     return refute(this.#ports.hints, state, { wrong: hint, newer: outcome.hint });
   }
 

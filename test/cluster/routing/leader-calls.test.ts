@@ -235,7 +235,7 @@ describe('peer messages are validated', () => {
     expect(answered).toEqual([{ of: 1, leftMs: limits.requestTimeoutMsMax }]);
   });
 
-  test('a follower names the leader it knows, never itself, and does not forward', async () => {
+  test('a node that declines names the leader it knows, even itself, and does not forward', async () => {
     const world = new QuestionsWorld();
     const { questions, double, replica } = world.node('n1');
     const request = { partition, remainingMs: 100, payload };
@@ -244,7 +244,7 @@ describe('peer messages are validated', () => {
     expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: hint('n2', 3) });
     double.handle = () => Promise.resolve(undefined);
     replica.knows = hint('n1', 4);
-    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: null });
+    expect(await serveQuestion(questions, double, request)).toEqual({ type: 'not_leader', hint: hint('n1', 4) });
     expect(world.asked).toEqual([]);
   });
 });
@@ -298,4 +298,11 @@ describe('a call whose response was lost may have taken effect', () => {
     expect((await world.clock.until(asked, 5000)).outcome).toEqual(by('n3'));
     expect(onResponseLost).toHaveBeenCalledOnce();
   });
+});
+
+test.each(['n1', 'n2'])('a leader that has declined a call from %s is asked again while it leads', async (at) => {
+  const world = new QuestionsWorld();
+  world.elect('n2', 3);
+  vi.spyOn(world.node('n2').double, 'handle').mockResolvedValueOnce(undefined);
+  expect(await world.ask(at)).toEqual({ outcome: by('n2'), tookMs: limits.leaderRetryDelayMs });
 });

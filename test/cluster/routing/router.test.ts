@@ -643,3 +643,27 @@ describe('peer messages are validated', () => {
     expect(await serve(router, 'forward', base)).toMatchObject({ type: 'done' });
   });
 });
+
+describe('a leader that declines writes during a transfer', () => {
+  function transferring(): World {
+    const world = new World();
+    world.elect('n2', 3);
+    world.node('n2').replica.answer = () => ({ type: 'not_leader', partition, hint: hint('n2', 3) });
+    return world;
+  }
+
+  test.each(['n1', 'n2'])('serves a write at %s once the transfer is aborted, however late', async (at) => {
+    const world = transferring();
+    const abortedAtMs = 2 * limits.leaderWaitMsMax;
+    world.clock.after(abortedAtMs, () => (world.node('n2').replica.answer = undefined));
+    const { outcome, tookMs } = await world.run(at, write());
+    expect(outcome).toEqual(success('n2', 3, write()));
+    expect(tookMs).toBeLessThanOrEqual(abortedAtMs + limits.leaderRetryDelayMs);
+  });
+
+  test('gives a peer’s write back after one wait', async () => {
+    const { outcome, tookMs } = await transferring().run('n2', write(), { hops: 1, isFromPeer: true });
+    expect(outcome).toMatchObject({ type: 'not_leader', hint: hint('n2', 3) });
+    expect(tookMs).toBe(limits.leaderRetryDelayMs);
+  });
+});

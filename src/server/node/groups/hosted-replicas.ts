@@ -392,7 +392,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
         return collected === undefined ? done : { collected, ...done };
       }
       case 'not_leader':
-        return { type: 'not_leader', partition, hint: replica.leader() };
+        // A stopped replica still names the leader that it knew last, which may be itself.
+        return { type: 'not_leader', partition, hint: replica.isStopped ? undefined : replica.leader() };
       case 'moved':
         return movedFrom(replica);
       case 'restoring':
