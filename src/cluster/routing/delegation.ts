@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
 import type { LimitsConfig } from '../../config/config.ts';
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
@@ -14,6 +14,7 @@ import { metadataPartition } from '../map/records.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import { decodeAccount, encodeAccount, type Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
+import { withinGrace } from './calls-in-flight.ts';
 import { beginSearch, neverRan } from './leader-search.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
@@ -72,16 +73,19 @@ export class Delegation {
     input: Input,
     { partition, deadlineAt, account }: TaskScope,
   ): Promise<Delegated<Result>> {
-    const { clock, transport, termStamp } = this.#ports;
-    const peer = this.#peerFor(partition);
+    const { clock, transport, hints, termStamp } = this.#ports;
+    const leader = this.#leaderToAsk(partition);
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
-    if (peer === undefined || leftMs <= 0) return 'declined';
+    if (leader === undefined || leftMs <= 0) return 'declined';
+    const { nodeId: peer, term } = leader;
     const remainingMs = remainingAtPeer(this.#ports, peer, leftMs);
     // With a very short timeout, the reserve for the response would leave the peer no time for a second step.
     if (remainingMs < leftMs / 2) return 'declined';
     const request = { partition, input, remainingMs, termStamp: termStamp(), account };
     try {
-      return (await call(transport, peer, rpcOf(task), request, leftMs)) ?? 'lost';
+      const response = call(transport, peer, rpcOf(task), request, leftMs);
+      const result = await hints.calls.unlessReplaced(response, peer, [{ partition, term }]);
+      return (result === 'replaced' ? await withinGrace(this.#ports, peer, response) : result) ?? 'lost';
     } catch (failure) {
       if (fieldsOf(failure)['kind'] !== 'unknown_call') return neverRan(failure) ? 'declined' : 'lost';
       this.#skippedUntil.set(peer, clock.monotonicMs() + olderPeerMs);
@@ -102,12 +106,12 @@ export class Delegation {
     });
   }
 
-  #peerFor(id: PartitionId): NodeId | undefined {
+  #leaderToAsk(id: PartitionId): LeaderHint | undefined {
     const { nodeId, map, transport, clock } = this.#ports;
     const partition = map.partition(id);
-    const leader = partition && bestHint(this.#ports, beginSearch(partition))?.nodeId;
-    if (leader === undefined || leader === nodeId || !transport.connected(leader)) return undefined;
-    return (this.#skippedUntil.get(leader) ?? -Infinity) <= clock.monotonicMs() ? leader : undefined;
+    const leader = partition && bestHint(this.#ports, beginSearch(partition));
+    if (leader === undefined || leader.nodeId === nodeId || !transport.connected(leader.nodeId)) return undefined;
+    return (this.#skippedUntil.get(leader.nodeId) ?? -Infinity) <= clock.monotonicMs() ? leader : undefined;
   }
 }
 

@@ -1,8 +1,11 @@
 /** The last known leader of each partition. These are only hints: a wrong one costs time, never safety. */
 import { IntMap } from '../../base/lists.ts';
 import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import { CallsInFlight } from './calls-in-flight.ts';
 
 export class LeaderHints {
+  /** The calls that rely on a hint. They are told of each newer one. */
+  readonly calls = new CallsInFlight();
   readonly #hints = new IntMap<LeaderHint>();
 
   get(partition: PartitionId): LeaderHint | undefined {
@@ -16,6 +19,7 @@ export class LeaderHints {
   learn(partition: PartitionId, hint: LeaderHint): boolean {
     if (hint.term <= (this.#hints.get(partition)?.term ?? 0)) return false;
     this.#hints.set(partition, { nodeId: hint.nodeId, term: hint.term });
+    this.calls.leaderKnown(partition, hint);
     return true;
   }
 

@@ -8,6 +8,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LimitsConfig } from '../../config/config.ts';
 import { bestHint, findDetour, noTerm, type LeaderSources } from './best-leader.ts';
+import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
@@ -174,11 +175,17 @@ export class LeaderCalls {
     const request = { partition, payload, remainingMs, ...(passTo !== undefined && { passTo }) };
     const before = search.mayHaveRun;
     search.mayHaveRun = true;
-    const response = await tryCall(transport, hint.nodeId, rpcOf(call), request, leftMs);
+    const sent = tryCall(transport, hint.nodeId, rpcOf(call), request, leftMs);
+    // A caller that counts lost responses reports an unknown outcome for them, so it waits for as long as one may come.
+    const keepsWaiting = onResponseLost !== undefined || passTo !== undefined;
+    const early = await (keepsWaiting
+      ? sent
+      : hints.calls.unlessReplaced(sent, hint.nodeId, [{ partition, term: hint.term }]));
+    const response = early === 'replaced' ? await withinGrace(this.#ports, hint.nodeId, sent) : early;
     if (response === undefined) {
       onResponseLost?.();
       hints.drop(partition, hint);
-      return afterFailure(hint);
+      return early === 'replaced' ? 'again' : afterFailure(hint);
     }
     if (response.type === 'answer') return response.answer;
     // A detour is also tried while the partition has no leader, which must not make the outcome unknown.

@@ -4,6 +4,8 @@
  * Safety: clients retry writes that are reported as not applied, so the router guarantees the following.
  * - A write that a replica may apply is never reported as not applied. `mayApply` is set before the write is passed to
  *   a replica or peer. Only a response or failure that rules out any effect clears it and allows a retry.
+ * - A write with an idempotency key is the exception: it is repeated once its leader has been replaced, and `mayApply`
+ *   stays set meanwhile (`repeated-writes.ts`).
  * - A read has no effect, so it is retried after any failure and never ends as `unknown`.
  * - No caller waits past its deadline, whatever replicas and peers do, because one timer covers all attempts. No
  *   attempt starts afterwards, because each first checks the same monotonic clock.
@@ -15,6 +17,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import type { Lineage } from '../replica/lineage.ts';
 import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type LeaderSources } from './best-leader.ts';
+import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
@@ -32,6 +35,7 @@ import {
   type Next,
 } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
+import { failoverOf, outcomeOfBoth } from './repeated-writes.ts';
 import { StaleReads } from './stale-reads.ts';
 import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
@@ -68,6 +72,8 @@ export interface RouterPorts extends LeaderSources {
   readonly limits: RouterLimits;
   /** Without it, large writes are forwarded at once. */
   readonly forwards?: Pick<ForwardQueue, 'take'>;
+  /** See `state.idempotencyRetentionMs`. */
+  readonly idempotencyRetentionMs: number;
   /** This node's current term stamp. */
   readonly termStamp: () => number;
   /** See `LiveMap.learnSplits`. */
@@ -160,7 +166,11 @@ export class Router {
   /** Call whenever the local replica learns of a new leader or loses the one it knew. */
   leaderChanged(partition: PartitionId): void {
     const { hints, replicas } = this.#ports;
-    if (replicas.leader(partition) !== undefined) return this.#watch.wake(partition);
+    const leader = replicas.leader(partition);
+    if (leader !== undefined) {
+      hints.calls.leaderKnown(partition, leader);
+      return this.#watch.wake(partition);
+    }
     // The replica has just lost its leader, and the cached hint most likely names the same node.
     const cached = hints.get(partition);
     if (cached !== undefined) hints.drop(partition, cached);
@@ -313,34 +323,58 @@ export class Router {
     });
   }
 
-  async #send(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
-    const { request, options } = state;
-    const { clock, transport, replicas } = this.#ports;
+  #send(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
+    const { request, options, partition } = state;
+    const { clock, transport, replicas, hints } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
     const remainingMs = remainingAtPeer(this.#ports, hint.nodeId, leftMs);
     state.mayApply = request.type === 'write';
     // A follower's stamp saves the leader its round. Safety: it is sampled after the read began, and serves no other.
-    const canConfirm = request.type !== 'write' && replicas.hosts(state.partition.id);
+    const canConfirm = request.type !== 'write' && replicas.hosts(partition.id);
     const termStamp = canConfirm ? this.#ports.termStamp() : undefined;
-    let outcome: KvOutcome | undefined;
-    try {
-      const hops = options.hops + 1;
-      const { account } = options;
-      const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(state.partition) };
-      outcome = await call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
-    } catch (failure) {
-      // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
-      if (isCongestion(failure)) state.refusal = congested(state.partition.id, hint.nodeId);
-      return this.#onForwardFailure(state, hint, failure);
-    }
-    if (outcome === undefined) {
-      return this.#onUnknownOutcome(state, hint, `${hint.nodeId} sent an invalid response`);
-    }
-    return this.#onForwardOutcome(state, hint, outcome);
+    const hops = options.hops + 1;
+    const { account } = options;
+    const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(partition) };
+    const response = call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
+    // On a detour, the node that passes the request on watches the leader.
+    const watched = isDetour
+      ? response
+      : hints.calls.unlessReplaced(response, hint.nodeId, [{ partition: partition.id, term: hint.term }]);
+    return watched.then(
+      (outcome) =>
+        outcome === 'replaced'
+          ? this.#onReplaced(state, hint, { response, leftMs })
+          : this.#onForwardOutcome(state, hint, outcome),
+      (failure: unknown) => this.#onForwardFailure(state, hint, failure),
+    );
   }
 
-  #onForwardOutcome(state: RoutingState, hint: LeaderHint, outcome: KvOutcome): KvOutcome | Next {
+  /** Another node leads now, and `hint` has not responded. `leftMs` is the time that the request had when it was sent. */
+  async #onReplaced(
+    state: RoutingState,
+    hint: LeaderHint,
+    { response, leftMs }: { readonly response: Promise<KvOutcome | undefined>; readonly leftMs: number },
+  ): Promise<KvOutcome | Next> {
+    const { request, options, partition } = state;
+    if (request.type !== 'write') return 'again';
+    const detail = `${hint.nodeId} lost its leadership and did not respond`;
+    const unknown = { type: 'unknown', partition: partition.id, detail } as const;
+    // The factor is a margin for the clocks that measure a record's age.
+    const failover = failoverOf(request.body, 2 * leftMs <= this.#ports.idempotencyRetentionMs);
+    if (failover === 'repeat') {
+      const first = response.catch((failure: unknown) => (neverRan(failure) ? 'never_ran' : undefined));
+      const repetition = { ...beginRouting(request, options, partition), logOwnsBody: state.logOwnsBody };
+      return (await outcomeOfBoth(first, await this.#route(repetition, 'again'))) ?? unknown;
+    }
+    return (failover === 'wait' ? response : withinGrace(this.#ports, hint.nodeId, response)).then(
+      (outcome) => this.#onForwardOutcome(state, hint, outcome ?? unknown),
+      (failure: unknown) => this.#onForwardFailure(state, hint, failure),
+    );
+  }
+
+  #onForwardOutcome(state: RoutingState, hint: LeaderHint, outcome: KvOutcome | undefined): KvOutcome | Next {
     const { id } = state.partition;
+    if (outcome === undefined) return this.#onUnknownOutcome(state, hint, `${hint.nodeId} sent an invalid response`);
     if (isMoved(outcome)) return this.#onMoved(state, outcome);
     if (outcome.type === 'point' && outcome.lineage !== undefined) this.#ports.learnSplits(outcome.lineage.children);
     // `stale_value` and `too_stale` cannot occur, because stale reads take another path.
@@ -374,6 +408,8 @@ export class Router {
   }
 
   #onForwardFailure(state: RoutingState, hint: LeaderHint, failure: unknown): KvOutcome | Next {
+    // Safety: `refusal` is reported only for a request that cannot have been applied (see `giveUp`).
+    if (isCongestion(failure)) state.refusal = congested(state.partition.id, hint.nodeId);
     if (neverRan(failure)) {
       state.mayApply = false;
       this.#ports.hints.drop(state.partition.id, hint);

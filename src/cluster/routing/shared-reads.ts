@@ -4,7 +4,8 @@
  * receiver's, which confirms the caller's (`cluster/stamps/term-stamps.ts`).
  *
  * This is a single attempt. A read whose leader is unknown or wrong, whose outcome does not fit, or whose request fails
- * is left to the caller, who sends it through the router.
+ * is left to the caller, who sends it through the router. So are all reads of a request once one of their leaders has
+ * been replaced.
  *
  * Different calls never share a request. A response waits for its slowest read, which may wait for a lock or a quorum,
  * and only a call that needs that read too can afford this.
@@ -23,6 +24,7 @@ import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { Account } from '../scheduler/account.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
+import type { AssumedLeadership } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { beginSearch } from './leader-search.ts';
 import type { StampedRead, StampedReplicas } from './local-replicas.ts';
@@ -62,6 +64,8 @@ interface Item {
   readonly partition: PartitionId;
   readonly read: ReadRequest;
 }
+
+type RoutedItem = Item & AssumedLeadership;
 
 /** Local reads wait this long for a peer's stamp, and then run a round. That peer's response may be far off. */
 const stampWaitMs = 20;
@@ -141,14 +145,15 @@ export class SharedReads {
   }
 
   /** Omits the reads whose leader is unknown or cannot be asked. */
-  #byLeader(reads: readonly ReadRequest[]): Map<NodeId, Item[]> {
+  #byLeader(reads: readonly ReadRequest[]): Map<NodeId, RoutedItem[]> {
     const { nodeId, map, transport } = this.#ports;
-    const byNode = new Map<NodeId, Item[]>();
+    const byNode = new Map<NodeId, RoutedItem[]>();
     for (const [at, read] of reads.entries()) {
       const partition = map.partition(this.#partitionOf(read));
-      const leader = partition && bestHint(this.#ports, beginSearch(partition))?.nodeId;
-      if (partition === undefined || leader === undefined) continue;
-      const item = { at, partition: partition.id, read };
+      const hint = partition && bestHint(this.#ports, beginSearch(partition));
+      if (partition === undefined || hint === undefined) continue;
+      const { nodeId: leader, term } = hint;
+      const item = { at, partition: partition.id, term, read };
       const items = byNode.get(leader);
       if (items !== undefined) items.push(item);
       else if (leader === nodeId || (transport.connected(leader) && !this.#olderPeers.has(leader))) {
@@ -179,10 +184,10 @@ export class SharedReads {
   /** Resolves with undefined after any failure. */
   async #ask(
     peer: NodeId,
-    items: readonly Item[],
+    items: readonly RoutedItem[],
     { deadlineAt, bytesEach, account }: Required<SharedReadOptions>,
   ): Promise<SharedResponse | undefined> {
-    const { clock, transport, frameBytesMax } = this.#ports;
+    const { clock, transport, hints, frameBytesMax } = this.#ports;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const request = {
       reads: items.map(({ read }) => read),
@@ -192,7 +197,8 @@ export class SharedReads {
       account,
     };
     try {
-      return await call(transport, peer, this.#rpc, request, leftMs);
+      const response = await hints.calls.unlessReplaced(call(transport, peer, this.#rpc, request, leftMs), peer, items);
+      return response === 'replaced' ? undefined : response;
     } catch (failure) {
       if (fieldsOf(failure)['kind'] === 'unknown_call') this.#olderPeers.add(peer);
       return undefined;

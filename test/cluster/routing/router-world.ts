@@ -24,6 +24,8 @@ export const limits: RouterLimits = {
   staleReadTimeoutMs: 500,
 };
 
+export const idempotencyRetentionMs = 20_000;
+
 export const partition = 1 as PartitionId;
 const key = Buffer.from('hello');
 export const read: Extract<KvRequest, { type: 'read' }> = { type: 'read', key };
@@ -156,6 +158,7 @@ export class World {
         ...ports,
         detourTo,
         forwards: { take: () => Promise.resolve(this.forwardRefusal ?? (() => undefined)) },
+        idempotencyRetentionMs,
         termStamp: () => this.termStamp,
         limits: { ...limits, ...changes },
       });

@@ -135,7 +135,14 @@ export function buildRouting(groups: Groups) {
   const ports = { nodeId, map, hints, replicas, transport: reachable, detourTo, clock, limits: config.limits };
   const termStamp = (): number => host.termStamp;
   const { forwards } = host.scheduler;
-  const router = new Router({ ...ports, termStamp, forwards, learnSplits: (children) => map.learnSplits(children) });
+  const { idempotencyRetentionMs } = config.state;
+  const router = new Router({
+    ...ports,
+    termStamp,
+    forwards,
+    idempotencyRetentionMs,
+    learnSplits: (children) => map.learnSplits(children),
+  });
   const { frameBytesMax } = config.transport;
   const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp });
   const changePorts = { ...ports, limits: config.watch, local: sharingPages(host.replicas) };
