@@ -20,6 +20,7 @@ import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type Leader
 import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../base/key-hash.ts';
+import { maybeTakeTurn, waitForTurn, type ForwardTurnPorts } from './forward-turns.ts';
 import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
@@ -51,8 +52,7 @@ import {
 } from './requests.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { nodeAccount } from '../scheduler/account.ts';
-import { queuedForwardBytesMin, type ForwardQueue } from '../scheduler/forward-queue.ts';
+import type { EndForward } from '../scheduler/forward-queue.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
 export type RouterLimits = Pick<
@@ -66,12 +66,10 @@ export type RouterLimits = Pick<
   | 'requestTimeoutMsMax'
 >;
 
-export interface RouterPorts extends LeaderSources {
+export interface RouterPorts extends LeaderSources, ForwardTurnPorts {
   readonly replicas: RoutedReplicas & Pick<StampedReplicas, 'read'>;
   readonly clock: Clock;
   readonly limits: RouterLimits;
-  /** Without it, large writes are forwarded at once. */
-  readonly forwards?: Pick<ForwardQueue, 'take'>;
   /** See `state.idempotencyRetentionMs`. */
   readonly idempotencyRetentionMs: number;
   /** This node's current term stamp. */
@@ -309,21 +307,15 @@ export class Router {
   }
 
   #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
-    const { request, options, partition } = state;
-    const { forwards } = this.#ports;
-    if (request.type !== 'write' || request.body.length < queuedForwardBytesMin || forwards === undefined) {
-      return this.#send(state, hint, isDetour);
-    }
-    return forwards.take(options.account ?? nodeAccount, request.body.length, options.deadlineAt).then(async (end) => {
-      // Safety: a write is forwarded only while no attempt of it may be applied.
-      if (typeof end === 'string') return { type: 'overloaded', partition: partition.id, detail: end, retryAfterMs: 0 };
-      const next = await this.#send(state, hint, isDetour);
-      end(typeof next !== 'string' && next.type === 'done');
-      return next;
-    });
+    const endTurn = maybeTakeTurn(this.#ports, state, hint.nodeId);
+    if (endTurn !== undefined) return this.#send(state, hint, endTurn, isDetour);
+    // Safety: a refusal is truthful, because a write is forwarded only while no attempt of `state` may be applied.
+    return waitForTurn(this.#ports, state, hint).then((turn) =>
+      typeof turn === 'function' ? this.#send(state, hint, turn, isDetour) : turn,
+    );
   }
 
-  #send(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
+  #send(state: RoutingState, hint: LeaderHint, endTurn: EndForward, isDetour?: true): Promise<KvOutcome | Next> {
     const { request, options, partition } = state;
     const { clock, transport, replicas, hints } = this.#ports;
     const leftMs = Math.ceil(options.deadlineAt - clock.monotonicMs());
@@ -336,6 +328,11 @@ export class Router {
     const { account } = options;
     const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(partition) };
     const response = call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
+    // The transport counts the request until it settles, even if the router has stopped waiting for it.
+    response.then(
+      (outcome) => endTurn(outcome?.type === 'done'),
+      () => endTurn(false),
+    );
     // On a detour, the node that passes the request on watches the leader.
     const watched = isDetour
       ? response

@@ -22,7 +22,8 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { call, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
-import type { Account } from '../scheduler/account.ts';
+import { nodeAccount, type Account } from '../scheduler/account.ts';
+import type { LinkQueue } from '../scheduler/link-queue.ts';
 import { bestHint, type LeaderSources } from './best-leader.ts';
 import type { AssumedLeadership } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
@@ -44,6 +45,7 @@ export interface SharedReadsPorts extends LeaderSources {
   readonly clock: Clock;
   readonly limits: Pick<LimitsConfig, 'forwardReturnMs' | 'deadlineSweepMs' | 'requestTimeoutMsMax'>;
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
+  readonly links: Pick<LinkQueue, 'maybeTake'>;
   readonly frameBytesMax: number;
   /** This node's current term stamp. */
   readonly termStamp: () => number;
@@ -187,7 +189,10 @@ export class SharedReads {
     items: readonly RoutedItem[],
     { deadlineAt, bytesEach, account }: Required<SharedReadOptions>,
   ): Promise<SharedResponse | undefined> {
-    const { clock, transport, hints, frameBytesMax } = this.#ports;
+    const { clock, transport, hints, links, frameBytesMax } = this.#ports;
+    // If the link is full, the reads wait for their turn in the router.
+    const leaveLink = links.maybeTake({ peer, account: account ?? nodeAccount, bytes: 0 });
+    if (leaveLink === undefined) return undefined;
     const leftMs = Math.ceil(deadlineAt - clock.monotonicMs());
     const request = {
       reads: items.map(({ read }) => read),
@@ -196,8 +201,10 @@ export class SharedReads {
       bytesMax: Math.min(frameBytesMax, items.length * bytesEach),
       account,
     };
+    const sent = call(transport, peer, this.#rpc, request, leftMs);
+    sent.then(leaveLink, leaveLink);
     try {
-      const response = await hints.calls.unlessReplaced(call(transport, peer, this.#rpc, request, leftMs), peer, items);
+      const response = await hints.calls.unlessReplaced(sent, peer, items);
       return response === 'replaced' ? undefined : response;
     } catch (failure) {
       if (fieldsOf(failure)['kind'] === 'unknown_call') this.#olderPeers.add(peer);

@@ -8,6 +8,8 @@ import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
+import { nodeAccount } from '../scheduler/account.ts';
+import type { LinkQueue } from '../scheduler/link-queue.ts';
 import { askingOrder, type LeaderSources } from './best-leader.ts';
 import { addressOf, forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
@@ -26,6 +28,7 @@ import { StaleSearch, type StaleRequest } from './stale-search.ts';
 
 export interface StaleReadsPorts extends LeaderSources {
   readonly clock: Clock;
+  readonly links: Pick<LinkQueue, 'maybeTake'>;
   readonly limits: Pick<LimitsConfig, 'hopsMax' | 'forwardReturnMs' | 'staleReadTimeoutMs'>;
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
@@ -39,7 +42,7 @@ export class StaleReads {
 
   /** Tries the local replica, then each connected one in turn. A local replica that is catching up comes last. */
   async read(request: StaleRequest, partition: PartitionDescriptor, options: RequestOptions): Promise<KvOutcome> {
-    const { replicas, clock, limits } = this.#ports;
+    const { replicas, links, clock, limits } = this.#ports;
     const isLocalLast = replicas.isCatchingUp?.(partition.id) === true;
     const search = new StaleSearch(request, partition.id, isLocalLast);
     if (!isLocalLast) {
@@ -52,7 +55,12 @@ export class StaleReads {
       // An unresponsive peer must not use up the time that the last resort needs to reach the client.
       const leftMs = Math.ceil((options.deadlineAt - clock.monotonicMs()) / (search.hasLastResort ? 2 : 1));
       if (leftMs <= 0) break;
-      const found = await this.#ask(nodeId, request, { hops: options.hops, leftMs, partition });
+      // Any replica will do, so a heavy caller tries the next one instead of waiting for a full link.
+      const leaveLink = links.maybeTake({ peer: nodeId, account: options.account ?? nodeAccount, bytes: 0 });
+      const found =
+        leaveLink === undefined
+          ? 'congested'
+          : await this.#ask(nodeId, request, { hops: options.hops, leftMs, partition }).finally(leaveLink);
       if (found === 'congested') search.refused(congested(partition.id, nodeId));
       else if (found !== undefined && search.endsWith(found)) return found;
     }

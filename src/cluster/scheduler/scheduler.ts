@@ -2,12 +2,13 @@
  * Decides when work starts on a node, so that one heavy caller can neither delay the others much nor cause an election.
  * docs/internals/scheduler.md explains the design.
  *
- * `Scheduler` owns four parts, each of which protects one resource. Other modules call the parts directly:
+ * `Scheduler` owns five parts, each of which protects one resource. Other modules call the parts directly:
  *
  * - `requests` (`RequestQueue`): time in the event loop. The HTTP server asks it before it reads a request's body, and
  *   costly later steps call its `takeTurn`. Requests that will read ranges have a separate queue in it.
  * - `ranges` (`RangeQueue`): the pool threads. A leader's `RangeReads` takes a slot for each read from storage.
  * - `forwards` (`ForwardQueue`): the links to leaders. The router takes a place before it forwards a large write.
+ * - `links` (`LinkQueue`): the requests in flight to each peer. A forwarded request holds a place until its response.
  * - `writes` (`WriteQueue`): the disks and the links to followers. `HostedReplicas` adds a client's write before the
  *   leader proposes it. `WriteAdmission` measures how many writes the disk can take.
  *
@@ -23,10 +24,12 @@
  *
  * - Raft messages, renewals of leases, health checks and the steps that unlock keys wait in no queue.
  * - A slot is held only for local work, and a place in a window lapses, so two nodes never wait for each other.
+ *   `LinkQueue` says why that holds for its places too.
  */
 import type { Clock } from '../../base/clock.ts';
 import { defaults, type Config } from '../../config/config.ts';
 import { ForwardQueue } from './forward-queue.ts';
+import { LinkQueue } from './link-queue.ts';
 import { LoopLag } from './loop-lag.ts';
 import { Pace } from './pace.ts';
 import { RangeQueue } from './range-queue.ts';
@@ -36,7 +39,7 @@ import type { WriteAdmission } from './write-admission.ts';
 import { WriteQueue } from './write-queue.ts';
 
 export interface SchedulerOptions {
-  readonly config: Pick<Config, 'limits' | 'raft' | 'storage'>;
+  readonly config: Pick<Config, 'limits' | 'raft' | 'storage' | 'transport'>;
   readonly clock: Clock;
   /** Runs its callback once, after pending I/O has been processed. */
   readonly schedule: (turn: () => void) => void;
@@ -52,7 +55,7 @@ export interface SchedulerOptions {
 }
 
 export type SchedulerReadings = Readonly<
-  Record<'requests' | 'range_requests' | 'range_reads' | 'forwards' | 'writes', QueueReadings>
+  Record<'requests' | 'range_requests' | 'range_reads' | 'forwards' | 'links' | 'writes', QueueReadings>
 >;
 
 /** Above this share of `storage.pendingBytesMax`, only light writes start. */
@@ -64,6 +67,7 @@ export class Scheduler {
   readonly requests: RequestQueue;
   readonly ranges: RangeQueue;
   readonly forwards: ForwardQueue;
+  readonly links: LinkQueue;
   readonly writes: WriteQueue;
   readonly #schedule: SchedulerOptions['schedule'];
   readonly #lag: LoopLag | undefined;
@@ -94,6 +98,7 @@ export class Scheduler {
       wake,
     });
     this.forwards = new ForwardQueue({ clock, pace, farthestMs });
+    this.links = new LinkQueue({ clock, pace, limits: config.transport });
     this.writes = new WriteQueue({ clock, pace, limits, admission, isStateLagging, farthestMs, wake: wakeWrites });
   }
 
@@ -122,6 +127,7 @@ export class Scheduler {
       ...this.requests.readings(),
       range_reads: this.ranges.readings(),
       forwards: this.forwards.readings(),
+      links: this.links.readings(),
       writes: this.writes.readings(),
     };
   }

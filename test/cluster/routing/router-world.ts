@@ -26,6 +26,9 @@ export const limits: RouterLimits = {
 
 export const idempotencyRetentionMs = 20_000;
 
+/** Links that always have a place. */
+export const freeLinks = { maybeTake: () => () => undefined, wait: () => Promise.resolve('no place') };
+
 export const partition = 1 as PartitionId;
 const key = Buffer.from('hello');
 export const read: Extract<KvRequest, { type: 'read' }> = { type: 'read', key };
@@ -158,6 +161,7 @@ export class World {
         ...ports,
         detourTo,
         forwards: { take: () => Promise.resolve(this.forwardRefusal ?? (() => undefined)) },
+        links: freeLinks,
         idempotencyRetentionMs,
         termStamp: () => this.termStamp,
         limits: { ...limits, ...changes },

@@ -13,7 +13,7 @@ import { RpcServer } from '../../../src/network/rpc/server.ts';
 import { remoteFailure } from '../../../src/network/transport/requests.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { hint, limits, overTheWire, write } from './router-world.ts';
+import { freeLinks, hint, limits, overTheWire, write } from './router-world.ts';
 
 const map = buildPartitionMap({ ...bootstrap(3), partitions: 6 });
 const range = { from: Buffer.from('a'), to: undefined, reverse: false, keysOnly: false, limit: 9, bytesMax: 100 };
@@ -73,6 +73,7 @@ class World {
     const shared = new SharedReads({
       ...ports,
       termStamp,
+      links: freeLinks,
       transport: { request, connected: () => true, roundTripMs: () => 0 },
     });
     this.servers.set(name, new RpcServer());

@@ -256,6 +256,7 @@ function nodeWith(partitions: readonly number[]): NodeReadings {
       range_requests: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
       range_reads: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
       forwards: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
+      links: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
       writes: { waiting: 0, longestWaitMs: 0, waited: 0, waitedMs: 0, refused: 0 },
     },
     catchUps: { delayedWrites: 7, delayingPartitions: 1 },

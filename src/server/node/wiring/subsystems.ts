@@ -134,17 +134,18 @@ export function buildRouting(groups: Groups) {
     replication.isAway(peer) && !reachable.linked(peer) ? replication.detoursTo(peer)[0] : undefined;
   const ports = { nodeId, map, hints, replicas, transport: reachable, detourTo, clock, limits: config.limits };
   const termStamp = (): number => host.termStamp;
-  const { forwards } = host.scheduler;
+  const { forwards, links } = host.scheduler;
   const { idempotencyRetentionMs } = config.state;
   const router = new Router({
     ...ports,
     termStamp,
     forwards,
+    links,
     idempotencyRetentionMs,
     learnSplits: (children) => map.learnSplits(children),
   });
   const { frameBytesMax } = config.transport;
-  const sharedReads = new SharedReads({ ...ports, frameBytesMax, termStamp });
+  const sharedReads = new SharedReads({ ...ports, links, frameBytesMax, termStamp });
   const changePorts = { ...ports, limits: config.watch, local: sharingPages(host.replicas) };
   const changes = new ChangeSource({ ...changePorts, nonce: identity.identity().nonce });
   const changeServer = new ChangeServer(changePorts);
