@@ -29,6 +29,7 @@ const benches = {
   release: async () => (await import('./release.js')).release(args),
   distance: async () => (await import('./distance.js')).distance(args),
   zones: async () => (await import('./zones.js')).zones(args),
+  routing: async () => (await import('./routing.js')).routing(args),
   curves: async () => (await import('./curves.js')).runCurves(args),
   scale: async () => (await import('./scale.js')).scale(args),
   traffic: async () => (await import('./traffic.js')).traffic(args),
