@@ -28,7 +28,7 @@ export const errorTable = {
   forbidden: kind(403, 'Permission denied', 'not_applied', false),
   /** A plain HTTP request reached a port that serves only HTTPS. */
   tls_required: kind(400, 'TLS required', 'not_applied', false),
-  cross_site_refused: kind(403, 'Cross-site write rejected', 'not_applied', false),
+  cross_site_refused: kind(403, 'Request from a browser rejected', 'not_applied', false),
   key_not_found: kind(404, 'Key not found', 'not_applied', false),
   /** The lease is unknown, revoked or expired. */
   lease_not_found: kind(404, 'Lease not found', 'not_applied', false),

@@ -4,7 +4,7 @@ import { json, jsonBody, type RouteDescription } from './types.ts';
 
 const common = { tag: 'auth', access: 'admin', parameters: ['timeoutMs', 'requestId'] } as const;
 const reading = ['no_leader', 'feature_not_enabled'] as const satisfies ErrorCode[];
-const changing = [...reading, 'change_refused', 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
+const changing = [...reading, 'change_refused', 'outcome_unknown'] as const satisfies ErrorCode[];
 const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
 const forRole = { ...common, parameters: ['roleName', ...common.parameters] } as const;
 const forToken = { ...common, parameters: ['tokenId', ...common.parameters] } as const;

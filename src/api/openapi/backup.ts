@@ -28,14 +28,7 @@ export const backupRouteDescription: RouteDescription = {
       responses: [
         { status: 200, description: 'The backup file.', headers: ['Content-Disposition'], content: { type: 'gzip' } },
       ],
-      problems: [
-        'backup_failed',
-        'cursor_expired',
-        'no_leader',
-        'restoring',
-        'feature_not_enabled',
-        'cross_site_refused',
-      ],
+      problems: ['backup_failed', 'cursor_expired', 'no_leader', 'restoring', 'feature_not_enabled'],
     },
   },
 };
@@ -51,18 +44,11 @@ export const confirmBackupRouteDescription: RouteDescription = {
       description: 'Sets the time of the last successful backup in the metrics. Send it once the file is stored.',
       parameters: ['requestId'],
       responses: [{ status: 204, description: 'The backup counts as successful.' }],
-      problems: ['cross_site_refused'],
     },
   },
 };
 
-const problems = [
-  'change_refused',
-  'restore_failed',
-  'feature_not_enabled',
-  'no_leader',
-  'cross_site_refused',
-] as const;
+const problems = ['change_refused', 'restore_failed', 'feature_not_enabled', 'no_leader'] as const;
 
 export const restoreRouteDescription: RouteDescription = {
   path: '/v1/restore',

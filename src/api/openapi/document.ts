@@ -53,6 +53,7 @@ const commonErrors: readonly ErrorCode[] = [
   'uri_too_long',
   'expectation_failed',
   'wrong_cluster',
+  'cross_site_refused',
   'overloaded',
   'headers_too_large',
   'internal_error',

@@ -13,7 +13,6 @@ export const writeProblems = [
   'precondition_failed',
   'idempotency_key_reused',
   'session_expired',
-  'cross_site_refused',
   'no_leader',
   'partition_stopped',
   'restoring',

@@ -15,7 +15,7 @@ const reading = [
   'partition_stopped',
   'restoring',
 ] as const satisfies ErrorCode[];
-const changing = [...reading, 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
+const changing = [...reading, 'outcome_unknown'] as const satisfies ErrorCode[];
 const withBody = [...changing, 'value_too_large', 'unsupported_media_type'] as const satisfies ErrorCode[];
 
 export const leaseRouteDescriptions: readonly RouteDescription[] = [

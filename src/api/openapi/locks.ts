@@ -11,7 +11,7 @@ const reading = [
   'overloaded',
   'partition_stopped',
 ] as const satisfies ErrorCode[];
-const changing = [...reading, 'outcome_unknown', 'cross_site_refused'] as const satisfies ErrorCode[];
+const changing = [...reading, 'outcome_unknown'] as const satisfies ErrorCode[];
 
 export const lockRouteDescriptions: readonly RouteDescription[] = [
   {

@@ -1,5 +1,23 @@
-import { integer, section, setting } from '../declaration.ts';
+import { integer, section, setting, type Declaration, type Format } from '../declaration.ts';
 import { host, httpUrl } from '../formats.ts';
+
+const hostNames: Format = {
+  reads: 'list',
+  rangeText: 'names',
+  expected: 'a list of host names without wildcards, like ["flotilla.example.com"]',
+  check: { type: 'array', items: { type: 'string', pattern: '^(https?://)?[A-Za-z0-9._-]+(:[0-9]+)?$' } },
+};
+
+/** It has no value unless it is given. */
+const optional: { readonly allowedHosts?: Declaration<readonly string[]> } = {
+  allowedHosts: setting<readonly string[]>(hostNames, {
+    defaultText: 'none',
+    public: true,
+    description:
+      'Further [names](http-api.md#host-names) under which browsers may use a node that has neither tokens nor TLS, ' +
+      'such as that of a proxy.',
+  }),
+};
 
 export const http = section('The listener for clients.', {
   host: setting(host, {
@@ -20,4 +38,5 @@ export const http = section('The listener for clients.', {
     public: true,
     description: 'Where clients and redirects reach this node. It cannot be derived from a wildcard host.',
   }),
+  ...optional,
 });

@@ -11,6 +11,7 @@ import { methodNotAllowed } from './routes/handlers.ts';
 import { checkPreconditions } from './routes/preconditions.ts';
 import { variableOf, type Route } from './routes/route.ts';
 import { maybeRefuseCaller } from './server/authorization.ts';
+import { checkIntent } from './server/cross-site.ts';
 import type { Exchange } from './server/exchange.ts';
 
 /** Some of these responses cannot be refused once they are built, so none is started while the budget is overdrawn. */
@@ -26,6 +27,9 @@ export async function serveRoute(context: HttpContext, exchange: Exchange, route
     const hint = route.path === '/set/' ? ` ${setSlashHint}` : '';
     return exchange.problem({ ...refusal, detail: refusal.detail + hint });
   }
+  // A backup is a GET, but it pauses writes.
+  const unintended = exchange.operation === 'backup' ? checkIntent(exchange) : undefined;
+  if (unintended !== undefined) return exchange.problem(unintended);
   const ignored = checkPreconditions(exchange, route.endpoints?.get(method)?.input);
   if (ignored !== undefined) return exchange.problem(ignored);
   const budget = context.kv.memory;

@@ -21,7 +21,7 @@ export function browserMissing(): string | undefined {
     : undefined;
 }
 
-export function openBrowser(): Promise<Browser> {
+export function openBrowser(args: readonly string[] = []): Promise<Browser> {
   // The sandbox needs privileges that a container lacks. The browser loads only our own pages.
-  return chromium.launch({ executablePath: executable ?? '', args: ['--no-sandbox', '--disable-gpu'] });
+  return chromium.launch({ executablePath: executable ?? '', args: ['--no-sandbox', '--disable-gpu', ...args] });
 }

@@ -1,9 +1,9 @@
 /** The checks that every request passes before routing, on both the fast path and Express. */
-import type { Config } from '../../../config/config.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { RequestHead } from './carrier.ts';
-import { isCrossSite } from './cross-site.ts';
+import { checkIntent } from './cross-site.ts';
 import type { Exchange } from './exchange.ts';
+import { checkHost } from './host-check.ts';
 import { busy, failure, type Failure } from '../failure.ts';
 import { cursorInUrl } from '../watch-resume.ts';
 
@@ -56,7 +56,8 @@ export function checkCluster({ headers }: RequestHead, clusterId: string | undef
 }
 
 /** Checks that the request is well formed and allowed. Runs when the request gets its turn on the connection. */
-export function checkRequest(limits: Config['limits'], exchange: Exchange): Failure | undefined {
+export function checkRequest(context: HttpContext, exchange: Exchange): Failure | undefined {
+  const { limits } = context.config;
   const { request } = exchange;
   const { headers, url = '' } = request;
   if (url.length > limits.urlBytesMax && url.length - cursorInUrl(url).length > limits.urlBytesMax) {
@@ -73,13 +74,7 @@ export function checkRequest(limits: Config['limits'], exchange: Exchange): Fail
   if (!exchange.safe && headers['if-unmodified-since'] !== undefined && headers['if-match'] === undefined) {
     return failure('invalid_request', 'If-Unmodified-Since is not supported. For a key, send its ETag in If-Match.');
   }
-  if (!exchange.safe && exchange.allowedOrigin === undefined && isCrossSite(request)) {
-    const detail =
-      'A page from another origin may change data only if cors.origins lists it, and may never administer the ' +
-      'cluster. A proxy must preserve Host or set X-Forwarded-Host.';
-    return failure('cross_site_refused', detail);
-  }
-  return undefined;
+  return checkHost(context, exchange) ?? (exchange.safe ? undefined : checkIntent(exchange));
 }
 
 const notInHost = /[\s/?#@\\]/;

@@ -428,7 +428,7 @@ class Listener implements ExchangeHost {
     const refusal =
       checkHeaderSize(this.#context, exchange.request) ??
       checkCluster(exchange.request, this.clusterId()) ??
-      checkRequest(this.#context.config.limits, exchange);
+      checkRequest(this.#context, exchange);
     if (refusal !== undefined) return exchange.problem(refusal);
     if (maybeHandleFast(this.#context, exchange)) return;
     // The application is a part of the program, so a failure to load it stops the node.

@@ -163,13 +163,13 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     expectProblem(await ask(plain, put), 'cross_site_refused');
   });
 
-  it('forwards the requests of a listed origin, and redirects others as usual', async () => {
+  it('forwards the requests of a listed origin, and redirects others that ask for it', async () => {
     const open = await startFront({ limits: { fastPath }, config });
     onTestFinished(() => open.close());
     await ask(open, { method: 'PUT', path: '/v1/kv/k' });
     await ask(open, { path: '/v1/kv/k?route=redirect' });
     await ask(open, { method: 'POST', path: '/v1/txn', body: '{"then":[{"op":"put","key":"k","value":""}]}' });
-    await ask(open, { path: '/v1/kv/k' }, 'https://other.test');
+    await ask(open, { path: '/v1/kv/k?route=redirect' }, 'https://other.test');
     expect(open.node.seen.map(({ options }) => options.route)).toEqual(['forward', 'forward', 'forward', 'redirect']);
   });
 

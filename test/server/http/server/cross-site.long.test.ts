@@ -17,7 +17,8 @@ const changes = [...routes, ...['/v1/kv/k', '/v1/kv64/YQ'].map((path) => ({ path
 describe.each([true, false])('fast path: %s', (fastPath) => {
   let front: Front;
   beforeAll(async () => {
-    front = await startFront({ limits: { fastPath } });
+    const http = { host: '127.0.0.1', port: 0, advertise: 'http://db.test:8000' };
+    front = await startFront({ limits: { fastPath }, config: { http } });
   });
   afterAll(() => front.close());
   const ask = (call: typeof put, headers: Record<string, string>) =>
@@ -65,13 +66,42 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     }
   });
 
-  it('refuses an image without a referrer', async () => {
-    expectProblem(await ask(setByGet, { Accept: 'image/avif,image/webp,*/*' }), 'cross_site_refused');
+  const browser = { 'User-Agent': 'Mozilla/5.0 (X11; Linux x86_64)', 'Accept-Language': 'en' };
+  const addressBar = { ...browser, Accept: 'text/html,image/avif,*/*' };
+
+  it.each<Record<string, string>>([
+    { ...addressBar, 'Sec-Fetch-Site': 'none', 'Sec-Purpose': 'prefetch;prerender' },
+    { 'Sec-Fetch-Site': 'same-origin', 'Sec-Purpose': 'prefetch' },
+    { Purpose: 'prefetch' },
+    { 'X-Purpose': 'Preview' },
+    { 'X-Moz': 'prefetch' },
+    { 'X-Sec-Purpose': 'prefetch' },
+    { 'Next-Router-Prefetch': '1' },
+    { Accept: 'image/avif,image/webp,*/*' },
+    { Accept: 'image/avif,image/webp,*/*', Referer: 'http://db.test:8000/wiki' },
+    { 'Sec-Fetch-Site': 'same-origin', 'Sec-Fetch-Dest': 'image' },
+    { 'Sec-Fetch-Site': 'same-origin', 'Sec-Fetch-Dest': 'iframe' },
+    { ...addressBar, 'Sec-Fetch-Site': 'same-site' },
+    // A script or a fetch over plain HTTP, whose page has suppressed the referrer.
+    { ...browser, Accept: '*/*' },
+    { 'User-Agent': browser['User-Agent'], Accept: '*/*', 'Accept-Encoding': 'gzip, deflate' },
+  ])('refuses a GET with an effect that the user has not asked for, and no read: %j', async (headers) => {
+    const before = front.node.seen.length;
+    for (const path of [setByGet.path, `http://db.test${setByGet.path}`, '/v1/backup']) {
+      expectProblem(await ask({ method: 'GET', path }, headers), 'cross_site_refused');
+    }
+    expect(front.node.seen).toHaveLength(before);
+    expectProblem(await ask({ method: 'GET', path: '/get?key=absent' }, headers), 'key_not_found');
   });
 
   it.each<Record<string, string>>([
     { Accept: '*/*' },
-    { Accept: 'text/html,image/avif,*/*' },
+    addressBar,
+    { ...addressBar, 'Sec-Fetch-Site': 'none', 'Sec-Fetch-Dest': 'document' },
+    { ...browser, Accept: '*/*', 'Flotilla-Route': 'forward' },
+    { ...browser, Accept: '*/*', Authorization: 'Bearer x' },
+    { 'User-Agent': 'Mozilla/5.0', Accept: '*/*' },
+    { 'User-Agent': 'node', Accept: '*/*', 'Accept-Language': '*', 'Sec-Fetch-Mode': 'cors' },
     { Origin: 'http://db.test:8000' },
     { Referer: 'http://db.test:8000/docs' },
     { Origin: 'https://db.test', Host: 'DB.test:443' },

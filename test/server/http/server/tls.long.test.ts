@@ -65,6 +65,12 @@ describe.each([true, false])('with the fast path %s', (fastPath) => {
       expect((await ask(connection, get('/v1/kv/a')))?.body.toString()).toBe('one');
     });
 
+    it('gets a page under any host name only over TLS, which rules out DNS rebinding', async () => {
+      const connection = await (await start({ http }, { fastPath })).open(scheme);
+      const request = 'GET /v1/kv/a HTTP/1.1\r\nHost: proxy.test\r\nSec-Fetch-Site: same-origin\r\n\r\n';
+      expect((await ask(connection, request))?.status).toBe(scheme === 'https' ? 404 : 403);
+    });
+
     it('pipelines values that span many TLS records, and half-closes', async () => {
       const connection = await (await start({ http }, { fastPath })).open(scheme);
       const values = [1, 40_000, 5, 700_000, 16_384].map((bytes) => randomBytes(bytes).toString('hex').slice(bytes));
