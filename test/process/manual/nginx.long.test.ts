@@ -9,6 +9,12 @@ import { ManualPage, PageShell, type Background } from '../support/page-shell.ts
 const patience = { timeout: 120_000 };
 const example = /^```nginx\n(.*?)^```/ms.exec(new ManualPage('docs/operations/proxies.md').markdown)![1]!;
 
+test('nginx lets a restore stop reading for as long as it lets it stay silent', () => {
+  const long = /location = \/flotilla-long \{.*?^ {2}\}/ms.exec(example)![0];
+  expect(long).toContain('proxy_read_timeout 30m;');
+  expect(long).toContain('proxy_send_timeout 30m;');
+});
+
 describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', () => {
   let shell: PageShell;
   let url: string;
@@ -23,9 +29,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
     const members = [1, 2, 3].map((n) => `n${n}=127.0.0.1:${ports[n - 1]!}:${ports[n + 2]!}`);
     await shell.run(`flotilla init --nodes ${members.join()} --partitions 1 --alt-names flotilla --out cluster`);
     token = readFileSync(join(shell.directory, 'cluster/admin.token'), 'utf8').trim();
-    nodes = [1, 2, 3].map((n) =>
-      shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n} --set routing=forward`),
-    );
+    nodes = [1, 2, 3].map((n) => shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n}`));
     for (const node of nodes) await vi.waitFor(() => expect(node.output()).toContain('ready nodeId='), patience);
 
     const site = example
