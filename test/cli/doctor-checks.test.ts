@@ -62,7 +62,7 @@ function observation(changes: Changes): Observation {
     probes: new Map(ids.map((id) => [id, (id === 'n2' && changes.probe) || { nodeId: id, reasons: [], warnings: [] }])),
     stats: each((id) => ({ id, ...figures }), changes.stats),
     upgrade: { state: 'finalized' } as UpgradeStatus,
-    history: failure('route_not_found'),
+    history: { intervalMs: 5000, samples: [], partitions: [], missing: [] },
     statsTookMs: 10,
     nowMs,
     ...changes.all,
@@ -130,7 +130,7 @@ it.each<[Changes, RegExp]>([
   [{ auth: { adminTokens: 0 } }, /^warn tokens: there is no valid admin token/],
   [
     { auth: { joinToken: 'refused' } },
-    /^warn tokens: the join token of n1, n2, n3 is refused .*Kubernetes stops its pod/,
+    /^warn tokens: the join token of n1, n2, n3 is refused .*its pod stays Terminating/,
   ],
   [{ stats: { auth: { ...auth, joinToken: 'replaced' } } }, /^warn tokens: the join token of n2 was rotated/],
   [{ stats: { auth: { ...auth, joinToken: 'unreadable' } } }, /^warn tokens: the join token of n2 cannot be read/],
@@ -167,7 +167,8 @@ it.each<[Changes, RegExp]>([
   ],
   [{ stats: { timeMs: nowMs + 5000 } }, /^warn clocks: n2 is 5 s ahead of n1.*NTP/],
 ])('%j gives one finding, with advice', (changes, expected) => {
-  expect(problems(changes)).toEqual([expect.stringMatching(expected)]);
+  // What a fault keeps other checks from reading is tested below.
+  expect(problems(changes).filter((line) => !line.startsWith('skip'))).toEqual([expect.stringMatching(expected)]);
 });
 
 it('advises spreading leaders that are together on a full core', () => {
@@ -228,7 +229,6 @@ it.each<[string, Changes]>([
   ['clocks that were read at different times', { stats: { timeMs: nowMs + 5000 }, all: { statsTookMs: 4500 } }],
   ['a large read-ahead with data in memory', { stats: { diskReads: { prefetches: 50, readAheadBytes: 524_288 } } }],
   ['disk reads with the usual read-ahead', { stats: { diskReads: { prefetches: 1e6, readAheadBytes: 131_072 } } }],
-  ['a system that reports no descriptors', { stats: { descriptors: undefined } }],
 ])('%s gives none', (_, changes) => {
   expect(problems(changes)).toEqual([]);
 });
@@ -315,7 +315,12 @@ describe('a broken link', () => {
 
 describe('through a tunnel, which reaches no advertised address', () => {
   function reachability(ofSecond: Partial<NodeStats>, isUnreachable = true): string[] {
-    const figures = { reachable: true, routing: 'forward', readiness: { reasons: [], warnings: [] } } as const;
+    const figures = {
+      reachable: true,
+      version: '0.2.0',
+      routing: 'forward',
+      readiness: { reasons: [], warnings: [] },
+    } as const;
     const stats = ids.map((id) => ({ id, ...figures, ...(id === 'n2' && ofSecond) }));
     const probes = new Map(ids.map((id) => [id, { error: 'failed', isUnreachable }]));
     const findings = diagnose(throughTunnel(observation({ all: { stats, probes } })));
@@ -408,5 +413,37 @@ it('a second cluster fails, and no link is blamed', () => {
 
 it('does not report 0 keys while a partition has no leader to count them', () => {
   const findings = diagnose(observation({ partition: { leader: null } }));
-  expect(findings.find(({ check }) => check === 'capacity')?.message).toMatch(/: keys not counted while/);
+  expect(findings.find(({ check }) => check === 'capacity')?.message).toMatch(/^keys not counted while/);
+});
+
+describe('what was not read', () => {
+  const skipped = (changes: Changes): string[] =>
+    diagnose(observation(changes)).flatMap(({ level, check }) => (level === 'skip' ? check : []));
+  const stats = observation({}).stats as NodeStats[];
+
+  it('fails --strict in every check that needs the statistics of a late node', () => {
+    const all = { stats: stats.map((node) => (node.id === 'n2' ? { id: 'n2', reachable: false } : node)) };
+    const passed = diagnose(observation({ all })).flatMap(({ level, check }) => (level === 'ok' ? check : []));
+    expect(passed).toEqual(['redundancy', 'hosts', 'partitions', 'cores', 'changes', 'queues']);
+    expect(problems({ all })[0]).toMatch(/^skip reachability: n2 sent no statistics, and was not examined/);
+  });
+
+  it.each<[string, Changes, string[]]>([
+    ['the free space of a node', { stats: { disk: undefined } }, ['disk']],
+    ['the fsyncs of a node', { stats: { fsync: undefined } }, ['fsync']],
+    ['the descriptors of a node', { stats: { descriptors: undefined } }, ['descriptors']],
+    ['the tables of a node', { stats: { storage: undefined } }, ['capacity']],
+    ['the certificate of a node', { stats: { certificate: undefined } }, ['certificates']],
+    ['the keys of a partition', { partition: { leader: null } }, ['capacity']],
+    ['the feature levels', { all: { upgrade: failure('deadline_exceeded') } }, ['versions']],
+    ['the splits', { all: { partitioning: failure('no_leader') } }, ['partitions']],
+    ['the history', { all: { history: failure('deadline_exceeded') } }, ['leaders', 'partitions', 'cores']],
+    [
+      'the history of a node',
+      { all: { history: { intervalMs: 5000, samples: [], partitions: [], missing: ['n2'] } } },
+      ['leaders', 'partitions', 'cores'],
+    ],
+  ])('is reported: %s', (_, changes, checks) => {
+    expect(skipped(changes)).toEqual(checks);
+  });
 });

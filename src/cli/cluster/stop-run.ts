@@ -28,7 +28,7 @@ export async function runPrepareStop(nodeId: string, flags: StopFlags): Promise<
 }
 
 async function awaitStop(store: Store, nodeId: string, flags: StopFlags): Promise<StopDecision> {
-  // Even the first request is repeated, because Kubernetes stops the node when this command fails.
+  // Even the first request is repeated, because a supervisor may stop the node when this command fails.
   const poller = new Poller({ hasResponse: true, outageMsMax, report: printNotice });
   let reported: string | undefined;
   for (;;) {

@@ -3,6 +3,7 @@ import { FlotillaError } from '../../client/connect.ts';
 import { formatCount } from '../terminal/progress.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { orOk, skip, warn, type Check } from './finding.ts';
+import { notReportedBy } from './gaps.ts';
 
 const MiB = 1024 * 1024;
 /** A key takes 30 bytes of the header cache (see `cachedKeysMax`). The advice leaves room to grow by half. */
@@ -19,24 +20,27 @@ export const capacity: Check = ({ status: { partitions }, stats }) => {
   });
   const [fullest] = nodes.toSorted((one, other) => other.use - one.use);
   if (fullest === undefined) return [skip('no node reports it', 'Upgrade the nodes.')];
-  // Only a leader reports a partition's keys, and a count of 0 would look like lost data.
-  const keysText = partitions.some(({ leader }) => leader === null)
-    ? 'keys not counted while a partition has no leader'
-    : `${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys`;
+  const lacking = stats.filter(({ version, storage }) => version !== undefined && storage === undefined);
+  // Only a leader reports a partition's keys.
+  const uncounted =
+    partitions.some(({ leader }) => leader === null) &&
+    skip('keys not counted while a partition has no leader', 'Run doctor again once it has one.');
+  const problems = nodes.flatMap(({ id, keys, cachedKeysMax, tables, openTablesMax }) => [
+    keys > cachedKeysMax &&
+      warn(
+        `${id}: ${formatCount(keys)} keys, but its header cache covers ${formatCount(cachedKeysMax)}`,
+        `Writes slow down. Raise storage.headerCacheBytes to ${Math.ceil((keys * advisedBytesPerKey) / MiB) * MiB}, ` +
+          'and the memory limit with it, or add nodes.',
+      ),
+    tables > openTablesMax &&
+      warn(
+        `${id}: ${formatCount(tables)} tables, but it keeps only ${formatCount(openTablesMax)} open`,
+        'Reads slow down. Raise the open file limit (ulimit -n or LimitNOFILE) or storage.tableBytesMax, or add nodes.',
+      ),
+  ]);
+  const keysText = `${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys`;
   return orOk(
-    nodes.flatMap(({ id, keys, cachedKeysMax, tables, openTablesMax }) => [
-      keys > cachedKeysMax &&
-        warn(
-          `${id}: ${formatCount(keys)} keys, but its header cache covers ${formatCount(cachedKeysMax)}`,
-          `Writes slow down. Raise storage.headerCacheBytes to ${Math.ceil((keys * advisedBytesPerKey) / MiB) * MiB}, ` +
-            'and the memory limit with it, or add nodes.',
-        ),
-      tables > openTablesMax &&
-        warn(
-          `${id}: ${formatCount(tables)} tables, but it keeps only ${formatCount(openTablesMax)} open`,
-          'Reads slow down. Raise the open file limit (ulimit -n or LimitNOFILE) or storage.tableBytesMax, or add nodes.',
-        ),
-    ]),
+    [...problems, uncounted, notReportedBy(lacking.map(({ id }) => id))],
     `${fullest.id}: ${keysText}, ${formatCount(fullest.tables)} of ${formatCount(fullest.openTablesMax)} tables`,
   );
 };

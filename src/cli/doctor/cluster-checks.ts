@@ -6,7 +6,8 @@ import { describeGroups, describeOutOfSync, groupsOf, lacksVoter } from '../clus
 import { missingNodes } from '../cluster/status-lines.ts';
 import { countOf } from '../terminal/report.ts';
 import { emptyNodeFindings, emptyNodes } from './empty-nodes-check.ts';
-import { fail, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import { fail, orOk, warn, type Check, type Finding } from './finding.ts';
+import { unread } from './gaps.ts';
 import { linkFindings } from './links-check.ts';
 import type { Observation, Probe } from './observe.ts';
 import { otherClusterFindings, otherClusterNodes } from './other-cluster-check.ts';
@@ -178,8 +179,6 @@ export const versions: Check = (observed) => {
   );
 };
 
-export function statsMissing({ code, detail }: FlotillaError): Finding {
-  if (code === 'route_not_found') return skip('the nodes run a release without statistics', 'Upgrade them.');
-  if (code === 'forbidden') return skip('the token may not read statistics', 'Use a token with the monitor role.');
-  return skip(`no statistics: ${detail}`, 'Run doctor again, or pass another node with --server.');
+export function statsMissing(error: FlotillaError): Finding {
+  return unread('statistics', error);
 }

@@ -5,6 +5,7 @@ import { formatBytes, formatCount } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { fail, ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
+import { notReportedBy } from './gaps.ts';
 import { repairSpace } from './repair-space-check.ts';
 
 const dayMs = 86_400_000;
@@ -40,9 +41,10 @@ function checkNodes<Figure>(stats: readonly NodeStats[] | FlotillaError, rule: N
   });
   const [worst] = nodes.toSorted((one, other) => rule.badness(other.figure) - rule.badness(one.figure));
   if (worst === undefined) return [skip('no node reports it', 'Check it on the machines themselves.')];
+  const lacking = stats.filter((node) => node.version !== undefined && rule.figure(node) === undefined);
   const scope = stats.length === 1 ? '' : ` (worst of ${countOf(nodes.length, 'node')})`;
   return orOk(
-    nodes.map(({ figure, message }) => rule.check(figure, message)),
+    [...nodes.map(({ figure, message }) => rule.check(figure, message)), notReportedBy(lacking.map(({ id }) => id))],
     worst.message + scope,
   );
 }
@@ -58,7 +60,9 @@ export const certificates: Check = ({ status, stats, nowMs }) => {
     return [exposed.length > 0 ? plaintext : ok('no TLS, and all addresses are loopback')];
   }
   const renew = 'Run "flotilla cert renew" and copy the files to the node, which reloads them. Check the CA too.';
-  const expiry = checkNodes(stats, {
+  const hasTls = ({ id, certificate }: NodeStats): boolean =>
+    certificate !== undefined || status.nodes.some(({ nodeId, http }) => nodeId === id && usesTls(http));
+  const expiry = checkNodes(stats instanceof FlotillaError ? stats : stats.filter(hasTls), {
     figure: ({ certificate }) => certificate && (certificate.expiresAt.getTime() - nowMs) / dayMs,
     badness: (days) => -days,
     describe: (days) => (days <= 0 ? 'expired' : `expires in ${countOf(Math.floor(days), 'day')}`),

@@ -17,6 +17,7 @@ import { isRecord } from '../../client/arguments/option-checker.ts';
 import { usesTls, withTls } from '../../client/http/addresses.ts';
 import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 import { statusWithMetadata } from '../cluster/full-status.ts';
+import { nodesWithoutStats } from './gaps.ts';
 import { observeQueues, type QueueObservation } from './queue-check.ts';
 
 /** A node's response to `/readyz` at its advertised address, or why there was none. */
@@ -76,18 +77,17 @@ const unreachableCodes = new Set([
   'ENETUNREACH',
   'ETIMEDOUT',
 ]);
+const figureAttemptsMax = 3;
 const probeCharactersMax = 1024 * 1024;
 
 /** Throws a FlotillaError if no node reports the cluster's status. */
 export async function observe(store: Store, options: ProbeOptions): Promise<Observation> {
   const status = await statusWithMetadata(store);
   const members = status.nodes.filter(({ state }) => state !== 'removed');
-  const startedAtMs = performance.now();
-  const [probes, [stats, statsTookMs], upgrade, history, progress] = await Promise.all([
+  const [probes, { stats, statsTookMs, history }, upgrade, progress] = await Promise.all([
     Promise.all(members.map(async ({ nodeId, http }) => [nodeId, await probe(http, options)] as const)),
-    orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
+    readNodeFigures(store, status),
     orError(store.cluster.upgradeStatus()),
-    orError(store.cluster.history({ last: '5m' })),
     orError(ClusterCalls.progressOf(store.cluster, { timeoutMs: partitioningTimeoutMs })),
   ]);
   const partitioning = progress instanceof FlotillaError ? progress : progress.partitioning;
@@ -95,6 +95,26 @@ export async function observe(store: Store, options: ProbeOptions): Promise<Obse
   // Its many requests come last, so that they do not delay the readings of the clocks.
   const queues = await observeQueues(store, status);
   return throughTunnel({ status: { ...status, nodes: members }, probes: new Map(probes), ...figures, queues });
+}
+
+/** A busy node can miss the short time that it has for its report, so one that is up gets further attempts. */
+async function readNodeFigures(
+  store: Store,
+  status: StoreStatus,
+): Promise<Pick<Observation, 'stats' | 'statsTookMs' | 'history'>> {
+  const isUp = (id: string): boolean => status.nodes.some(({ nodeId, state }) => nodeId === id && state === 'up');
+  for (let attempt = 1; ; attempt += 1) {
+    const startedAtMs = performance.now();
+    const [[stats, statsTookMs], history] = await Promise.all([
+      orError(store.cluster.stats()).then((result) => [result, performance.now() - startedAtMs] as const),
+      orError(store.cluster.history({ last: '5m' })),
+    ]);
+    const missing = [
+      ...nodesWithoutStats({ status, stats }),
+      ...(history instanceof FlotillaError ? [] : history.missing),
+    ];
+    if (attempt === figureAttemptsMax || !missing.some(isUp)) return { stats, statsTookMs, history };
+  }
 }
 
 /** Nodes that forward every request need only one address that clients reach, as with `kubectl port-forward`. */
@@ -148,7 +168,8 @@ async function probe(address: string, { ca, timeoutMs, agent: embedded }: ProbeO
   try {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       const request = isTls ? httpsRequest : httpRequest;
-      request(new URL('/readyz', embedded ? 'http://localhost' : address), { agent, signal }, resolve)
+      const headers = { 'accept-encoding': 'identity' };
+      request(new URL('/readyz', embedded ? 'http://localhost' : address), { agent, signal, headers }, resolve)
         .on('error', reject)
         .end();
     });

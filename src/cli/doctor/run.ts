@@ -10,6 +10,7 @@ import { cores } from './cores-check.ts';
 import { noMemberWithData } from './empty-nodes-check.ts';
 import { findingLines, type NamedFinding } from './finding-lines.ts';
 import { fail, type Finding } from './finding.ts';
+import { allNodes, featureLevels, needing, splits, wholeHistory } from './gaps.ts';
 import { hosts } from './host-check.ts';
 import { leaders } from './leaders-check.ts';
 import { betterWitness } from './links-check.ts';
@@ -28,25 +29,25 @@ export interface DoctorFlags extends ClientFlags {
 }
 
 const checks = {
-  reachability,
+  reachability: needing([allNodes], reachability),
   redundancy,
   hosts,
-  zones,
-  leaders,
-  partitions,
-  cores,
+  zones: needing([allNodes], zones),
+  leaders: needing([allNodes, wholeHistory], leaders),
+  partitions: needing([splits, wholeHistory], partitions),
+  cores: needing([wholeHistory], cores),
   changes,
-  versions,
-  certificates: withTrust(certificates),
-  tokens,
-  disk,
-  capacity,
-  'read-ahead': readAhead,
-  fsync,
-  descriptors,
-  clocks,
+  versions: needing([allNodes, featureLevels], versions),
+  certificates: needing([allNodes], withTrust(certificates)),
+  tokens: needing([allNodes], tokens),
+  disk: needing([allNodes], disk),
+  capacity: needing([allNodes], capacity),
+  'read-ahead': needing([allNodes], readAhead),
+  fsync: needing([allNodes], fsync),
+  descriptors: needing([allNodes], descriptors),
+  clocks: needing([allNodes], clocks),
   queues,
-  scrubs,
+  scrubs: needing([allNodes], scrubs),
 };
 
 export function diagnose(observed: Observation): NamedFinding[] {

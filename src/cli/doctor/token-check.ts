@@ -40,8 +40,8 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
           ids.length > 0 &&
           warn(
             `the join token of ${ids.join(', ')} ${problem}`,
-            'Without a valid one, a node cannot rejoin after losing its data, and Kubernetes stops its pod even if ' +
-              'that costs the quorum. See docs/operations/authentication.md#rotate-the-join-token.',
+            'Without a valid one, a node cannot rejoin after losing its data, and on Kubernetes its pod stays ' +
+              'Terminating when it is deleted. See docs/operations/authentication.md#rotate-the-join-token.',
           )
         );
       }),
