@@ -208,15 +208,17 @@ describe('what is written during a question', () => {
     expect(await deleteSurplus(store, surplus)).toEqual({ deleted: 0, kept: 1 });
   });
 
-  it('is kept by queue clear only if the job is new', async () => {
+  it('is kept by queue clear, and the exit code says so', async () => {
     const jobs = queue(store, 'asked-jobs');
+    await jobs.add(0, { id: 'shown' });
     await jobs.add(1, { id: 'replaced' });
     const words = ['queue', 'clear', 'asked-jobs', '--state', 'waiting'];
-    const { stdout } = await confirmAfter(words, async () => {
+    const { code, stdout } = await confirmAfter(words, async () => {
       await jobs.add(2, { id: 'new' });
       await jobs.add(3, { id: 'replaced', replace: true });
     });
-    expect(stdout).toMatch(/Delete 1 waiting job .* deleted 1 waiting job\n/);
+    expect(stdout).toMatch(/Delete 2 waiting jobs .* deleted 1 waiting job\n/);
+    expect([code, await jobs.get('replaced')]).toMatchObject([4, { data: 3 }]);
     expect(await jobs.get('new')).toMatchObject({ state: 'waiting' });
   });
 });

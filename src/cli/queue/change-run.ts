@@ -85,12 +85,16 @@ export function runClear(path: string, flags: ClearFlags): Promise<void> {
     }
     let shown: ReadonlySet<string> | undefined;
     if (flags.yes !== true && canAsk()) {
-      shown = await admin.ids(state, { leavesRetries });
+      shown = await admin.versions(state, { leavesRetries });
       const question = `Delete ${jobs(shown.size)} of the queue ${JSON.stringify(path)}?`;
       if (!(await confirm(question))) return;
     }
     const cleared = await admin.clear(state, { only: shown, leavesRetries });
-    return printLines(flags, { queue: path, state, cleared }, [`deleted ${jobs(cleared)}`]);
+    await printLines(flags, { queue: path, state, cleared }, [`deleted ${jobs(cleared)}`]);
+    const kept = shown === undefined ? 0 : (await admin.versions(state, { leavesRetries })).size;
+    if (kept === 0) return;
+    process.exitCode = exitCodes.conflict;
+    return printNotice(`kept ${jobs(kept)} that changed after the count. Stop the producers, and run this again.`);
   });
 }
 

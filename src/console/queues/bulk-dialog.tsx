@@ -23,7 +23,7 @@ export function BulkDialog({ queue, state, change, onDone, onClose }: BulkDialog
   const listing = useAction();
   useEffect(() => {
     const lifetime = new AbortController();
-    listing.run(async () => setShown(await adminOf(queue, lifetime.signal).ids(state)));
+    listing.run(async () => setShown(await adminOf(queue, lifetime.signal).versions(state)));
     return () => lifetime.abort();
   }, []);
 

@@ -4,7 +4,7 @@
  */
 import { hasCode } from '../../flotilla-error.ts';
 import { maybeJson } from '../../library/json.ts';
-import { clearJobs, hasDelayedRetries, jobIds, retryDeadLetters } from './bulk.ts';
+import { clearJobs, hasDelayedRetries, jobVersions, retryDeadLetters } from './bulk.ts';
 import type { BulkScope, ClearedState, ClearScope } from './bulk.ts';
 import { maybeSortedPage, sortedDeadLetters } from './dead-letters.ts';
 import { infoOf } from './job-info.ts';
@@ -140,8 +140,8 @@ export class QueueAdmin<Data> {
     return this.#changeDeadLetter(id, removeJob);
   }
 
-  ids(state: ClearedState, scope: Pick<ClearScope, 'leavesRetries'> = {}): Promise<ReadonlySet<string>> {
-    return jobIds(this.#store, this.#keys, state, scope);
+  versions(state: ClearedState, scope: Pick<ClearScope, 'leavesRetries'> = {}): Promise<ReadonlySet<string>> {
+    return jobVersions(this.#store, this.#keys, state, scope);
   }
 
   hasDelayedRetries(): Promise<boolean> {

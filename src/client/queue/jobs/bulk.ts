@@ -18,7 +18,7 @@ import { removeJob, retryJob } from './transitions.ts';
 export type ClearedState = 'waiting' | 'delayed' | 'dead';
 
 export interface BulkScope {
-  /** Leaves the jobs with other ids, such as those that arrived while the user was asked. */
+  /** From `jobVersions`. Leaves the other jobs, such as those that arrived or were replaced while the user was asked. */
   readonly only?: ReadonlySet<string> | undefined;
 }
 
@@ -42,17 +42,18 @@ interface BulkChange {
   readonly apply: (tx: QueueTx, job: Located) => Promise<void>;
 }
 
-export async function jobIds(
+/** Has one text for each job that a bulk change would select, which changes whenever the job does. */
+export async function jobVersions(
   store: QueueStore,
   keys: QueueKeys,
   state: ClearedState,
   { leavesRetries = false }: ClearScope,
 ): Promise<ReadonlySet<string>> {
-  const ids = new Set<string>();
+  const versions = new Set<string>();
   for await (const jobs of pagesIn(store, keys, state)) {
-    for (const job of jobs) if (!leavesRetries || !isRetry(job)) ids.add(job.id);
+    for (const job of jobs) if (!isOccurrence(job) && (!leavesRetries || !isRetry(job))) versions.add(versionOf(job));
   }
-  return ids;
+  return versions;
 }
 
 /** Whether clearing the delayed jobs would delete one that has failed, and waits for its next attempt. */
@@ -67,6 +68,10 @@ async function* pagesIn(store: QueueStore, keys: QueueKeys, state: ClearedState)
   for (const range of sectionsOf(keys, state, Date.now()).flat()) {
     for await (const page of pagesOf(store, range)) yield jobsIn(keys, page);
   }
+}
+
+function versionOf({ id, etag }: Located): string {
+  return etag + id;
 }
 
 function isRetry({ state }: Located): boolean {
@@ -85,7 +90,7 @@ export function clearJobs(
   { only, clockLagMs = 0, leavesRetries = false }: ClearScope,
 ): Promise<number> {
   function selects(job: Located): boolean {
-    if (only?.has(job.id) === false) return false;
+    if (only?.has(versionOf(job)) === false) return false;
     if (isOccurrence(job) || (leavesRetries && isRetry(job))) return false;
     if (state !== 'delayed') return stateAt(job, Date.now()) === state;
     // Safety: every new job looks delayed to a clock that is slower than its producer's.
@@ -129,7 +134,7 @@ export async function retryDeadLetters(store: QueueStore, keys: QueueKeys, { onl
   return changeAll(store, keys, {
     call: 'retryAll',
     pages: [letters],
-    selects: (job) => positions.has(positionOf(job)) && only?.has(job.id) !== false,
+    selects: (job) => positions.has(positionOf(job)) && only?.has(versionOf(job)) !== false,
     apply: (tx, job) => retryJob(tx, keys, job),
   });
 }

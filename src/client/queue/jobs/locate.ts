@@ -20,6 +20,7 @@ export interface Located {
   readonly id: string;
   readonly folder: StateFolder;
   readonly key: string;
+  readonly etag: string;
   readonly state: StoredState;
 }
 
@@ -71,7 +72,7 @@ export async function locate(
 export function locatedAt(keys: QueueKeys, key: string, value: StoredValue): Located {
   const folder = key.split('/')[1] as StateFolder;
   const shard = keys.shards[shardOfKey(key)] as ShardKeys;
-  return { shard, id: idOfKey(key), folder, key, state: stateOf(value.text()) };
+  return { shard, id: idOfKey(key), folder, key, etag: value.etag, state: stateOf(value.text()) };
 }
 
 /** The jobs on a page of state keys. */
