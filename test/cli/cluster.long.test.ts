@@ -337,7 +337,8 @@ it.each(['replicas 3 --wait', 'replicas --wait'])('"%s" outlasts a node that is 
   const ran = await flotilla(line.split(' '), ({ method, url }) => {
     if (method !== 'GET') return ok({ plan });
     if (url.pathname === '/v1/cluster/operations') return ok({ operations: [], waiting: [] });
-    if (url.pathname !== '/v1/cluster') return ok(partitions);
+    const replicas = ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId, role: 'follower', state: 'ok' }));
+    if (url.pathname !== '/v1/cluster') return ok([{ ...partitions[0], replicas }]);
     const replication = { target: 3, achieved: 3, pending: pending.shift() };
     return replication.pending === undefined
       ? refusal('shutting_down', { 'Retry-After': '30' })

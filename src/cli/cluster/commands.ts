@@ -205,7 +205,7 @@ function addReplicas(program: Command): void {
     .description('show the replication factor, or change it and print the plan')
     .argument('[factor]', 'copies of each partition: 1, 3, 5 or 7', replicationFactor)
     .addOption(dryRunOption())
-    .addOption(new Option('--wait', 'return once every partition has that many replicas').conflicts('dryRun'))
+    .addOption(new Option('--wait', 'return once every partition has that many replicas in sync').conflicts('dryRun'))
     .action(async (factor: number | undefined, flags: ReplicasFlags) => {
       const { runReplicas } = await import('./replicas-run.ts');
       await runReplicas(factor, flags);

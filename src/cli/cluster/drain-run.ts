@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Plan, Store } from '../../client/connect.ts';
 import { exitCodes, print, printNotice, withStore } from '../session/session.ts';
-import { Poller, pollMs } from './poller.ts';
+import { Poller, pollMs, staleStatusMsMax } from './poller.ts';
 import { printPlan, type ChangeFlags } from './run.ts';
 import { WaitingReporter } from './waiting.ts';
 
@@ -10,9 +10,6 @@ export interface DrainFlags extends ChangeFlags {
   readonly wait?: boolean;
   readonly cancel?: boolean;
 }
-
-/** The responding node may not have learned of the drain yet, so only a state that lasts this long shows a cancel. */
-const staleStatusMsMax = 5000;
 
 /** All drains start before the wait, so that few replicas move to a node that is about to leave. */
 export async function runNodeDrain(nodeIds: ReadonlySet<string>, flags: DrainFlags): Promise<void> {

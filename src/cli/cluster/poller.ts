@@ -12,6 +12,8 @@ export interface PollerOptions {
 }
 
 export const pollMs = 250;
+/** The responding node may not have learned of a change yet, so only a state that lasts this long shows a cancel. */
+export const staleStatusMsMax = 5000;
 const outageMsDefault = 5 * 60_000;
 
 export class Poller {

@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { votersOf } from '../../base/status-layout.ts';
 import type { ReplicationStatus, Store, StoreStatus } from '../../client/connect.ts';
 import { exitCodes, printLines, printNotice, withStore } from '../session/session.ts';
-import { Poller, pollMs } from './poller.ts';
+import { groupsOf } from './groups.ts';
+import { Poller, pollMs, staleStatusMsMax } from './poller.ts';
 import { replicationLine, singleCopyWarning } from './status-lines.ts';
 import { explainOldNode, oldNodeAdvice, printPlan, type ChangeFlags } from './run.ts';
 import { WaitingReporter } from './waiting.ts';
@@ -9,6 +11,12 @@ import { usageExitCode } from '../terminal/report.ts';
 
 export interface ReplicasFlags extends ChangeFlags {
   readonly wait?: boolean;
+}
+
+/** `achieved` counts only the replicas that are in sync. */
+interface LiveReplication extends ReplicationStatus {
+  /** The nodes of the other replicas. */
+  readonly unavailable?: readonly string[];
 }
 
 export async function runReplicas(factor: number | undefined, flags: ReplicasFlags): Promise<void> {
@@ -20,9 +28,9 @@ export async function runReplicas(factor: number | undefined, flags: ReplicasFla
 
 async function show(store: Store, flags: ReplicasFlags): Promise<void> {
   const status = await (flags.wait === true ? awaitFactor(store, undefined, () => undefined) : store.status());
-  const { replication } = status;
+  const replication = liveReplication(status);
   if (replication === undefined) return fail(oldNodeAdvice, exitCodes.other);
-  await printLines(flags, replication, [replicationLine(replication), ...singleCopyWarning(status)]);
+  await printLines(flags, replication, [liveLine(replication), ...singleCopyWarning(status)]);
 }
 
 async function change(store: Store, factor: number, flags: ReplicasFlags): Promise<void> {
@@ -30,31 +38,51 @@ async function change(store: Store, factor: number, flags: ReplicasFlags): Promi
   await printPlan(plan, flags, `The target is replication factor ${factor}.`);
   if (flags.wait !== true) return;
   const { replication: last } = await awaitFactor(store, factor, (replication) => {
-    if (flags.json !== true) void printLines(flags, replication, [replicationLine(replication)]);
+    if (flags.json !== true) void printLines(flags, replication, [liveLine(replication)]);
   });
   if (last?.target !== factor) fail('The replication factor was changed again while waiting.', exitCodes.conflict);
 }
 
-/** Polls until no partition is pending or the node is too old to say, and reports each change. */
+/** Polls until all replicas are in sync, or another factor is the target, and reports each change. */
 async function awaitFactor(
   store: Store,
   factor: number | undefined,
-  onProgress: (replication: ReplicationStatus) => void,
+  onProgress: (replication: LiveReplication) => void,
 ): Promise<StoreStatus> {
   const poller = new Poller({ hasResponse: factor !== undefined, report: printNotice });
   const reporter = new WaitingReporter(store);
-  let previous: ReplicationStatus | undefined;
-  for (; ; await sleep(pollMs)) {
+  let previous: LiveReplication | undefined;
+  for (const staleUntilMs = performance.now() + staleStatusMsMax; ; await sleep(pollMs)) {
     const status = await poller.read(() => store.status());
-    const { replication } = status;
+    const replication = liveReplication(status);
     if (replication === undefined) return status;
-    // The responding node may not have learned of the change yet.
-    if (factor !== undefined && previous === undefined && replication.target !== factor) continue;
-    if (replication.pending !== previous?.pending) onProgress(replication);
-    if (replication.pending === 0) return status;
+    if (factor !== undefined && replication.target !== factor) {
+      // The responding node may not have learned of the change yet.
+      if (previous === undefined && performance.now() < staleUntilMs) continue;
+      return status;
+    }
+    if (previous === undefined || liveLine(replication) !== liveLine(previous)) onProgress(replication);
+    if (replication.pending === 0 && replication.achieved === replication.target) return status;
     previous = replication;
     await reporter.update();
   }
+}
+
+/** The node counts every replica that the map lists, even if its node is down. */
+function liveReplication(status: StoreStatus): LiveReplication | undefined {
+  const { replication } = status;
+  if (replication === undefined) return undefined;
+  const groups = groupsOf(status).map(votersOf);
+  const achieved = Math.min(replication.achieved, ...groups.map(({ healthy }) => healthy.length));
+  const unavailable = new Set(groups.flatMap(({ voters, healthy }) => voters.filter((id) => !healthy.includes(id))));
+  return { ...replication, achieved, ...(unavailable.size > 0 && { unavailable: [...unavailable].sort() }) };
+}
+
+function liveLine(replication: LiveReplication): string {
+  const { unavailable } = replication;
+  if (unavailable === undefined) return replicationLine(replication);
+  const verb = unavailable.length === 1 ? 'is' : 'are';
+  return `${replicationLine(replication)}; ${unavailable.join(', ')} ${verb} down or not in sync`;
 }
 
 function fail(message: string, exitCode: number): void {

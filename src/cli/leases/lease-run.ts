@@ -38,7 +38,10 @@ export function runGet(id: string, flags: ClientFlags & { readonly keys?: boolea
   return withStore(flags, async ({ leases }) => {
     const lease = await leases.get(id, { keys: flags.keys === true });
     if (lease === undefined) return notFound(id);
-    if (lease.moreKeys === true) printNotice('the lease has more keys than are listed');
+    if (lease.moreKeys === true) {
+      printNotice('the lease has more keys than are listed');
+      process.exitCode = exitCodes.other;
+    }
     const keys = lease.keys === undefined ? [] : ['', 'KEY', ...lease.keys.map((key) => escapeField(key))];
     return printLines(flags, { ...lease, keys: lease.keys?.map(keyInJson) }, [...leaseLines([lease]), ...keys]);
   });

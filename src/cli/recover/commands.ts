@@ -16,7 +16,8 @@ export function addRecover(program: Command): void {
     .option('--begin-empty', 'recreate partitions with no surviving replica as empty')
     .option('--cluster-name-is <name>', 'confirm the cluster name without a prompt')
     .action(async (flags: RecoverFlags, command: Command) => {
-      if (flags.plan !== undefined) refuseUnused(command, ['--plans', '--begin-empty'], 'with --plan');
+      if (flags.plan !== undefined)
+        refuseUnused(command, ['--plans', '--begin-empty', '--unsafe', '--cluster-name-is'], 'with --plan');
       const { runRecover } = await import('./recover-run.ts');
       await runRecover(flags);
     });

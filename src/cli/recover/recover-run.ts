@@ -50,6 +50,9 @@ async function recover(survivor: Survivor, flags: RecoverFlags, plans: readonly 
   ]);
   if (unfinished !== undefined) {
     const what = `The recovery started at ${unfinished.at} (decision ${unfinished.decision})`;
+    if (flags.plan !== undefined) {
+      return refuse([`${what} is incomplete, so no plan was written. Finish it with --unsafe in place of --plan.`]);
+    }
     if (flags.unsafe !== true) return say([`${what} is incomplete. Run the command again with --unsafe.`]);
     return say([`${what} is now complete; see ${shortPath(survivor.finish(unfinished))}.`]);
   }
