@@ -44,12 +44,11 @@ describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
     expect(await stored('\ufffd')).toBe('a\ufffd');
   });
 
-  it('get a warning through npx, which has already replaced them', async () => {
+  it('are refused through npx, which has already replaced them', async () => {
     const bin = join(shell.directory, 'node_modules', '.bin');
     mkdirSync(bin, { recursive: true });
     writeFileSync(join(bin, 'flotilla'), '#!/bin/sh\nexec "$NODE" "$PROGRAM" "$@"', { mode: 0o755 });
-    const { stderr } = await shell.run(`npx --offline --no-update-notifier flotilla put npx ${latin1}`);
-    expect(stderr).toContain('warning: the argument "caf\ufffd" contains U+FFFD');
+    await expectRefusal(() => shell.run(`npx --offline --no-update-notifier flotilla put npx ${latin1}`), 'U+FFFD');
   });
 
   it.each([

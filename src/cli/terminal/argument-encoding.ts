@@ -13,18 +13,13 @@ const replacement = '\ufffd';
 /** These only warn, as for a configuration file: a node whose data is under a replaced name must still start. */
 const nodeCommands = ['start', 'dev', 'config'];
 
-/** Refuses an argument that is known to have changed, and warns of an argument or variable that may have. */
+/** Refuses an argument that may have changed, and warns of such a variable. */
 export function checkEncoding(command: Command, words: readonly string[]): void {
   for (const word of words.filter((each) => each.includes(replacement))) {
     const originals = originalsOf(word, 'cmdline');
-    const invalid = originals.find((bytes) => !isUtf8(bytes));
-    if (invalid !== undefined && !nodeCommands.includes(command.name())) {
-      command.error(
-        `flotilla: the argument "${escapeField(invalid)}" is not UTF-8. Convert it, for example with iconv. ` +
-          'To store other bytes, pipe a value to "put KEY -", or give "txn" a keyBase64.',
-      );
-    }
-    if (!isExact(originals)) warn(`the argument "${word}"`);
+    if (isExact(originals)) continue;
+    if (nodeCommands.includes(command.name())) warn(`the argument "${word}"`);
+    else refuse(command, word, originals);
   }
   for (const [name, value = ''] of Object.entries(process.env)) {
     // `lock` passes all variables on to its command.
@@ -48,6 +43,16 @@ function originalsOf(text: string, file: 'cmdline' | 'environ'): Buffer[] {
   } catch {
     return [];
   }
+}
+
+function refuse(command: Command, word: string, originals: readonly Buffer[]): never {
+  const invalid = originals.find((bytes) => !isUtf8(bytes));
+  const problem =
+    invalid === undefined ? 'contains U+FFFD, which may have replaced bytes that are not UTF-8' : 'is not UTF-8';
+  command.error(
+    `flotilla: the argument "${escapeField(invalid ?? word)}" ${problem}. Convert it, for example with iconv. ` +
+      'To store other bytes, pipe a value to "put KEY -", or give "txn" a keyBase64.',
+  );
 }
 
 function warn(subject: string): void {
