@@ -46,7 +46,7 @@ export async function readySummary(options: ReadySummaryOptions): Promise<string
   const state = needsToken
     ? `${count(nodes.length, 'node')} ready. The cluster requires a token, so its leaders are not shown.`
     : `${shape}. All partitions ready in ${(tookMs / 1000).toFixed(1)} s.`;
-  const curl = needsToken ? 'curl -H "Authorization: Bearer $FLOTILLA_TOKEN"' : 'curl -L';
+  const curl = needsToken ? 'curl -H "Authorization: Bearer $FLOTILLA_TOKEN"' : 'curl';
   return [
     '',
     `Flotilla ${version()}: ${state}`,

@@ -66,7 +66,7 @@ describe('flotilla dev', () => {
       for (const row of rows.slice(1)) expect(row.slice(starts - 1, starts + 1)).toMatch(/^ \S$/);
     }
     for (const offset of [0, 1, 2]) expect(block).toContain(`http://127.0.0.1:${port + offset}`);
-    expect(block).toContain(`curl -L -X PUT localhost:${port + 1}/v1/kv/hello -d world`);
+    expect(block).toContain(`curl -X PUT localhost:${port + 1}/v1/kv/hello -d world`);
 
     const [, victim, name] = /kill -9 (\d+) +\((n\d) leads \d+ partitions?\)/.exec(block) ?? [];
     process.kill(Number(victim), 'SIGKILL');
