@@ -75,14 +75,7 @@ it('only these options may be empty', async () => {
   for (const { name, path, option } of options) {
     if (typeof (await parse(path, [option.long!, ''])) !== 'string') accepted.push(name);
   }
-  expect(accepted).toEqual([
-    'scan --after',
-    'count --start',
-    'count --after',
-    'lock --value',
-    'role put --read',
-    'role put --write',
-  ]);
+  expect(accepted).toEqual(['scan --after', 'count --start', 'count --after', 'lock --value']);
 });
 
 async function runAgainstStub(words: readonly string[]) {
@@ -121,6 +114,7 @@ it.each([
   ['watch a/ --', 'nothing follows the --'],
   ['lock l --kill-after 1s', '--kill-after has no effect without a command'],
   ['recover --data missing --lost n2 --plan a --plans b', '--plans has no effect with --plan'],
+  ['recover --data missing --lost n2 --plan a --unsafe', '--unsafe has no effect with --plan'],
   ['sim --seeds 1 --trace', '--trace has no effect without --seed'],
   ['del --prefix a/ --prefix a/', undefined],
   ['put k v --content-type=--json', undefined],

@@ -1,9 +1,9 @@
 /** The commands for roles, tokens and authentication. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { EnableFlags, LimitFlags, RevokeFlags, RoleFlags, RotateFlags, TokenFlags } from './run.ts';
-import { clientCommand } from '../keys/commands.ts';
+import type { EnableFlags, LimitFlags, RevokeFlags, RotateFlags, TokenFlags } from './run.ts';
+import type { RoleFlags } from './role-put.ts';
+import { clientCommand, literalOption } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
-import { mayBeEmpty } from '../unused-options.ts';
 
 const load = (): Promise<typeof import('./run.ts')> => import('./run.ts');
 const tokenHelp = 'the id or the name, as shown by "flotilla token ls"';
@@ -18,12 +18,16 @@ export function addAuthCommands(program: Command): void {
 function addRoleCommands(role: Command): void {
   clientCommand(role, 'put')
     .alias('set')
-    .description('create a role, or replace all its grants and its rate')
+    .description('create a role, or replace its grants and its rate')
     .argument('<name>')
-    .addOption(mayBeEmpty(repeatable('--read <prefix>', 'allow reading keys with this prefix, or "" for all keys')))
-    .addOption(mayBeEmpty(repeatable('--write <prefix>', 'allow writing keys with this prefix, or "" for all keys')))
+    .addOption(grantOption('read', 'allow reading keys with this prefix'))
+    .addOption(grantOption('write', 'allow writing keys with this prefix'))
+    .addOption(new Option('--read-all', 'allow reading all keys').conflicts('read'))
+    .addOption(new Option('--write-all', 'allow writing all keys').conflicts('write'))
+    .addOption(literalOption())
     .option('--rate <number>', 'limit each token to this many operations per second on each node', parseRate)
-    .action(async (name: string, flags: RoleFlags) => (await load()).runRolePut(name, flags));
+    .option('--replace', 'drop the read grants, write grants or rate of an existing role if they are omitted')
+    .action(async (name: string, flags: RoleFlags) => (await import('./role-put.ts')).runRolePut(name, flags));
   clientCommand(role, 'get')
     .description('show the grants of a role')
     .argument('<name>')
@@ -89,6 +93,14 @@ function addStateCommands(auth: Command): void {
 function repeatable(flags: string, description: string): Option {
   const append = (text: string, previous: readonly string[] = []): readonly string[] => [...previous, text];
   return new Option(flags, `${description}; repeatable`).argParser(append);
+}
+
+/** The empty prefix covers all keys, which an unset variable must not grant. */
+function grantOption(access: 'read' | 'write', description: string): Option {
+  return repeatable(`--${access} <prefix>`, description).argParser((text, previous: readonly string[] | undefined) => {
+    if (text === '') throw new InvalidArgumentError(`The prefix is empty. To allow all keys, pass --${access}-all.`);
+    return [...(previous ?? []), text];
+  });
 }
 
 function parseLimit(text: string): LimitFlags['rate'] {

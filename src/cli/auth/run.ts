@@ -7,12 +7,6 @@ import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { resolveToken } from './token-name.ts';
 
-export interface RoleFlags extends ClientFlags {
-  readonly read?: readonly string[];
-  readonly write?: readonly string[];
-  readonly rate?: number;
-}
-
 export interface TokenFlags extends ClientFlags {
   readonly role: readonly string[];
   readonly ttl?: string;
@@ -37,32 +31,15 @@ export interface EnableFlags extends ClientFlags {
 
 const enableAdvice = 'Enabling needs an admin token. Create one with: flotilla token create admin --role admin';
 
-export function runRolePut(name: string, flags: RoleFlags): Promise<void> {
-  return withStore(flags, async ({ auth }) => {
-    const mayErase = flags.rate !== undefined && (flags.read === undefined || flags.write === undefined);
-    // This read only serves the warning, so its failure must not stop the change.
-    const before = mayErase ? await auth.getRole(name).catch(() => undefined) : undefined;
-    const role = await auth.putRole(name, { read: flags.read ?? [], write: flags.write ?? [], rate: flags.rate });
-    if (before !== undefined) warnOfErasedGrants(before, flags);
-    return printLines(flags, withJsonGrants(role), roleLines([role]));
-  });
-}
-
-function warnOfErasedGrants(before: Role, flags: RoleFlags): void {
-  const omitted = (['read', 'write'] as const).filter((access) => flags[access] === undefined);
-  const erased = omitted.flatMap((access) => prefixes(before[access], '""').map((prefix) => `--${access} ${prefix}`));
-  if (erased.length === 0) return;
-  printNotice(`warning: this replaced the role ${before.name} and erased these grants: ${erased.join(' ')}`);
-  printNotice(
-    'to restore them, put the role again with them; to limit one token, run "flotilla token limit ID --rate N"',
-  );
-}
-
 export function runRoleGet(name: string, flags: ClientFlags): Promise<void> {
   return withStore(flags, async ({ auth }) => {
     const role = await auth.getRole(name);
-    return role === undefined ? notFound('role', name) : printLines(flags, withJsonGrants(role), roleLines([role]));
+    return role === undefined ? notFound('role', name) : printRole(role, flags);
   });
+}
+
+export function printRole(role: Role, flags: ClientFlags): Promise<boolean> {
+  return printLines(flags, withJsonGrants(role), roleLines([role]));
 }
 
 export function runRoleList(flags: ClientFlags): Promise<void> {

@@ -1,6 +1,7 @@
 /** Runs `flotilla changes`. */
 import type { KeyChange, KeyChangesReport } from '../../client/connect.ts';
 import { valueOf } from '../../client/keys/values.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { fits, fittedTable, outputWidth, widest } from '../terminal/fitting.ts';
@@ -9,7 +10,7 @@ import { clipped, shortened } from '../terminal/shortening.ts';
 import { gap, table } from '../terminal/table.ts';
 import { callerCell, missingLines, targetCell } from './cells.ts';
 
-export interface ChangesFlags extends ClientFlags {
+export interface ChangesFlags extends ClientFlags, LiteralFlags {
   readonly limit: number;
   /** In ms since 1970. */
   readonly until?: number;
@@ -22,9 +23,10 @@ const shownCharactersMax = 100;
 const keyShare = 2 / 3;
 
 export function runChanges(target: { key: string } | { prefix: string }, flags: ChangesFlags): Promise<void> {
-  return withStore(flags, async ({ cluster }) => {
+  return withStore(flags, async (store) => {
+    if ('prefix' in target) await refusePattern(store, target.prefix, flags);
     const until = flags.until === undefined ? undefined : new Date(flags.until);
-    const report = await cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
+    const report = await store.cluster.changes({ ...target, limit: flags.limit, until, timeoutMs: flags.timeout });
     await printLines(flags, report, changeLines(report, outputWidth()));
     for (const notice of missingLines(report.missing)) printNotice(notice);
     if (flags.json !== true) for (const notice of reachNotices(report)) printNotice(notice);

@@ -2,7 +2,7 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { reportRows, topLimits, topSorts } from '../../api/limits.ts';
 import { time } from '../backup/archive-options.ts';
-import { argumentOrPrefix, clientCommand, prefixCommand, type PrefixOption } from '../keys/commands.ts';
+import { argumentOrPrefix, clientCommand, literalOption, prefixCommand, type PrefixOption } from '../keys/commands.ts';
 import type { ChangesFlags } from './changes-run.ts';
 import type { DuFlags } from './du-run.ts';
 import type { TopFlags } from './top-run.ts';
@@ -24,6 +24,7 @@ export function addDiagnosisCommands(program: Command): void {
     });
   prefixCommand(program, 'du', searchTimeoutS)
     .description('show the keys and bytes of each folder, largest first')
+    .addOption(literalOption())
     .option('--delimiter <text>', 'the text that ends a folder', '/')
     .option('--limit <count>', 'the most folders', upTo(reportRows.max), reportRows.default)
     .action(async (argument: string | undefined, flags: DuFlags & PrefixOption) => {
@@ -41,6 +42,7 @@ function addChanges(program: Command): void {
     .description('list who changed a key or a prefix, when, and to what')
     .argument('[key]', 'the key, or a prefix that ends with /')
     .option('--prefix [prefix]', 'all keys with this prefix')
+    .addOption(literalOption())
     .option('--limit <count>', 'the most changes', upTo(reportRows.max), reportRows.default)
     .option('--until <time>', 'skip later changes: ISO 8601 with a zone, or such as "10m ago"', time)
     .addOption(value)

@@ -1,11 +1,12 @@
 /** Runs `flotilla du`. */
 import type { SizesReport } from '../../client/connect.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { fittedTable, outputWidth } from '../terminal/fitting.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
 
-export interface DuFlags extends ClientFlags {
+export interface DuFlags extends ClientFlags, LiteralFlags {
   readonly delimiter: string;
   readonly limit: number;
 }
@@ -14,7 +15,8 @@ export interface DuFlags extends ClientFlags {
 const optionalColumns = ['SHARE', 'WRITTEN/S'];
 
 export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void> {
-  return withStore(flags, async ({ cluster }) => {
+  return withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const progress = new ProgressBar({ label: 'Measuring', unit: 'keys' });
     let shown = 0;
     const onProgress = (keys: number): void => {
@@ -22,7 +24,7 @@ export function runDu(prefix: string | undefined, flags: DuFlags): Promise<void>
       shown = keys;
     };
     const { delimiter, limit } = flags;
-    const report = await cluster.sizes({ prefix, delimiter, limit, onProgress }).finally(() => progress.clear());
+    const report = await store.cluster.sizes({ prefix, delimiter, limit, onProgress }).finally(() => progress.clear());
     await printLines(flags, report, duLines(report, outputWidth()));
     for (const notice of missingLines(report.missing)) printNotice(notice);
   });

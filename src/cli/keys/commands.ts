@@ -28,8 +28,11 @@ function addPut(program: Command): void {
   clientCommand(program, 'put')
     .alias('set')
     .description('store a value')
+    .usage('[options] <key> <value>')
     .argument('<key>')
-    .addArgument(mayBeEmpty(new Argument('<value>', 'the value, or - to read it from standard input')))
+    .addArgument(mayBeEmpty(new Argument('[value]', 'the value, or - to read it from standard input')))
+    .option('--literal', 'store the argument even if it is -, as a script must for a variable')
+    .addOption(new Option('--stdin', 'store standard input, without a value argument').conflicts('literal'))
     .option('--ttl <time>', 'time to live: 1500ms, 60s, 1h30m, 1d, or seconds')
     .addOption(new Option('--keep-ttl', 'keep the expiry time of an existing key').conflicts('ttl'))
     .option('--lease <id>', 'delete the key when this lease ends')
@@ -37,7 +40,10 @@ function addPut(program: Command): void {
     .option('--if-match <etag>', 'write only if the key has this ETag; * if it exists', quotedETags)
     .option('--if-none-match <etag>', '* to write only if the key does not exist', quotedETags)
     .option('--content-type <type>', 'media type of the value (default: application/octet-stream)')
-    .action(async (key: string, value: string, flags: PutFlags) => {
+    .action(async (key: string, argument: string | undefined, flags: PutFlags) => {
+      const value =
+        argument ?? (flags.stdin === true ? '-' : program.error("flotilla: missing required argument 'value'"));
+      if (flags.stdin === true && value !== '-') program.error('flotilla: use either a value or --stdin, not both');
       const { runPut } = await import('./run.ts');
       await runPut(key, value, flags);
     });
@@ -60,6 +66,7 @@ function addDel(program: Command): void {
     .description('delete keys, or all keys with a prefix')
     .argument('[keys...]')
     .addOption(new Option('--prefix [prefix]', 'delete all keys with this prefix').conflicts('ifMatch'))
+    .addOption(literalOption())
     .option('--if-match <etag>', 'delete only if the key has this ETag', quotedETags)
     .addOption(new Option('--dry-run', 'only count the keys that would be deleted').conflicts('ifMatch'))
     .option('-y, --yes', 'delete a prefix without asking; only a terminal is asked')
@@ -116,6 +123,7 @@ function addScan(program: Command): void {
   prefixCommand(program, 'scan')
     .aliases(['ls', 'list'])
     .description('list keys in order, one per line')
+    .addOption(literalOption())
     .option('--values', 'print a tab and the value after each key')
     .option('--keys-only', 'omit the values from --json output')
     .option('-d, --delimiter <text>', 'list folders in place of their keys, as in --delimiter /')
@@ -143,6 +151,7 @@ function addScan(program: Command): void {
 function addCount(program: Command): void {
   prefixCommand(program, 'count')
     .description('print the number of keys')
+    .addOption(literalOption())
     .addOption(mayBeEmpty(new Option('--start <key>', 'only keys from this one on')))
     .addOption(mayBeEmpty(new Option('--after <key>', 'only keys after this one')))
     .option('--end <key>', 'only keys before this one')
@@ -280,6 +289,11 @@ export function prefixCommand(program: Command, name: string, timeoutS?: number)
     .option('--prefix [prefix]', 'the same as the argument');
 }
 
+/** For a command that calls `refusePattern`. */
+export function literalOption(): Option {
+  return new Option('--literal', 'accept a * as a character of the prefix, even if no key has it');
+}
+
 export function argumentOrPrefix(
   program: Command,
   argument: string | undefined,
@@ -293,7 +307,7 @@ export function argumentOrPrefix(
 
 /** The argument `""` selects all keys, because a command can follow only a prefix. */
 function watchingCommand(program: Command, name: string): Command {
-  const command = prefixCommand(program, name);
+  const command = prefixCommand(program, name).addOption(literalOption());
   command.registeredArguments.forEach(mayBeEmpty);
   return command;
 }

@@ -9,10 +9,11 @@ import {
 } from '../../client/connect.ts';
 import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../client/import-export/prune.ts';
 import { definedOnly, notFound } from './run.ts';
+import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { canAsk, confirm } from '../terminal/confirmation.ts';
 
-export interface DelFlags extends ClientFlags {
+export interface DelFlags extends ClientFlags, LiteralFlags {
   readonly ifMatch?: string;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
@@ -57,6 +58,7 @@ export async function runDel(given: readonly string[], flags: DelFlags): Promise
 
 export async function runDelPrefix(prefix: string, flags: DelFlags): Promise<void> {
   await withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     if (flags.dryRun === true) {
       const count = await store.count(prefix);
       return printLines(flags, { prefix, count, dryRun: true }, [summary(count, flags)]);

@@ -1,7 +1,5 @@
 /** Runs the client commands. Results go to stdout; a failure is one line on stderr and an exit code. */
 import { isUtf8 } from 'node:buffer';
-import { fstatSync } from 'node:fs';
-import { buffer as readAll } from 'node:stream/consumers';
 import { rangesMax } from '../../api/limits.ts';
 import { givenPutOptions } from '../../api/put-options.ts';
 import type { Entry, Key, PageOptions, ScanEntry, ScanFolder, ScanKey, Store } from '../../client/connect.ts';
@@ -10,17 +8,19 @@ import type { IncrementOptions, SetOptions } from '../../client/options.ts';
 import { exitCodes, line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
+import { refusePattern, type LiteralFlags } from './pattern.ts';
+import { readValue, type ValueFlags } from './put-value.ts';
 
-export type PutFlags = ClientFlags & SetOptions;
+export type PutFlags = ClientFlags & SetOptions & ValueFlags;
 export type IncrementFlags = ClientFlags & IncrementOptions;
 
-export interface CountFlags extends ClientFlags {
+export interface CountFlags extends ClientFlags, LiteralFlags {
   readonly start?: string;
   readonly after?: string;
   readonly end?: string;
 }
 
-export interface ScanFlags extends ClientFlags {
+export interface ScanFlags extends ClientFlags, LiteralFlags {
   readonly values?: boolean;
   readonly keysOnly?: boolean;
   readonly delimiter?: string;
@@ -37,7 +37,7 @@ export async function runPut(key: string, value: string, flags: PutFlags): Promi
   await withStore(flags, async (store) => {
     const { ttl, ifMatch, ifNoneMatch, contentType } = flags;
     const options = { ...definedOnly({ ttl, ifMatch, ifNoneMatch, contentType }), ...givenPutOptions(flags) };
-    const bytes = value === '-' ? await readStandardInput() : Buffer.from(value);
+    const bytes = await readValue(value, flags);
     const { revision, etag, created, expiresAt } = await store.set(key, bytes, options);
     if (flags.json === true) return print(line({ key, revision, etag, created, expiresAt }));
     const what = created ? 'created' : 'replaced';
@@ -81,10 +81,11 @@ export async function runTouch(key: string, ttl: string, flags: ClientFlags): Pr
 
 export async function runScan(prefix: string | undefined, flags: ScanFlags): Promise<void> {
   await withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const { delimiter, limit, reverse, after, consistency } = flags;
     const wanted = flags.keysOnly !== true && (flags.values === true || flags.json === true);
     const options = definedOnly({
-      prefix: prefix === '' ? undefined : prefix,
+      prefix,
       delimiter,
       limit,
       reverse,
@@ -123,6 +124,7 @@ async function printMarked(
 
 export async function runCount(prefix: string | undefined, flags: CountFlags): Promise<void> {
   await withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const { start, after, end } = flags;
     const count = await store.count(definedOnly({ prefix, start, after, end }));
     return print(flags.json === true ? line({ count }) : `${count}\n`);
@@ -166,15 +168,6 @@ export function keyInJson(key: Key): object {
 export function bytesInJson(name: string, bytes: Uint8Array): object {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return isUtf8(buffer) ? { [name]: buffer.toString() } : { [`${name}Base64`]: buffer.toString('base64') };
-}
-
-/** For a directory or a block device, Node.js provides an empty stream, which would erase the value. */
-function readStandardInput(): Promise<Buffer> {
-  const stats = fstatSync(0);
-  if (stats.isDirectory() || stats.isBlockDevice()) {
-    throw invalidArgument('Standard input is a directory or a block device. Use a file or a pipe.');
-  }
-  return readAll(process.stdin);
 }
 
 type Defined<T> = { [Name in keyof T]?: Exclude<T[Name], undefined> };

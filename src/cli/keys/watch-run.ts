@@ -1,6 +1,7 @@
 /** `flotilla watch` and `flotilla cursor`. */
 import { FlotillaError } from '../../client/connect.ts';
 import { definedOnly } from './run.ts';
+import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { coalesced, type CountedEvent } from './watch-bursts.ts';
 import { runForChange } from './watch-command.ts';
@@ -8,7 +9,7 @@ import { jsonLine, textLine } from './watch-lines.ts';
 import { maybeReportUnstartable } from '../child/start-failure.ts';
 import { Interruption } from '../terminal/interruption.ts';
 
-export interface WatchFlags extends ClientFlags {
+export interface WatchFlags extends ClientFlags, LiteralFlags {
   readonly key?: string;
   readonly from?: string;
   readonly initial?: boolean;
@@ -24,6 +25,7 @@ interface WatchConsumer {
 
 export async function runCursor(prefix: string | undefined, flags: WatchFlags): Promise<void> {
   await withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const cursor = await store.watchCursor(definedOnly({ prefix, key: flags.key }));
     return print(flags.json === true ? line({ cursor }) : `${cursor}\n`);
   });
@@ -38,6 +40,7 @@ export async function runWatch(
   const consumer = command.length === 0 ? printer(flags) : commandRunner(command, flags);
   if (consumer === undefined) return;
   await withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const { key, from, initial } = flags;
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;

@@ -1,11 +1,11 @@
 /** The commands for leases, locks and elections. */
 import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
 import { parseWait } from '../../api/ttl.ts';
-import { clientCommand, isAfterDashesWithoutNeed } from '../keys/commands.ts';
+import { clientCommand, isAfterDashesWithoutNeed, literalOption } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 import { mayBeEmpty, refuseTrailingDashes, refuseUnused } from '../unused-options.ts';
 import type { GrantFlags } from './lease-run.ts';
-import type { ElectFlags, LockFlags } from './lock-run.ts';
+import type { ElectFlags, LockFlags, LocksFlags } from './lock-run.ts';
 
 const leases = (): Promise<typeof import('./lease-run.ts')> => import('./lease-run.ts');
 const locks = (): Promise<typeof import('./lock-run.ts')> => import('./lock-run.ts');
@@ -18,7 +18,8 @@ export function addLeaseCommands(program: Command): void {
     .description('show who holds locks, and how many wait')
     .argument('[name]', 'only this lock')
     .option('--prefix <prefix>', 'only locks whose names have this prefix')
-    .action(async (name: string | undefined, flags: ClientFlags & { readonly prefix?: string }) => {
+    .addOption(literalOption())
+    .action(async (name: string | undefined, flags: LocksFlags) => {
       if (name !== undefined && flags.prefix !== undefined) {
         program.error('flotilla: use either a name or --prefix, not both');
       }

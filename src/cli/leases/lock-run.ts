@@ -5,6 +5,7 @@ import type { Lock, LockHolder } from '../../client/connect.ts';
 import { leaseLimits } from '../../client/leases/limits.ts';
 import { releaseAfterWork } from '../../client/leases/while-holding.ts';
 import { definedOnly } from '../keys/run.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { hasGroups, runGuarded } from '../child/guarded-command.ts';
 import { onHangUp } from '../terminal/hang-up.ts';
@@ -19,6 +20,10 @@ export interface LockFlags extends ClientFlags {
   readonly try?: boolean;
   readonly value?: string;
   readonly killAfter?: number;
+}
+
+export interface LocksFlags extends ClientFlags, LiteralFlags {
+  readonly prefix?: string;
 }
 
 export interface ElectFlags extends LockFlags {
@@ -80,8 +85,9 @@ function forwardSignals(send: (signal: NodeJS.Signals) => void): void {
   if (hasGroups) process.on('SIGTSTP', () => printNotice('cannot be suspended while it holds a lock'));
 }
 
-export function runLocks(name: string | undefined, flags: ClientFlags & { readonly prefix?: string }): Promise<void> {
+export function runLocks(name: string | undefined, flags: LocksFlags): Promise<void> {
   return withStore(flags, async (store) => {
+    await refusePattern(store, flags.prefix, flags);
     const found =
       name === undefined ? await store.locks.list({ prefix: flags.prefix ?? '' }) : [await store.locks.get(name)];
     const rows = found.map(({ name: own, holder, waiters }) =>

@@ -1,7 +1,7 @@
 /** The commands that inspect and repair work queues. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseWait } from '../../api/ttl.ts';
-import { clientCommand, countNumber } from '../keys/commands.ts';
+import { clientCommand, countNumber, literalOption } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { AddFlags, ClearFlags, RetryFlags } from './change-run.ts';
 import type { JobsFlags, ListFlags } from './inspect-run.ts';
@@ -21,6 +21,7 @@ function addInspections(queue: Command): void {
     .alias('ls')
     .description('list the queues with their counts')
     .argument('[prefix]', 'only queues whose keys have this prefix')
+    .addOption(literalOption())
     .option('--everywhere', 'also search large folders of other keys')
     .action(async (prefix: string | undefined, flags: ListFlags) => (await inspections()).runList(prefix, flags));
   queueCommand(queue, 'jobs')

@@ -1,6 +1,7 @@
 /** Runs the `flotilla queue` commands that change nothing. */
 import { checkedId } from '../../client/library/arguments.ts';
 import type { JobInfo, JobState, Queue } from '../../client/queue/queue.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, withQueue } from './find.ts';
 import {
@@ -13,7 +14,7 @@ import {
   type QueueSummary,
 } from './lines.ts';
 
-export interface ListFlags extends ClientFlags {
+export interface ListFlags extends ClientFlags, LiteralFlags {
   readonly everywhere?: boolean;
 }
 
@@ -26,6 +27,7 @@ const unfinishedStates: readonly JobState[] = ['active', 'waiting', 'delayed', '
 
 export function runList(prefix: string | undefined, flags: ListFlags): Promise<void> {
   return withStore(flags, async (store) => {
+    await refusePattern(store, prefix, flags);
     const search = { prefix: prefix ?? '', everywhere: flags.everywhere === true };
     const { queues, skipped } = await findReadableQueues(store, search);
     const summaries = await mapQueues(queues, (found) => summaryOf(pathOf(found), queueOf(store, found)));

@@ -71,13 +71,6 @@ test('limit one token, and lift the limit', async () => {
   await expect.poll(() => cluster.nodes.map((node) => node.stderr()).join(''), patience).toContain(audited);
 });
 
-test('a role put with only a rate warns of the grants that it erases', async () => {
-  const stderrOf = (flags: string) => shell.run(`flotilla role put jobs ${flags} 2>&1 >/dev/null`);
-  expect(await stderrOf('--read "" --write jobs/')).toBe('');
-  expect(await stderrOf('--rate 20')).toMatch(/grants: --read "" --write "jobs\/"\n.*flotilla token limit/);
-  expect(await stderrOf('--rate 30')).toBe('');
-});
-
 test('rotate a token while a client and a command hold locks and watch', async () => {
   const prefixes = { read: ['shop/', 'locks/'], write: ['shop/', 'locks/'] };
   await cluster.request('PUT', '/v1/auth/roles/shop', { body: JSON.stringify(prefixes) });

@@ -103,7 +103,7 @@ describe('the client', () => {
 
 describe('the commands', () => {
   it('take a token from its creation to its revocation', async () => {
-    const role = await flotilla('role', 'put', 'shop', '--read', '', '--write', 'shop/', '--write', 'a b');
+    const role = await flotilla('role', 'put', 'shop', '--read-all', '--write', 'shop/', '--write', 'a b');
     expect(role.stdout).toMatch(/^shop +all +"(shop\/","a\\u0020b|a\\u0020b","shop\/)"$/m);
     const created = await flotilla('token', 'create', 'till', '--role', 'shop', '--ttl', '1d');
     expect(created.stdout).toMatch(/^flt_[\w-]{43}\n$/);
