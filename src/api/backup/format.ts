@@ -23,6 +23,11 @@ export const backupContentType = 'application/gzip';
 export const lineBytesMax = 86 * 1024 * 1024;
 /** Lower, so that a file of another kind is refused early. */
 export const headerBytesMax = 8 * 1024 * 1024;
+/** A record has four values. These fit the header of a cluster with the most partitions, roles and tokens. */
+export const lineValuesMax = 256 * 1024;
+export const lineDepthMax = 32;
+/** For the cluster's id and the time, which messages quote. */
+const labelCharactersMax = 256;
 
 export interface BackupHeader {
   /** Identifies this backup: 32 random hex digits. */
@@ -110,8 +115,8 @@ export function encodeChecksum(sha256: string): string {
 /** Like the other decoders here, returns undefined for malformed fields. */
 export function decodeHeader(fields: Fields): BackupHeader | undefined {
   const { id, clusterId, createdAt, generation, revisions, keysMax, bytesMax, credentials } = fields;
-  if (!isHex(id, 32) || typeof clusterId !== 'string') return undefined;
-  if (typeof createdAt !== 'string' || Number.isNaN(Date.parse(createdAt))) return undefined;
+  if (!isHex(id, 32) || !isLabel(clusterId)) return undefined;
+  if (!isLabel(createdAt) || Number.isNaN(Date.parse(createdAt))) return undefined;
   if (!isCount(generation) || generation < 1 || !isListOf(revisions, isCount)) return undefined;
   if (!isCount(keysMax) || !isCount(bytesMax)) return undefined;
   const { format, position, since, archive } = fields;
@@ -172,6 +177,10 @@ function isToken(value: unknown): value is BackupCredentials['tokens'][number] {
 
 function isText(value: unknown): value is string {
   return typeof value === 'string';
+}
+
+function isLabel(value: unknown): value is string {
+  return isText(value) && value.length <= labelCharactersMax;
 }
 
 function isHex(value: unknown, digits: number): value is string {

@@ -6,6 +6,7 @@
  *     per partition: id | lowest hash | generation | index | fingerprint | log time
  */
 import { keyHash } from '../../base/key-hash.ts';
+import { partitionsMax } from '../../base/replication.ts';
 import { pushVarint, readVarints } from '../../base/varints.ts';
 
 export interface Position {
@@ -30,6 +31,8 @@ export interface PartitionMark {
 
 const version = 1;
 const markFields = ['partition', 'hashFrom', 'generation', 'index', 'fingerprint', 'logTime'] as const;
+/** A mark has at most 48 bytes, or 64 characters. The rest is for the cluster's id. */
+const charactersMax = 64 * partitionsMax + 1024;
 
 export function encodePosition({ clusterId, takenAtMs, marks }: Position): string {
   const bytes: number[] = [];
@@ -41,9 +44,11 @@ export function encodePosition({ clusterId, takenAtMs, marks }: Position): strin
 
 /** Undefined unless `text` is what `encodePosition` returns. */
 export function decodePosition(text: string): Position | undefined {
+  if (text.length > charactersMax) return undefined;
   const [format, takenAtMs = 0, idBytes = 0, ...rest] = readVarints(Buffer.from(text, 'base64url')) ?? [];
   const numbers = rest.slice(idBytes);
   if (format !== version || numbers.length === 0 || numbers.length % markFields.length !== 0) return undefined;
+  if (numbers.length > partitionsMax * markFields.length) return undefined;
   const marks: PartitionMark[] = [];
   for (let at = 0; at < numbers.length; at += markFields.length) {
     const fields = numbers.slice(at, at + markFields.length);

@@ -1,4 +1,4 @@
-/** Reads and verifies a backup file as a stream. Memory is bounded by the longest line. */
+/** Reads and verifies a backup file as a stream. Memory is bounded by the longest line, whatever it holds. */
 import { createHash } from 'node:crypto';
 import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
 import { BackupError, corrupt, onlyAnIncrement, truncated } from './backup-error.ts';
@@ -14,16 +14,20 @@ import {
   headerBytesMax,
   incrementFormatName,
   lineBytesMax,
+  lineValuesMax,
   type BackupHeader,
   type BackupRecord,
   type BackupTotals,
 } from './format.ts';
+import { LineShape } from './line-shape.ts';
 
 /** Reading waits for a returned promise, and stops with any error that a callback throws. */
 export interface BackupVisitor {
   readonly onHeader?: (header: BackupHeader) => void | Promise<void>;
   /** Receives a few hundred KiB at a time. The records may be kept. */
   readonly onRecords?: (records: BackupRecord[]) => void | Promise<void>;
+  /** Receives the length so far of a record's line that is being buffered, and so can refuse it early. */
+  readonly onPartialLine?: (bytes: number) => void;
 }
 
 export interface BackupSummary extends BackupTotals {
@@ -40,7 +44,7 @@ export interface BackupSummary extends BackupTotals {
  * Safety: the checksum is at the end, so whatever the visitor received is unverified until this resolves.
  */
 export async function readBackup(source: ByteSource, visitor: BackupVisitor = {}): Promise<BackupSummary> {
-  const file = await openBackup(source);
+  const file = await openBackup(source, visitor.onPartialLine);
   try {
     if (file.header.since !== undefined) throw onlyAnIncrement();
     await visitor.onHeader?.(file.header);
@@ -63,10 +67,10 @@ export interface OpenBackup {
 }
 
 /** Unlike `readBackup`, this accepts an increment. The header is unverified until the batches have ended. */
-export async function openBackup(source: ByteSource): Promise<OpenBackup> {
-  const parser = new Parser();
+export async function openBackup(source: ByteSource, onPartialLine?: (bytes: number) => void): Promise<OpenBackup> {
+  const parser = new Parser(onPartialLine);
   async function* parsed(): AsyncGenerator<BackupRecord[], void> {
-    for await (const chunk of decompress(source)) {
+    for await (const chunk of limited(decompress(source))) {
       const hadHeader = parser.header !== undefined;
       const records = parser.push(chunk);
       // The caller resumes at this step, so the records stay for `batches`.
@@ -81,6 +85,16 @@ export async function openBackup(source: ByteSource): Promise<OpenBackup> {
     await batches.return();
   };
   return { header: parser.header as BackupHeader, batches, summary: () => parser.finish(), close };
+}
+
+/**
+ * Safety: the parser measures only the header and the lines that span chunks. A line within one chunk has fewer bytes
+ * than it may have values, and none of its nesting is kept.
+ */
+async function* limited(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void> {
+  for await (const chunk of chunks) {
+    for (let at = 0; at < chunk.length; at += lineValuesMax) yield chunk.subarray(at, at + lineValuesMax);
+  }
 }
 
 const newline = 0x0a;
@@ -99,6 +113,12 @@ class Parser {
   /** The start of a line whose end has not arrived. */
   #partial: Buffer[] = [];
   #partialBytes = 0;
+  #partialShape = new LineShape();
+  readonly #onPartialLine: BackupVisitor['onPartialLine'];
+
+  constructor(onPartialLine: BackupVisitor['onPartialLine']) {
+    this.#onPartialLine = onPartialLine;
+  }
 
   /** Returns the records that the chunk completes. */
   push(chunk: Buffer): BackupRecord[] {
@@ -111,6 +131,7 @@ class Parser {
       const first = Buffer.concat(this.#partial);
       this.#partial = [];
       this.#partialBytes = 0;
+      this.#partialShape = new LineShape();
       this.#parseLines(first, records);
       this.#parseLines(chunk.subarray(firstEnd, lastEnd), records);
     }
@@ -123,8 +144,8 @@ class Parser {
     if (header === undefined && this.#partialBytes === 0) {
       throw new BackupError('truncated', 'The backup is empty. Copy or take it again.');
     }
-    const isNamed = [formatName, incrementFormatName].some((name) => Buffer.concat(this.#partial).includes(name));
-    if (header === undefined && !isNamed) throw notABackup();
+    const hasName = (name: string): boolean => Buffer.concat(this.#partial).includes(name);
+    if (header === undefined && ![formatName, incrementFormatName].some(hasName)) throw notABackup();
     if (header === undefined || this.#totals === undefined || this.#sha256 === undefined) throw truncated();
     return { header, ...this.#totals, sha256: this.#sha256, largest: this.#largest };
   }
@@ -134,8 +155,12 @@ class Parser {
     if (this.#sha256 !== undefined) throw corrupt('data follows its end');
     this.#partial.push(bytes);
     this.#partialBytes += bytes.length;
-    if (this.header === undefined && this.#partialBytes > headerBytesMax) throw notABackup();
-    if (this.#partialBytes > lineBytesMax) throw corrupt(`line ${this.#lines + 1} is too long`);
+    const bytesMax = this.header === undefined ? headerBytesMax : lineBytesMax;
+    const excess = this.#partialBytes > bytesMax ? 'is too long' : this.#partialShape.add(bytes);
+    if (excess !== undefined) {
+      throw this.header === undefined ? notABackup() : corrupt(`line ${this.#lines + 1} ${excess}`);
+    }
+    if (this.header !== undefined) this.#onPartialLine?.(this.#partialBytes);
   }
 
   /** `lines` holds whole lines. They are hashed together, which is much faster than one by one. */
