@@ -215,7 +215,15 @@ const modules = {
   'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },
 
   'server/service': {
-    values: ['api/limits', 'api/backup/position', 'api/session-keys', 'api/ttl', 'cluster', ...consensus],
+    values: [
+      'api/limits',
+      'api/backup/elapsed-time',
+      'api/backup/position',
+      'api/session-keys',
+      'api/ttl',
+      'cluster',
+      ...consensus,
+    ],
     types: ['api/errors', 'api/backup'],
     packages: ['node:'],
   },

@@ -238,6 +238,10 @@ const restoreSchemas = {
       keys: count,
       bytes: count,
       leasedKeys: { ...count, description: 'The keys that the backup omits because they were attached to leases.' },
+      expiredKeys: {
+        ...count,
+        description: 'The keys that have expired since the backup. `keys` and `bytes` omit them.',
+      },
       generation: count,
       credentials: { enum: ['restored', 'skipped', 'absent'] },
     },

@@ -68,6 +68,7 @@ const checkRestore = optionsOf('restoreArchive', {
   generation: is.whole(2),
   credentials: is.type('boolean'),
   credentialsOnly: is.type('boolean'),
+  pauseTtls: is.type('boolean'),
   prefix: is.rule('omitted. Use "flotilla import" to take a part of an archive', () => false),
   ...is.call,
 });
@@ -98,7 +99,7 @@ export function followBackup(store: Store, archive: string | URL, options: Follo
   const {
     every,
     keep,
-    credentials = false,
+    credentials = true,
     maxPauseMs,
     closeTimeoutMs,
     onStored = () => undefined,
@@ -143,8 +144,8 @@ export async function restoreArchive(
   const { savePoint } = await import('./read/save-point.ts');
   const directory = await temporaryDirectory();
   try {
-    const credentials = options.credentials === true || options.credentialsOnly === true;
-    const point = await savePoint(location, { atMs, clusterId, isForRestore: true, credentials, directory });
+    const { credentialsOnly, credentials = credentialsOnly || undefined, pauseTtls } = options;
+    const point = await savePoint(location, { atMs, clusterId, isForRestore: true, credentials, pauseTtls, directory });
     const restored = await store.restore(createReadStream(point.path), restoreOptions);
     const warnings = [...point.warnings, ...(restored.warnings ?? [])];
     return warnings.length === 0 ? restored : { ...restored, warnings };

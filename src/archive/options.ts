@@ -6,7 +6,7 @@ export interface FollowOptions {
   readonly every?: string | number;
   /** How far back points are kept, such as `'30d'`. Default: 7 days. */
   readonly keep?: string;
-  /** Includes the roles and the hashes of the tokens. Default: false. */
+  /** Includes the roles and the hashes of the tokens. Default: true. */
   readonly credentials?: boolean;
   /** See `BackupOptions`. */
   readonly maxPauseMs?: number;

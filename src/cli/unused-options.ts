@@ -3,7 +3,6 @@
  * rules apply to all commands, so a command checks only what is particular to it.
  */
 import type { Argument, Command, Option } from 'commander';
-import { printWarning } from './terminal/report.ts';
 
 const acceptingEmpty = new WeakSet<Option | Argument>();
 const emptyCause = 'is empty, perhaps because a variable is not set';
@@ -95,13 +94,4 @@ export function takesValue({ required, optional }: Option): boolean {
 /** An option whose help says "repeatable" uses all of its values. */
 export function isRepeatable({ variadic, description }: Option): boolean {
   return variadic || /\brepeatable\b/.test(description);
-}
-
-/** Warns of each of these options that was given. `condition` completes "has no effect", as in "without --seed". */
-export function warnOfNoEffect(command: Command, flags: readonly string[], condition: string): void {
-  for (const option of command.options.filter(({ long = '' }) => flags.includes(long))) {
-    if (command.getOptionValueSource(option.attributeName()) === 'cli') {
-      printWarning(`--${option.name()} has no effect ${condition}`);
-    }
-  }
 }

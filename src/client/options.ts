@@ -623,7 +623,7 @@ export interface StoreStatus {
 }
 
 export interface BackupOptions extends CallOptions {
-  /** Includes the roles and the hashes of the tokens. Default: false. */
+  /** Includes the roles and the hashes of the tokens. Default: true. */
   readonly credentials?: boolean;
   /** The longest time for which one attempt may pause writes, from 10 to 2,000 ms. Default: 200, or more at a distance. */
   readonly maxPauseMs?: number;
@@ -646,8 +646,13 @@ export type BackupSource = Uint8Array | AsyncIterable<Uint8Array> | Iterable<Uin
 export interface RestoreOptions extends CallOptions {
   /** The lowest generation in which revisions continue, up to 512. Default: the backup's plus one. */
   readonly generation?: number;
-  /** Also restores the backup's roles and tokens, as they were when it was taken. Default: false. */
+  /**
+   * Whether to restore the backup's roles and tokens, as they were when it was taken. It is required if the backup has
+   * some and the cluster has tokens. Otherwise they are skipped by default.
+   */
   readonly credentials?: boolean;
+  /** Gives each key the TTL that it had left, instead of counting the time since the backup. Default: false. */
+  readonly pauseTtls?: boolean;
   /** Restores only the roles and tokens, even if the cluster has keys. The result's counts and `generation` are 0. */
   readonly credentialsOnly?: boolean;
 }
@@ -662,6 +667,8 @@ export interface Restored {
   readonly bytes: number;
   /** The keys that the backup omits because they were attached to leases. */
   readonly leasedKeys: number;
+  /** The keys that have expired since the backup was taken. `keys` and `bytes` omit them. */
+  readonly expiredKeys: number;
   readonly generation: number;
   readonly credentials: 'restored' | 'skipped' | 'absent';
   /** Warnings about roles and tokens for the operator. Absent if there are none. */

@@ -13,7 +13,7 @@ import { writeBackup } from '../../src/api/backup/writer.ts';
 import { ArchiveFolder } from '../../src/archive/archive-folder.ts';
 import { parseName } from '../../src/archive/names.ts';
 import { systemPorts } from '../../src/archive/ports.ts';
-import { savePoint } from '../../src/archive/read/save-point.ts';
+import { savePoint, type SavedPoint } from '../../src/archive/read/save-point.ts';
 import { ArchiveContents } from '../../src/archive/read/contents.ts';
 import { verify } from '../../src/archive/read/verify.ts';
 import { DirectoryStore } from '../../src/archive/stores/directory.ts';
@@ -192,13 +192,16 @@ export class TestArchive {
   }
 
   async restore(atMs?: number, clusterId?: string) {
-    const point = await savePoint(this.directory, {
-      atMs,
-      clusterId,
-      isForRestore: true,
-      credentials: this.cluster.credentials !== undefined,
-      directory: scratchDirectory(),
-    });
+    const point = await confirmingPoint(atMs, (timeMs) =>
+      savePoint(this.directory, {
+        atMs: timeMs,
+        clusterId,
+        isForRestore: true,
+        pauseTtls: true,
+        credentials: this.cluster.credentials !== undefined,
+        directory: scratchDirectory(),
+      }),
+    );
     const records: BackupRecord[] = [];
     const { header } = await readBackup(createReadStream(point.path), {
       onRecords: (batch) => void records.push(...batch),
@@ -209,5 +212,20 @@ export class TestArchive {
   async verify() {
     const { errors, strays, points } = await verify(await ArchiveContents.of(this.folder));
     return { errors: errors.map(({ message }) => message), strays, times: points.map(({ timeMs }) => timeMs) };
+  }
+}
+
+/** Acts as an operator: if the time is refused as uncertain, it takes the point that the error names. */
+export async function confirmingPoint(
+  atMs: number | undefined,
+  save: (atMs: number | undefined) => Promise<SavedPoint>,
+): Promise<SavedPoint & { readonly refusal: string | undefined }> {
+  try {
+    return { ...(await save(atMs)), refusal: undefined };
+  } catch (error) {
+    const { message } = error as Error;
+    const [, named] = /nearest earlier point, pass --at (\S+Z)/.exec(message) ?? [];
+    if (named === undefined) throw error;
+    return { ...(await save(Date.parse(named))), refusal: message };
   }
 }

@@ -28,7 +28,7 @@ describe.each(releasesFrom('2c9f3268'))('%s', (commit) => {
 
   async function entriesAt(at: string | Date) {
     await using store = await open(scratchDirectory(), { timeoutMs: 60_000 });
-    await restoreArchive(store, archive, { at, credentials: true });
+    await restoreArchive(store, archive, { at, credentials: true, pauseTtls: true });
     expect(await store.auth.listTokens()).toMatchObject([{ name: 'app', roles: ['app'] }]);
     return await archivedEntries(store);
   }

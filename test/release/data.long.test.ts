@@ -268,7 +268,7 @@ const files = releasesFrom('ead60f5').flatMap((commit): [string, string, string,
 
 test.each(files)('%s reads every key without a lease from the %s of %s', async (command, file, commit, tokenNames) => {
   const recording = readRecording(commit) as Level2;
-  const flags = command === 'restore' ? ['--credentials'] : [];
+  const flags = command === 'restore' ? ['--credentials', '--pause-ttls'] : [];
   const cluster = await startCluster({ nodes: 1, partitions: 2 });
   onTestFinished(() => cluster.close());
   const { url } = cluster.nodes[0]!;

@@ -62,7 +62,13 @@ export const restoreRouteDescription: RouteDescription = {
         'The body is a backup file of any size. Clients get `restoring` until all of it has been verified and ' +
         'stored. If the request fails after the header of the file was accepted, they keep getting it until the ' +
         'restore is repeated or aborted. A new restore replaces an unfinished one.',
-      parameters: ['restoreGeneration', 'restoreCredentials', 'restoreCredentialsOnly', 'requestId'],
+      parameters: [
+        'restoreGeneration',
+        'restoreCredentials',
+        'restoreCredentialsOnly',
+        'restorePauseTtls',
+        'requestId',
+      ],
       body: { type: 'bytes' },
       responses: [
         { status: 200, description: 'The cluster serves the backup.', content: { type: 'json', schema: 'restored' } },

@@ -107,10 +107,17 @@ export const parameters = {
     'The lowest generation in which revisions continue. It must exceed the backup’s. Default: the backup’s plus one.',
     { type: 'integer', minimum: 2, maximum: 512 },
   ),
-  restoreCredentials: inQuery('credentials', 'Also restores the backup’s roles and tokens.', {
-    type: 'boolean',
-    default: false,
-  }),
+  restoreCredentials: inQuery(
+    'credentials',
+    'Whether to restore the backup’s roles and tokens. It is required if the backup has some and the cluster has ' +
+      'tokens. Otherwise they are skipped by default.',
+    { type: 'boolean' },
+  ),
+  restorePauseTtls: inQuery(
+    'pause_ttls',
+    'Gives each key the TTL that it had left, instead of counting the time since the backup.',
+    { type: 'boolean', default: false },
+  ),
   restoreCredentialsOnly: inQuery(
     'credentials_only',
     'Restores only the roles and tokens, also into a cluster that holds keys. The counts and `generation` are then 0.',
@@ -223,7 +230,7 @@ export const parameters = {
   }),
   credentials: inQuery('credentials', 'Includes the roles and the hashes of the tokens.', {
     type: 'boolean',
-    default: false,
+    default: true,
   }),
   backupSince: inQuery('since', 'The `position` in the header of an earlier backup or increment.'),
   backupHold: {

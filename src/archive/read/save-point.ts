@@ -19,7 +19,10 @@ export interface PointRequest {
   readonly prefixes?: readonly Uint8Array[] | undefined;
   /** The header gets the archive's highest generation. */
   readonly isForRestore: boolean;
-  /** It also gets the archive's newest roles and tokens, even if the marker has none. */
+  /**
+   * It gets the roles and tokens of the marker. With true, the other files are searched if the marker has none. That is
+   * also done for a restore that has not chosen, if the marker is lost, so that the node can ask for the choice.
+   */
   readonly credentials?: boolean | undefined;
   /** The TTLs are those at `atMs`. Otherwise they are those at the point, from which the reader counts the time. */
   readonly pauseTtls?: boolean | undefined;
@@ -50,7 +53,7 @@ async function saveChosen(archive: OpenArchive, request: PointRequest, { clock }
   try {
     const { warnings: ofChoice, ...choice } = await choosePoint(contents, request.atMs, earlier);
     const warnings = [...ofChoice];
-    const searches = request.credentials === true;
+    const searches = request.credentials ?? (request.isForRestore && contents.marker === undefined);
     const credentials =
       contents.marker?.header.credentials ?? (searches ? await newestCredentials(contents, warnings) : undefined);
     const generation = request.isForRestore ? await highestGeneration(contents, archive.all, warnings) : undefined;
@@ -107,7 +110,9 @@ async function save(contents: ArchiveContents, route: readonly ArchiveFile[], re
     const directory = await mkdtemp(join(request.directory, 'newest-'));
     const output = await open(path, 'w', 0o600);
     try {
-      const { prefixes, header, idle } = request;
+      const { prefixes, header } = request;
+      // Otherwise the reader counts the time since the point, which includes the idle time.
+      const idle = request.pauseTtls === true ? request.idle : undefined;
       for await (const chunk of fold({ base, increments: increments(), directory, prefixes, header, idle })) {
         await output.writeFile(chunk);
       }

@@ -3,7 +3,7 @@ import { backupLimits } from '../../api/limits.ts';
 import { parseTtl } from '../../api/ttl.ts';
 import { followLimits } from '../../archive/limits.ts';
 import { clientCommand } from '../keys/commands.ts';
-import { warnOfNoEffect } from '../unused-options.ts';
+import { refuseUnused } from '../unused-options.ts';
 import { addClusterOption, time } from './archive-options.ts';
 import type { FollowFlags } from './follow-run.ts';
 import type { InspectFlags } from './inspect-run.ts';
@@ -35,7 +35,8 @@ export function addBackupCommand(program: Command): void {
       '<file>',
       'the backup file, - for standard output or input, or an archive: a directory or s3://bucket/path',
     )
-    .option('--credentials', 'include the roles and the hashes of the tokens')
+    .option('--credentials', 'include the roles and the hashes of the tokens (default)')
+    .option('--no-credentials', 'omit them')
     .option(
       '--max-pause <time>',
       'longest pause of writes per attempt, 10ms to 2s (default: 200ms, more for distant nodes)',
@@ -66,7 +67,7 @@ async function run(file: string, flags: Flags, command: Command): Promise<void> 
   if (flags.verify === true && (await isArchive(file))) {
     return (await import('./inspect-run.ts')).runVerifyArchive(file, flags);
   }
-  warnOfNoEffect(command, ['--cluster'], 'on a file');
+  refuseUnused(command, ['--cluster'], 'on a file');
   const { runBackup, runVerify } = await import('./backup-run.ts');
   return flags.verify === true ? runVerify(file, flags) : runBackup(file, flags);
 }

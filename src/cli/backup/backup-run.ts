@@ -51,7 +51,6 @@ export async function runBackup(file: string, flags: BackupFlags): Promise<void>
       const text = report(summary, flags, { file, verb: 'backed up' });
       if (isStdout) process.stderr.write(text);
       else await print(text);
-      await warnIfCredentialsOmitted(store, flags);
     } catch (error) {
       fail(error, `write ${file}`, 'The download was damaged on its way');
       if ((error as NodeJS.ErrnoException).code === 'EISDIR')
@@ -69,13 +68,6 @@ export async function runVerify(file: string, flags: ClientFlags): Promise<void>
   } catch (error) {
     fail(error, `read ${name}`, name);
   }
-}
-
-/** Ignores any error, which must not fail a backup. */
-export async function warnIfCredentialsOmitted({ auth }: Store, { credentials }: BackupFlags): Promise<void> {
-  const principal = credentials === true ? undefined : await auth.whoami({ timeoutMs: 2000 }).catch(() => undefined);
-  if (principal?.required === true)
-    printNotice('warning: this backup omits the roles and tokens, which need --credentials');
 }
 
 /** The file is stored, so an error must not fail the command. */
@@ -174,7 +166,7 @@ function report(summary: BackupSummary, { json }: ClientFlags, { file, verb }: {
   const lines = [
     `${verb} ${since === undefined ? '' : 'an increment with '}${countOf(keys, 'key')} (${formatBytes(bytes)}) of cluster ${clusterId} as of ${createdAt}`,
     ...(leasedKeys === 0 ? [] : [`omitted ${countOf(leasedKeys, 'key')} attached to leases`]),
-    ...(credentials
+    ...(credentials !== undefined && credentials.roles + credentials.tokens > 0
       ? [`includes ${countOf(credentials.roles, 'role')} and ${countOf(credentials.tokens, 'token')}`]
       : []),
   ];

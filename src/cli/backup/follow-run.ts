@@ -10,7 +10,7 @@ import { formatBytes } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
 import { reportingArchiveErrors } from './archive-input.ts';
-import { warnIfCredentialsOmitted, type BackupFlags } from './backup-run.ts';
+import type { BackupFlags } from './backup-run.ts';
 
 export interface FollowFlags extends BackupFlags {
   /** Both in ms. */
@@ -51,7 +51,7 @@ async function follow(
   flags: FollowFlags,
   stop: AbortSignal,
 ): Promise<'stopped' | 'lost'> {
-  const { every = followLimits.everyMsDefault, keep = followLimits.keepMsDefault, credentials = false, json } = flags;
+  const { every = followLimits.everyMsDefault, keep = followLimits.keepMsDefault, credentials = true, json } = flags;
   let ending: Error | undefined;
   const backup: ContinuousBackup = new ContinuousBackup({
     ...{ store, location, everyMs: every, keepMs: keep, credentials },
@@ -74,7 +74,6 @@ async function follow(
   };
   if (stop.aborted) close();
   stop.addEventListener('abort', close);
-  await warnIfCredentialsOmitted(store, flags);
   const failure = (await backup.ended) ?? ending;
   stop.removeEventListener('abort', close);
   if (failure === undefined) return reportStop(backup, (await closing) === true);

@@ -14,6 +14,7 @@ import { escapeField } from '../terminal/escape.ts';
 export interface RestoreFlags extends ClientFlags, PointFlags {
   readonly credentials?: boolean;
   readonly credentialsOnly?: boolean;
+  readonly pauseTtls?: boolean;
   readonly generation?: number;
   readonly abort?: boolean;
 }
@@ -22,11 +23,14 @@ export async function runRestore(file: string | undefined, flags: RestoreFlags):
   if (flags.abort === true) return file === undefined ? runAbort(flags) : misused('--abort takes no file.');
   if (file === undefined || file === '') return misused('Name a backup file, or - for standard input.');
   if (file === '-' && process.stdin.isTTY) return misused('Pipe a backup into this command, or name a file.');
+  if (flags.credentialsOnly === true && flags.credentials === false) {
+    return misused('--credentials-only contradicts --no-credentials. Omit one of them.');
+  }
   await withStore(flags, async (store) => {
     // First, so that a wrong address or token shows before a long archive is read.
     if (await isArchive(file)) await store.auth.whoami();
-    const { at, cluster, credentials = flags.credentialsOnly } = flags;
-    await withPoint(file, { ...definedOnly({ at, cluster }), isForRestore: true, credentials }, (point) =>
+    const { at, cluster, credentials = flags.credentialsOnly, pauseTtls } = flags;
+    await withPoint(file, { ...definedOnly({ at, cluster }), isForRestore: true, credentials, pauseTtls }, (point) =>
       restoreFile(store, point?.path ?? file, { ...flags, isVerified: point !== undefined }),
     );
   });
@@ -52,7 +56,7 @@ async function upload(
   store: Store,
   open: () => Readable,
   total: number | undefined,
-  { credentials, credentialsOnly, generation }: RestoreFlags,
+  { credentials, credentialsOnly, pauseTtls, generation }: RestoreFlags,
 ): Promise<Restored> {
   const progress = new ProgressBar({ label: 'Restoring', unit: 'bytes', total });
   let input: Readable | undefined;
@@ -64,7 +68,7 @@ async function upload(
     }
   }
   try {
-    return await store.restore(chunks(), definedOnly({ credentials, credentialsOnly, generation }));
+    return await store.restore(chunks(), definedOnly({ credentials, credentialsOnly, pauseTtls, generation }));
   } finally {
     progress.clear();
     // After a refusal, a pipe that is still open would keep the process alive.
@@ -73,7 +77,7 @@ async function upload(
 }
 
 function reportLines(
-  { keys, bytes, leasedKeys, clusterId, createdAt, generation, credentials }: Restored,
+  { keys, bytes, leasedKeys, expiredKeys, clusterId, createdAt, generation, credentials }: Restored,
   flags: RestoreFlags,
 ): string[] {
   const source = `of cluster ${clusterId} as of ${createdAt.toISOString()}`;
@@ -81,9 +85,10 @@ function reportLines(
   return [
     `restored ${countOf(keys, 'key')} (${formatBytes(bytes)}) ${source}`,
     `revisions continue in generation ${generation}`,
+    ...(expiredKeys === 0 ? [] : [`skipped ${countOf(expiredKeys, 'key')} that expired since the backup`]),
     ...(leasedKeys === 0 ? [] : [`the backup omits ${countOf(leasedKeys, 'key')} attached to leases`]),
     ...(credentials === 'restored' ? ['restored the roles and tokens'] : []),
-    ...(credentials === 'skipped' ? ["skipped the backup's roles and tokens, which need --credentials"] : []),
+    ...(credentials === 'skipped' ? ["skipped the backup's roles and tokens"] : []),
   ];
 }
 

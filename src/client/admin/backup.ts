@@ -166,13 +166,14 @@ class ReaderTimer {
 
 function pathOf({ credentials, maxPauseMs, since, holdMs, stored, confirm }: BackupOptions): string {
   const query = new URLSearchParams();
-  if (credentials === true) query.set('credentials', 'true');
+  // Always sent, because a node of 0.8 omits the credentials by default.
+  query.set('credentials', String(credentials ?? true));
   if (maxPauseMs !== undefined) query.set('max_pause', `${Math.round(maxPauseMs)}ms`);
   if (since !== undefined) query.set('since', since);
   if (holdMs !== undefined) query.set('hold', `${Math.round(holdMs)}ms`);
   if (stored === true) query.set('stored', 'true');
   if (confirm === true) query.set('confirm', 'true');
-  return query.size === 0 ? '/v1/backup' : `/v1/backup?${query.toString()}`;
+  return `/v1/backup?${query.toString()}`;
 }
 
 function explained(refusal: Refusal, node: string): Refusal {

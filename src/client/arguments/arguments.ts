@@ -391,6 +391,7 @@ export const optionCheckers = {
     generation: number,
     credentials: flag,
     credentialsOnly: flag,
+    pauseTtls: flag,
     ...change,
   }),
   abortRestore: optionsOf<Options.CallOptions>('abortRestore', change),

@@ -6,7 +6,7 @@ import { Button, Check, ErrorNote, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 
 export function BackupPanel() {
-  const [withCredentials, setWithCredentials] = useState(false);
+  const [withCredentials, setWithCredentials] = useState(true);
   const [progress, setProgress] = useState('');
   const running = useRef<AbortController | undefined>(undefined);
   const action = useAction();

@@ -11,7 +11,7 @@ import type { Clock } from '../../../src/base/clock.ts';
 import type { Store } from '../../../src/client/connect.ts';
 import { libraryHooks } from '../../../src/client/library-hooks.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
-import { dayMs, FakeCluster, scratchDirectory, stateOf } from '../fake-cluster.ts';
+import { confirmingPoint, dayMs, FakeCluster, scratchDirectory, stateOf } from '../fake-cluster.ts';
 import { MemoryDisk } from './memory-disk.ts';
 
 export const hourMs = 3_600_000;
@@ -93,9 +93,9 @@ export class ArchiveWorld {
   }
 
   async restore(atMs?: number, { hasFaults = false } = {}) {
-    const request = { atMs, clusterId: undefined, isForRestore: true, directory: this.#directory };
+    const request = { clusterId: undefined, isForRestore: true, pauseTtls: true, directory: this.#directory };
     const ports = { clock: this.time, openStore: () => this.disk.open({ hasFaults }) };
-    const point = await savePoint('archive', request, ports);
+    const point = await confirmingPoint(atMs, (timeMs) => savePoint('archive', { ...request, atMs: timeMs }, ports));
     const records: BackupRecord[] = [];
     await readBackup(createReadStream(point.path), { onRecords: (batch) => void records.push(...batch) });
     return { ...point, state: stateOf(records) };

@@ -67,6 +67,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     const { name, bytes } = await tab.download('Download backup');
     expect(name).toMatch(/^flotilla-.*\.ndjson\.gz$/);
     expect(gunzipSync(bytes).toString()).toMatch(/saved|c2F2ZWQ=/);
+    expect(gunzipSync(bytes).toString()).toContain('"credentials":');
     await tab.expectAccessible();
 
     await tab.page.evaluate(`{

@@ -140,14 +140,19 @@ test.each([
   expect(await Promise.all(all.map((token) => read(target, token)))).toEqual([200, 200, 403, 401, 401, 401]);
 });
 
-test('leaving out the roles and tokens warns, and they can be added afterwards', async () => {
+test('roles and tokens are left out only on request, and they can be added afterwards', async () => {
   const { target, operator } = await startTarget(true);
   const bare = join(operator.directory, 'bare.gz');
-  expect((await shell.attempt(`flotilla backup ${bare}`)).stderr).toContain('omits the roles and tokens');
+  expect(await shell.attempt(`flotilla backup ${bare} --no-credentials`)).toMatchObject({ code: 0, stderr: '' });
   const restore = (file: string) => operator.attempt(`flotilla restore ${file} --server new-1:7001`);
   expect((await restore(bare)).stderr).toContain('warning: The backup has no roles or tokens');
   await target.request('DELETE', '/v1/kv/shop/1', { token: source.token });
-  expect((await restore('flotilla.ndjson.gz')).stderr).toMatch(/were not restored[^]*\(bootstrap-admin\) works here/);
+  const refused = await restore('flotilla.ndjson.gz');
+  expect([refused.code === 0, refused.stderr]).toEqual([
+    false,
+    expect.stringMatching(/--credentials.*--no-credentials/),
+  ]);
+  expect((await restore('flotilla.ndjson.gz --no-credentials')).stderr).toContain('(bootstrap-admin) works here');
   expect(await read(target, tokens.shop)).toBe(401);
   await operator.run(page.block('Roles and tokens'));
   expect([await read(target, tokens.shop), await read(target, source.token)]).toEqual([200, 401]);

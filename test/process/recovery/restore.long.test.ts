@@ -301,7 +301,7 @@ describe('a secure node', () => {
     const file = await fileOf(records.slice(0, 3), { credentials });
     const read = async (): Promise<number> =>
       (await cluster.request('GET', '/v1/kv/k000001', { token: secret })).status;
-    expect([(await admin.restore(file)).credentials, await read()]).toEqual(['skipped', 401]);
+    expect([(await admin.restore(file, { credentials: false })).credentials, await read()]).toEqual(['skipped', 401]);
     await admin.deletePrefix('k');
     expect([(await admin.restore(file, { credentials: true })).credentials, await read()]).toEqual(['restored', 200]);
     await admin.deletePrefix('k');

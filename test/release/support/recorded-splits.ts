@@ -115,7 +115,7 @@ export function splitSuites(commit: string) {
       onTestFinished(() => cluster.close());
       const target = connect(cluster.nodes[0]!.url, { timeoutMs: 60_000 });
       onTestFinished(() => target.close());
-      await target.restore(createReadStream(join(directory, 'backup.ndjson.gz')));
+      await target.restore(createReadStream(join(directory, 'backup.ndjson.gz')), { pauseTtls: true });
       const expected = withoutLease().filter(({ key }) => !key.startsWith(hex('locks/')));
       expect(await entriesOf(target)).toEqual(
         expected.map((entry) => ({ ...entry, etag: expect.any(String) as string })),

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { createConnection } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encodeRecord, type BackupRecord } from '../../../src/api/backup/format.ts';
 import { decodePosition, encodePosition } from '../../../src/api/backup/position.ts';
 import { openBackup, readBackup } from '../../../src/api/backup/reader.ts';
@@ -50,11 +50,22 @@ describe('a backup', () => {
     const { header } = await readBackup([file], { onRecords: (batch) => void read.push(...batch) });
     expect(read.map(encodeRecord)).toEqual(records.map(encodeRecord));
     expect(header).toMatchObject({ clusterId: 'c'.repeat(32), generation: 2, revisions: [2 ** 44 + 7], keysMax: 3 });
-    expect(header).not.toHaveProperty('credentials');
+    expect(header.credentials).toMatchObject({ roles: [], tokens: [] });
     expect(audit).toMatchObject(
       ['started', 'done'].map((outcome) => ({ action: 'backup', target: header.id, outcome })),
     );
     expect([cuts.open.size, cuts.successes, cuts.requests[0]?.pauseMs]).toEqual([0, 1, undefined]);
+  });
+
+  it('names the way to back up only the keys if the metadata group has no leader', async () => {
+    const { front, url } = await start();
+    vi.spyOn(front.node.auth, 'readPolicy').mockResolvedValue(undefined);
+    expect(await (await fetch(url)).json()).toMatchObject({
+      code: 'no_leader',
+      detail: expect.stringContaining('--no-credentials') as unknown,
+    });
+    const file = await (await fetch(`${url}?credentials=false`)).arrayBuffer();
+    expect((await readBackup([Buffer.from(file)])).header).not.toHaveProperty('credentials');
   });
 
   it('takes its options from the client', async () => {

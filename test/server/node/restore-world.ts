@@ -71,6 +71,7 @@ export class Target {
       read,
       generation,
       credentials: false,
+      pauseTtls: false,
       isWanted: () => true,
     });
   }

@@ -28,6 +28,11 @@ export const text = parameter((sent) => sent);
 /** False if absent. */
 export const flag: Parameter<boolean | Failure> = { parse: parseSwitch };
 
+/** Undefined if absent. */
+export const optionalFlag: Parameter<boolean | undefined | Failure> = {
+  parse: (values, name) => (values.has(name) ? parseSwitch(values, name) : undefined),
+};
+
 /** A key or a part of one, as text or as base64. */
 export const bytes: Parameter<Buffer | undefined | Failure> = {
   hasBase64: true,

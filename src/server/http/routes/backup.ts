@@ -8,14 +8,14 @@ import { isTls } from '../../../network/sockets/listen.ts';
 import type { RunningBackup } from '../../service/backup/running-backup.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
-import { flag, parameter } from '../parse/query.ts';
+import { flag, optionalFlag, parameter } from '../parse/query.ts';
 import { isCrossSite } from '../server/cross-site.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { endpoint, noContent, route, type Reply, type Request } from './endpoint.ts';
 
 const input = {
   query: {
-    credentials: flag,
+    credentials: optionalFlag,
     max_pause: parameter(parsePause),
     since: parameter(parseSince),
     stored: flag,
@@ -36,7 +36,7 @@ async function serveBackup({ backups, exchange, principal, query, deadlineAt }: 
   const { connection, request } = exchange;
   // It is a GET, but it pauses writes, so no other site's page may trigger it.
   if (isCrossSite(request)) return failure('cross_site_refused', 'A page from another origin may not start a backup.');
-  const { credentials, max_pause: pauseMs, since, stored: isStored, hold: holdMs } = query;
+  const { credentials = true, max_pause: pauseMs, since, stored: isStored, hold: holdMs } = query;
   if (isStored && since === undefined) return failure('invalid_request', 'stored refers to since, which is missing.');
   const isWanted = (): boolean => !connection.socket.destroyed;
   const backup = await backups.start(principal, {

@@ -4,17 +4,25 @@ import { BackupError } from '../../../api/backup/backup-error.ts';
 import { readBackup, type BackupSummary, type BackupVisitor } from '../../../api/backup/reader.ts';
 import { refusal, type Refusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
-import { flag, parameter } from '../parse/query.ts';
+import { flag, optionalFlag, parameter } from '../parse/query.ts';
 import { streamBody, UploadBroken } from '../parse/upload.ts';
 import { endpoint, json, route } from './endpoint.ts';
 
-const parameters = { credentials: flag, credentials_only: flag, generation: parameter(parseGeneration) };
+const parameters = {
+  credentials: optionalFlag,
+  credentials_only: flag,
+  pause_ttls: flag,
+  generation: parameter(parseGeneration),
+};
 
 const restore = endpoint({ query: parameters, body: 'stream' }, async (request) => {
   const { restores, config, exchange, principal, query } = request;
-  const { generation, credentials, credentials_only: credentialsOnly } = query;
-  if (credentialsOnly && generation !== undefined) {
-    return failure('invalid_request', 'credentials_only restores no keys, so it takes no generation.');
+  const { generation, credentials, credentials_only: credentialsOnly, pause_ttls: pauseTtls } = query;
+  if (credentialsOnly && (generation !== undefined || pauseTtls)) {
+    return failure('invalid_request', 'credentials_only restores no keys, so it takes no generation or pause_ttls.');
+  }
+  if (credentialsOnly && credentials === false) {
+    return failure('invalid_request', 'credentials_only contradicts credentials=false. Omit one of them.');
   }
   const body = streamBody(exchange, config.limits.receiveTimeoutMs);
   const read = async (visitor: BackupVisitor): Promise<BackupSummary | Refusal> => {
@@ -29,7 +37,7 @@ const restore = endpoint({ query: parameters, body: 'stream' }, async (request) 
   const isWanted = (): boolean => exchange.connection.socket.writable;
   const outcome = await (credentialsOnly
     ? restores.restoreCredentials(principal, read)
-    : restores.restore(principal, { read, generation, credentials, isWanted }));
+    : restores.restore(principal, { read, generation, credentials, pauseTtls, isWanted }));
   return isWanted() ? json('restored', outcome) : { type: 'aborted' };
 });
 

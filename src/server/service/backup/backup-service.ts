@@ -200,7 +200,13 @@ export class BackupService {
   /** No request changes both keys and credentials, so the credentials need not be read at the instant of the cut. */
   async #readCredentials(deadlineAt: number): Promise<BackupCredentials | Refusal> {
     const policy = await this.#ports.auth.readPolicy(deadlineAt);
-    if (policy === undefined) return refusal('no_leader', 'No leader of the metadata group responded in time.');
+    if (policy === undefined) {
+      const advice = 'To back up only the keys, pass --no-credentials, or set credentials to false.';
+      return refusal(
+        'no_leader',
+        `No leader of the metadata group, which has the tokens, responded in time. ${advice}`,
+      );
+    }
     const { roles, tokens, bootstrapped, revoked = [] } = policy;
     return { roles, tokens, bootstrapped, revoked };
   }

@@ -1,10 +1,8 @@
 /** Restores a backup into an empty cluster, independent of any protocol. `attempt.ts` has the safety argument. */
-import { generationMax, isHeaderText } from '../../../api/limits.ts';
-import { ttlMsMax } from '../../../api/ttl.ts';
-import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
+import { generationMax } from '../../../api/limits.ts';
+import type { BackupHeader } from '../../../api/backup/format.ts';
 import type { BackupSummary, BackupVisitor } from '../../../api/backup/reader.ts';
 import { featureRefusal } from '../../../base/feature-levels.ts';
-import type { LimitsConfig } from '../../../config/config.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Principal } from '../access.ts';
@@ -15,8 +13,10 @@ import { isRefusal, refusal, type Refusal } from '../refusal.ts';
 import { Arrivals, type Arrival } from './arrivals.ts';
 import { RestoreAttempt, holdsData, nextGeneration, openCommitted, survey, type PartitionStates } from './attempt.ts';
 import type { RestoreBackend } from './backend.ts';
-import { CredentialRestore, type CredentialPorts } from './credentials.ts';
+import { CredentialRestore, hasCredentials, type CredentialPorts } from './credentials.ts';
+import { RestoreExpiry } from './expiry.ts';
 import { Importer } from './importer.ts';
+import { checkPartialLine, checkRecord } from './record-checks.ts';
 import { RestoreStopped, RestoreSteps, stopped } from './steps.ts';
 
 export interface RestoreServicePorts {
@@ -32,13 +32,17 @@ export interface RestoreRequest {
   readonly read: (visitor: BackupVisitor) => Promise<BackupSummary | Refusal>;
   /** The lowest generation to continue in. By default the one after the backup's. */
   readonly generation: number | undefined;
-  /** Also restores the roles and tokens in the file. */
-  readonly credentials: boolean;
+  /** Whether to restore the roles and tokens in the file. Undefined is refused if both it and the cluster have some. */
+  readonly credentials: boolean | undefined;
+  /** Gives each key the TTL that it had left, instead of counting the time since the backup. */
+  readonly pauseTtls: boolean;
   /** False once the caller has left. */
   readonly isWanted: () => boolean;
 }
 
+/** `keys` and `bytes` omit the keys that have expired since the backup. */
 export interface Restored extends Pick<BackupSummary, 'keys' | 'bytes' | 'leasedKeys'> {
+  readonly expiredKeys: number;
   readonly backupId: string;
   readonly clusterId: string;
   readonly createdAt: string;
@@ -59,6 +63,7 @@ interface RestoreStart {
   readonly request: RestoreRequest;
   readonly arrival: Arrival;
   readonly header: BackupHeader;
+  readonly expiry: RestoreExpiry;
   readonly onClosing: () => void;
 }
 
@@ -77,41 +82,50 @@ export class RestoreService {
   }
 
   async restore(principal: Principal, request: RestoreRequest): Promise<Restored | Refusal> {
-    const { access, audit } = this.#ports;
-    const progress: { target?: string; closed?: true; run?: Run } = {};
+    const { access, audit, kv } = this.#ports;
+    const progress: { target?: string; closed?: true; run?: Run & { readonly expiry: RestoreExpiry } } = {};
     const steps = this.#stepsFor(principal, 'restore', request.isWanted);
     if (isRefusal(steps)) return steps;
-    const audited = { action: 'restore', credentials: request.credentials, ...access.actorOf(principal) };
+    const withCredentials = request.credentials === true;
+    const audited = { action: 'restore', credentials: withCredentials, ...access.actorOf(principal) };
     const credentials = this.#credentialsFor(principal);
     const outcome = await refusalOr(async () => {
       const arrival = await this.#arrive(steps);
       const summary = await request.read({
         onHeader: async (header) => {
           progress.target = header.id;
-          if (request.credentials) await credentials.check(header);
+          if (withCredentials) await credentials.check(header);
+          if (request.credentials === undefined) await credentials.checkNeedsNoChoice(header);
           const onClosing = (): void => {
             progress.closed = true;
             audit.change({ ...audited, target: header.id, outcome: 'started' });
           };
-          progress.run = await this.#beginUnlessRestored(steps, { request, arrival, header, onClosing });
+          const expiry = new RestoreExpiry(header, { pauseTtls: request.pauseTtls, clock: kv.clock });
+          const run = await this.#beginUnlessRestored(steps, { request, arrival, header, expiry, onClosing });
+          progress.run = { ...run, expiry };
         },
+        onPartialLine: (bytes) => checkPartialLine(bytes, kv.limits),
         onRecords: (records) => {
-          for (const record of records) checkRecord(record, this.#ports.kv.limits);
+          for (const record of records) checkRecord(record, kv.limits);
+          // An earlier attempt has imported the keys, so the expired ones are only counted.
+          if (progress.run?.loading === undefined) progress.run?.expiry.live(records);
           return progress.run?.loading?.importer.add(records);
         },
       });
       // Safety: a summary exists only if the whole file was intact.
       if (isRefusal(summary)) return summary;
       const { header } = summary;
-      const { generation, loading } = progress.run as Run;
+      const { generation, loading, expiry } = progress.run as NonNullable<typeof progress.run>;
       await loading?.importer.finish();
       // This stops a superseded attempt before it writes credentials, which carry no attempt number.
       await loading?.attempt.seal(header.id);
       // Before the commit, so that no revoked token reads the keys, and another attempt completes the credentials too.
-      const warnings = await (request.credentials ? credentials.restore(header) : credentials.skip(header));
+      const warnings = await (withCredentials
+        ? credentials.restore(header)
+        : credentials.skip(header, { isChosen: request.credentials === false }));
       // The credentials may have revoked the caller. The commit does not authorize it again.
       await loading?.attempt.commit();
-      return resultOf(summary, { generation, withCredentials: request.credentials, warnings });
+      return resultOf(summary, { generation, withCredentials, expired: expiry.expired, warnings });
     });
     const { target, closed, run } = progress;
     const result = isRefusal(outcome) ? { outcome: outcome.code } : { outcome: 'done', keys: outcome.keys };
@@ -131,7 +145,7 @@ export class RestoreService {
         const warnings = await credentials.restore(summary.header);
         return resultOf(
           { ...summary, keys: 0, bytes: 0, leasedKeys: 0 },
-          { generation: 0, withCredentials: true, warnings },
+          { generation: 0, withCredentials: true, expired: { keys: 0, bytes: 0 }, warnings },
         );
       })
     );
@@ -199,13 +213,14 @@ export class RestoreService {
     }
   }
 
-  async #begin(steps: RestoreSteps, { request, arrival, header, onClosing }: RestoreStart): Promise<Run> {
+  async #begin(steps: RestoreSteps, { request, arrival, header, expiry, onClosing }: RestoreStart): Promise<Run> {
     const { backend } = this.#ports.kv;
     checkRequest(header, request);
     let states = await surveyAll(steps, backend);
     if (await maybeOpenCommitted(steps, states)) {
       const [{ record, incarnation }] = states;
-      if (record.backupId === header.id) return { generation: incarnation, loading: undefined };
+      const isSameRestore = record.backupId === header.id && incarnation >= (request.generation ?? 0);
+      if (isSameRestore) return { generation: incarnation, loading: undefined };
       states = await surveyAll(steps, backend);
     }
     if (states.some(holdsData)) {
@@ -231,25 +246,37 @@ export class RestoreService {
     const importer = new Importer({
       partitionOf: (key) => backend.partitionOf(key),
       send: async (partition, records) => {
-        await attempt.import(partition, records);
-        this.importedKeys += records.length;
+        const live = expiry.live(records);
+        if (live.length > 0) await attempt.import(partition, live);
+        this.importedKeys += live.length;
       },
     });
     return { generation, loading: { attempt, importer } };
   }
 }
 
+interface RestoreOutcome {
+  readonly generation: number;
+  readonly withCredentials: boolean;
+  readonly expired: RestoreExpiry['expired'];
+  readonly warnings: readonly string[];
+}
+
 function resultOf(
   { header, keys, bytes, leasedKeys }: BackupSummary,
-  {
-    generation,
-    withCredentials,
-    warnings,
-  }: { generation: number; withCredentials: boolean; warnings: readonly string[] },
+  { generation, withCredentials, expired, warnings }: RestoreOutcome,
 ): Restored {
-  const { id: backupId, clusterId, createdAt } = header;
-  const credentials = header.credentials === undefined ? 'absent' : withCredentials ? 'restored' : 'skipped';
-  const restored: Restored = { backupId, clusterId, createdAt, keys, bytes, leasedKeys, generation, credentials };
+  const restored: Restored = {
+    backupId: header.id,
+    clusterId: header.clusterId,
+    createdAt: header.createdAt,
+    keys: keys - expired.keys,
+    bytes: bytes - expired.bytes,
+    leasedKeys,
+    expiredKeys: expired.keys,
+    generation,
+    credentials: withCredentials ? 'restored' : hasCredentials(header) ? 'skipped' : 'absent',
+  };
   return warnings.length === 0 ? restored : { ...restored, warnings };
 }
 
@@ -316,29 +343,6 @@ function notEmpty(states: PartitionStates, header: BackupHeader): RestoreStopped
   const holds = `The cluster is not empty: it holds ${keys} ${keys === 1 ? 'key' : 'keys'}. No key was changed.`;
   const isRepeat = states.every(({ record }) => record.backupId === header.id);
   const advice = isRepeat ? 'An earlier restore of this backup has finished here.' : 'Restore into a new cluster.';
-  const other =
-    header.credentials === undefined ? '' : ' To restore only its roles and tokens, use --credentials-only.';
+  const other = hasCredentials(header) ? ' To restore only its roles and tokens, use --credentials-only.' : '';
   return stopped('change_refused', `${holds} ${advice}${other}`);
-}
-
-function checkRecord({ key, value, contentType, ttlMs }: BackupRecord, limits: LimitsConfig): void {
-  checkSize('key', key.length, limits, 'keyBytesMax');
-  checkSize('value', value.length, limits, 'valueBytesMax');
-  if (contentType !== '') checkSize('content type', Buffer.byteLength(contentType), limits, 'contentTypeBytesMax');
-  if (ttlMs <= ttlMsMax && isHeaderText(contentType)) return;
-  throw stopped(
-    'invalid_backup',
-    'The backup has a TTL or a content type that no cluster can store. Use another copy.',
-  );
-}
-
-function checkSize(
-  what: string,
-  bytes: number,
-  limits: LimitsConfig,
-  setting: 'keyBytesMax' | 'valueBytesMax' | 'contentTypeBytesMax',
-): void {
-  if (bytes <= limits[setting]) return;
-  const detail = `The backup has a ${what} of ${bytes} bytes, but this cluster allows ${limits[setting]}.`;
-  throw stopped('value_too_large', `${detail} Raise limits.${setting} on every node.`);
 }

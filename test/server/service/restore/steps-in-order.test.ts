@@ -48,7 +48,7 @@ class Target {
       const largest = { keyBytes: 0, valueBytes: 0, contentTypeBytes: 0 };
       return { header, keys: 2, bytes: 0, leasedKeys: 0, sha256: '', largest };
     };
-    const request = { read, generation: undefined, credentials: false, isWanted: () => true };
+    const request = { read, generation: undefined, credentials: false, pauseTtls: false, isWanted: () => true };
     const restoring = this.service.restore(anonymous, request);
     await settle();
     this.#held.clear();
@@ -187,10 +187,27 @@ test('the roles and tokens of a file that is not intact are not restored, with o
     await onHeader?.({ ...header, credentials: { roles: [], tokens: [] } });
     return corrupt;
   };
-  const request = { read, generation: undefined, credentials: true, isWanted: () => true };
+  const request = { read, generation: undefined, credentials: true, pauseTtls: false, isWanted: () => true };
   expect(await service.restore(anonymous, request)).toMatchObject({ code: 'invalid_backup' });
   expect(await service.restoreCredentials(anonymous, read)).toEqual(corrupt);
   expect(steps).not.toContain('credentials');
+});
+
+test.each([
+  [undefined, { generation: 4, keys: 1, expiredKeys: 1 }],
+  [9, { code: 'change_refused' }],
+])('a restore that finishes a committed one, and asks for generation %s, reports %j', async (generation, expected) => {
+  const target = new Target();
+  const { resume } = await target.restoreUntil('open 2');
+  const read: RestoreRequest['read'] = async ({ onHeader, onRecords }) => {
+    await onHeader?.({ ...header, createdAt: '1960-01-01T00:00:00Z' });
+    await onRecords?.([put('a', 'v'), { ...put('b', 'v'), ttlMs: 1000 }]);
+    const largest = { keyBytes: 0, valueBytes: 0, contentTypeBytes: 0 };
+    return { header, keys: 2, bytes: 4, leasedKeys: 0, sha256: '', largest };
+  };
+  const request = { read, generation, credentials: false, pauseTtls: false, isWanted: () => true };
+  expect(await target.service.restore(anonymous, request)).toMatchObject(expected);
+  await resume();
 });
 
 test('an abort takes its number only after an earlier restore at that node has one', async () => {

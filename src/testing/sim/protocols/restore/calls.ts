@@ -41,7 +41,7 @@ export class RestoreCalls {
     const read = (visitor: BackupVisitor): Promise<BackupSummary | Refusal> =>
       this.#send(node, upload, visitor, isWanted);
     return this.#call(node, `restore of ${id}`, (restores) =>
-      restores.restore(anonymous, { read, generation, credentials: false, isWanted }),
+      restores.restore(anonymous, { read, generation, credentials: false, pauseTtls: true, isWanted }),
     );
   }
 
