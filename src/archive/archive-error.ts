@@ -2,7 +2,7 @@
  * - `unavailable`: the directory or bucket cannot be used now, for example because it is full or unreachable.
  * - `refused`: it will not work until its address, permissions or credentials are corrected.
  * - `corrupt`: a file is missing, truncated, altered or of another archive.
- * - `no_point`: the archive has nothing to restore for that time.
+ * - `no_point`: the archive has nothing to restore for that time, or cannot tell the state at it.
  * - `choose_cluster`: the archive holds several clusters, or not the one that was named.
  */
 export type ArchiveErrorCode = 'unavailable' | 'refused' | 'corrupt' | 'no_point' | 'choose_cluster';

@@ -10,8 +10,9 @@ import { isoTime, markerName, nameFile, parseName, type ArchiveFile } from '../.
 import { systemPorts } from '../../src/archive/ports.ts';
 import { listPoints } from '../../src/archive/read/list.ts';
 import { ArchiveContents } from '../../src/archive/read/contents.ts';
+import { savePoint } from '../../src/archive/read/save-point.ts';
 import { ArchiveRetention, horizonOf } from '../../src/archive/write/retention.ts';
-import { dayMs, TestArchive } from './fake-cluster.ts';
+import { dayMs, scratchDirectory, TestArchive } from './fake-cluster.ts';
 
 /** A base with a=0, and increments with a=1 to a=3. */
 async function fourPoints() {
@@ -53,7 +54,12 @@ describe('a restore', () => {
     const { archive, times } = await fourPoints();
     expect(await archive.restore()).toMatchObject({ state: { a: '3' }, warnings: [] });
     expect(await archive.restore(times[2])).toMatchObject({ state: { a: '2' }, timeMs: times[2], warnings: [] });
-    expect(await archive.restore(times[2]! - 1)).toMatchObject({ state: { a: '1' }, timeMs: times[1], warnings: [] });
+    expect(await archive.restore(times[2]! - 1)).toMatchObject({
+      state: { a: '1' },
+      timeMs: times[1],
+      warnings: [],
+      refusal: undefined,
+    });
     await expect(archive.restore(times[0]! - 1)).rejects.toThrow(`begins at ${isoTime(times[0]!)}`);
   });
 
@@ -93,6 +99,31 @@ describe('a restore', () => {
     expect(Object.values((await archive.restore(timeMs + 10_000)).state)).toEqual(Array(8).fill('v/50000'));
   });
 
+  test('leaves the idle time to its reader, which counts from the point, unless TTLs are paused', async () => {
+    const archive = new TestArchive();
+    archive.cluster.put('a', 'v', 60_000);
+    await archive.point();
+    const { timeMs } = parseName(archive.names()[0]!)!;
+    archive.cluster.pass(50_000);
+    await archive.point();
+    const request = { atMs: timeMs + 10_000, clusterId: undefined, isForRestore: true, directory: scratchDirectory() };
+    const ttls: number[] = [];
+    const { header } = await readBackup([readFileSync((await savePoint(archive.directory, request)).path)], {
+      onRecords: (records) => void ttls.push(...records.map(({ ttlMs }) => ttlMs)),
+    });
+    expect([header.createdAt, ttls]).toEqual([isoTime(timeMs), [60_000]]);
+  });
+
+  test('has the credentials for which a node asks, even if the marker is lost', async () => {
+    const archive = new TestArchive();
+    archive.cluster.credentials = withToken('shop');
+    for (const a of '01') await archive.pointWith({ a });
+    rmSync(archive.path(markerName));
+    const request = { atMs: undefined, clusterId: undefined, isForRestore: true, directory: scratchDirectory() };
+    const { header } = await readBackup([readFileSync((await savePoint(archive.directory, request)).path)]);
+    expect(header.credentials).toEqual(withToken('shop'));
+  });
+
   test('takes no older point in the place of a lost base that began a new chain', async () => {
     const { archive } = await fourPoints();
     archive.cluster.compact();
@@ -110,19 +141,17 @@ describe('a restore', () => {
     expect((await archive.restore(times[2])).state).toEqual({ a: '2' });
   });
 
-  test('warns of a time at which the backup was not running, but not of one at which the store was idle', async () => {
+  test('refuses a time at which the backup was not running, but not one at which the store was idle', async () => {
     const { archive, times } = await fourPoints();
     archive.cluster.pass(600_000);
     const idleUntil = await archive.point();
     archive.cluster.pass(600_000);
     const resumedAt = await archive.pointWith({ a: '4' });
-    expect(await archive.restore(idleUntil - 1000)).toMatchObject({ timeMs: times[3], warnings: [] });
-    expect((await archive.restore(idleUntil + 60_000)).warnings).toEqual([
-      expect.stringContaining(`gap until ${isoTime(resumedAt)} that begins at ${isoTime(idleUntil)}`),
-    ]);
-    expect((await archive.restore(resumedAt + 60_000)).warnings).toEqual([
-      expect.stringContaining('The archive ends at'),
-    ]);
+    expect(await archive.restore(idleUntil - 1000)).toMatchObject({ timeMs: times[3], refusal: undefined });
+    expect((await archive.restore(idleUntil + 60_000)).refusal).toContain(
+      `gap until ${isoTime(resumedAt)} that begins at ${isoTime(idleUntil)}`,
+    );
+    expect((await archive.restore(resumedAt + 60_000)).refusal).toContain('The archive ends at');
     expect((await listed(archive)).slice(-3)).toEqual(['gap', 'increment +1 -0', 'current']);
   });
 
@@ -237,12 +266,12 @@ describe('a file that is', () => {
     });
   });
 
-  test.each(['missing', 'empty'])('%s just after the chosen point is named in a warning', async (kind) => {
+  test.each(['missing', 'empty'])('%s just after the chosen point is named in a refusal', async (kind) => {
     const { archive, names, times } = await fourPoints();
     damages[kind]!(archive.path(names[2]), { archive, names });
     expect(await archive.restore(times[1]! + 500)).toMatchObject({
       state: { a: '1' },
-      warnings: [expect.stringContaining(names[2]!)],
+      refusal: expect.stringContaining(names[2]!) as unknown,
     });
   });
 

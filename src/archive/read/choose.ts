@@ -13,7 +13,10 @@ export interface Choice {
   readonly idle?: IdleTime;
 }
 
-/** The newest point at or before `atMs`. Rejects with `corrupt` if that point is lost, or with `no_point`. */
+/**
+ * The newest point at or before `atMs`. Rejects with `corrupt` if that point is lost, and with `no_point` if there is
+ * none, or if it may differ from the state at that time. The exact time of a point always selects it.
+ */
 export async function choosePoint(
   contents: ArchiveContents,
   atMs: number | undefined,
@@ -30,10 +33,13 @@ export async function choosePoint(
       continue;
     }
     if (point !== candidates[0]) warnings.push('Newer changes cannot be restored, because their base is not complete.');
-    if (markerError !== undefined) warnings.push(`${markerError.message} Newer points may be lost too.`);
+    const isNewest = atMs === undefined || point === catalog.files.at(-1);
+    if (markerError !== undefined && isNewest) warnings.push(`${markerError.message} Newer points may be lost too.`);
     if (atMs === undefined || atMs === point.timeMs) return { point, warnings };
     const since = await checkUntil(contents, point, atMs);
-    return { ...since, point, warnings: [...warnings, ...since.warnings] };
+    const doubts = [...warnings, ...since.warnings];
+    if (doubts.length > 0) throw uncertain(point, atMs, doubts);
+    return { ...since, point };
   }
   const [first] = catalog.files;
   // The time may precede the remaining files only because their base is lost.
@@ -44,6 +50,13 @@ export async function choosePoint(
       ? 'has no complete base yet'
       : `has no point that early. It begins at ${isoTime(oldest.timeMs)}`;
   throw new ArchiveError('no_point', [`${contents.folder.describe()} ${finding}.`, ...warnings].join(' '));
+}
+
+/** Safety: an undo from such a point could discard far more writes than its user expects, or keep the mistake. */
+function uncertain(point: ArchiveFile, atMs: number, doubts: readonly string[]): ArchiveError {
+  const finding = `The archive cannot tell the state at ${isoTime(atMs)}.`;
+  const advice = `To take the nearest earlier point, pass --at ${isoTime(point.timeMs)}, or that time as at in a program.`;
+  return new ArchiveError('no_point', [finding, ...doubts, advice].join(' '));
 }
 
 /** The points that `choosePoint` may take. */
@@ -94,6 +107,6 @@ async function checkUntil(contents: ArchiveContents, point: ArchiveFile, atMs: n
   const isSetBack = catalog.files.some(({ order, timeMs }) => order > (next?.order ?? Infinity) && timeMs <= atMs);
   if (isSetBack || !isGap(atMs - knownUntil, chain)) return { warnings: [], idle };
   const gap = next === undefined ? 'ends at' : `has a gap until ${isoTime(next.timeMs)} that begins at`;
-  const warning = `The archive ${gap} ${isoTime(knownUntil)}. Any writes from then to ${isoTime(atMs)} are not restored.`;
+  const warning = `The archive ${gap} ${isoTime(knownUntil)}. Keys may have been written after that.`;
   return { warnings: [warning], idle };
 }

@@ -95,12 +95,11 @@ function countUpTo(dated: readonly DatedPoint[], { atMs, nowMs }: TimeQuery): nu
 function warningsOf(dated: readonly DatedPoint[], count: number, atMs: number): readonly string[] {
   const nextMs = Math.max(atMs, dated[count]?.file.timeMs ?? 0);
   const step = dated.findLast((point) => isSetBack(point) && point.file.timeMs <= nextMs);
-  const advice = 'To choose another point, pass its exact time.';
   if (step !== undefined) {
     const times = `from ${isoTime(step.previousMs)} to ${isoTime(step.file.timeMs)}`;
     const later = dated.slice(count).findLast(({ file }) => file.timeMs <= atMs)?.file;
     const other = later ? ` The later point ${isoTime(later.timeMs)} is dated before your time too.` : '';
-    return [`A clock was wrong: the times of the points go back ${times}.${other} ${advice}`];
+    return [`A clock was wrong: the times of the points go back ${times}.${other}`];
   }
   // The store alone cannot tell a slow clock from a slow upload, which is usual for a base.
   const chosen = dated[count - 1];
@@ -108,7 +107,7 @@ function warningsOf(dated: readonly DatedPoint[], count: number, atMs: number): 
   const storedAtMs = chosen.timeMs + chosen.lagMs;
   if (!(chosen.lagMs > clockErrorMsMax && storedAtMs > atMs)) return [];
   const finding = `The point was stored only at ${isoTime(storedAtMs)}.`;
-  return [`${finding} If its node's clock was slow, it may have later writes. ${advice}`];
+  return [`${finding} If its node's clock was slow, it may have later writes.`];
 }
 
 function isSetBack({ file, previousMs }: DatedPoint): boolean {

@@ -77,9 +77,9 @@ export class ArchiveLife {
     await world.runScript('mistake');
     world.setClocks(allClocks.slice(0, this.#random.whole(1, 3)), -this.#random.pick([20_000, 3 * dayMs]));
     await world.runScript('mistake');
-    const { state, warnings } = await world.restore(atMs);
+    const { state, refusal } = await world.restore(atMs);
     this.#check('a later write is not restored', state['a'] !== 'mistake');
-    this.#check('an older point is not restored silently', state['a'] === 'right' || warnings.length > 0);
+    this.#check('an older point is not restored silently', state['a'] === 'right' || refusal !== undefined);
   }
 
   async #failingStore(): Promise<void> {

@@ -32,9 +32,9 @@ describe.each(clockSets.map((machines) => ({ machines })))('with wrong clocks on
     if (kind === 'has a point') await world.runScript('mistake');
     world.setClocks(machines, -20_000);
     await world.runScript('mistake');
-    const { state, warnings } = await world.restore(atMs);
+    const { state, refusal } = await world.restore(atMs);
     expect(state).toEqual({ a: 'day 1' });
-    expect(warnings.join()).toContain('A clock was wrong');
+    expect(refusal).toContain('A clock was wrong');
   });
 
   test('one run in the future does not hide the points after it', async () => {
@@ -59,7 +59,7 @@ describe.each(clockSets.map((machines) => ({ machines })))('with wrong clocks on
   });
 });
 
-test('if no clock tells which of two points precedes a time, the warning names the later one', async () => {
+test('if no clock tells which of two points precedes a time, the refusal names the later one', async () => {
   const world = await afterDailyRuns(1);
   world.setClocks(allClocks, 2 * hourMs);
   await world.runScript('fast');
@@ -67,9 +67,9 @@ test('if no clock tells which of two points precedes a time, the warning names t
   await world.runScript('good');
   const atMs = world.nowMs + 600_000;
   await world.time.advance(3 * hourMs);
-  const { state, warnings } = await world.restore(atMs);
-  expect([state, warnings.length]).toEqual([{ a: 'day 1' }, 1]);
-  const [, named = ''] = /later point (\S+Z)/.exec(warnings.join()) ?? [];
+  const { state, refusal } = await world.restore(atMs);
+  expect(state).toEqual({ a: 'day 1' });
+  const [, named = ''] = /later point (\S+Z)/.exec(refusal ?? '') ?? [];
   expect((await world.restore(Date.parse(named))).state).toEqual({ a: 'good' });
 });
 
@@ -98,18 +98,18 @@ describe("the store's clock", () => {
     for (const [run, atMs] of times.entries()) expect((await world.restore(atMs)).state).toEqual({ a: String(run) });
   });
 
-  test('causes a warning if it alone dates the point later', async () => {
+  test('causes a refusal if it alone dates the point later', async () => {
     const world = await afterDailyRuns(1);
     await world.time.advance(hourMs);
     world.setClocks(['node', 'writer'], -20_000);
     await world.runScript('mistake');
-    expect((await world.restore(world.nowMs - 5000)).warnings.join()).toContain('may have later writes');
+    expect((await world.restore(world.nowMs - 5000)).refusal).toContain('may have later writes');
   });
 
   test('is ignored in a copy', async () => {
     const world = await afterDailyRuns(2);
     for (const file of world.disk.files.values()) file.storedAtMs = world.nowMs + dayMs;
-    expect(await world.restore(world.nowMs)).toMatchObject({ state: { a: 'day 2' }, warnings: [] });
+    expect(await world.restore(world.nowMs)).toMatchObject({ state: { a: 'day 2' }, warnings: [], refusal: undefined });
   });
 });
 
