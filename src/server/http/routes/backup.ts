@@ -9,7 +9,6 @@ import type { RunningBackup } from '../../service/backup/running-backup.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
 import { flag, optionalFlag, parameter } from '../parse/query.ts';
-import { isCrossSite } from '../server/cross-site.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { endpoint, noContent, route, type Reply, type Request } from './endpoint.ts';
 
@@ -33,9 +32,7 @@ const confirmBackup = endpoint({ query: {} }, ({ backups, principal }) => backup
 export const confirmBackupRoute = route('/v1/backup/confirm', 'backup', 'backup', { POST: confirmBackup });
 
 async function serveBackup({ backups, exchange, principal, query, deadlineAt }: Request<typeof input>): Promise<Reply> {
-  const { connection, request } = exchange;
-  // It is a GET, but it pauses writes, so no other site's page may trigger it.
-  if (isCrossSite(request)) return failure('cross_site_refused', 'A page from another origin may not start a backup.');
+  const { connection } = exchange;
   const { credentials = true, max_pause: pauseMs, since, stored: isStored, hold: holdMs } = query;
   if (isStored && since === undefined) return failure('invalid_request', 'stored refers to since, which is missing.');
   const isWanted = (): boolean => !connection.socket.destroyed;
