@@ -111,6 +111,7 @@ describe('a scope that may be a mistake', () => {
     [['export', '--prefix', '', '--prefix', 'a/1/'], 'is empty'],
     [['export', '--prefix', '--prefix', 'a/1/'], '--prefix needs a value'],
     [['export', 'a/2/', '--prefix', 'a/1/', '--prefix'], 'not both'],
+    [['export', '--prefix', 'a/1/', '--prefix', 'a/*'], 'not a wildcard'],
     [['export', '--output', ''], '--output is empty'],
     [['export', '--output', '--json'], 'followed by the option --json'],
   ])('%j is refused', async (words, cause) => {

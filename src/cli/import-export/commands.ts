@@ -1,7 +1,7 @@
 /** The commands that copy keys out of and into a live cluster. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addPointOptions } from '../backup/archive-options.ts';
-import { argumentOrPrefix, clientCommand } from '../keys/commands.ts';
+import { argumentOrPrefix, clientCommand, literalOption } from '../keys/commands.ts';
 import type { ExportFlags } from './export-run.ts';
 import type { ImportFlags } from './import-run.ts';
 
@@ -23,6 +23,7 @@ function addExport(program: Command): void {
     .argument('[prefix]', 'only keys with this prefix')
     .option('--prefix [prefix]', 'the same as the argument; repeatable')
     .on('option:prefix', (value: string | null) => given.push(value))
+    .addOption(literalOption())
     .option('-o, --output <file>', 'write to this file, which appears only when it is complete')
     .option('--no-atomic', 'read each key at another moment: pauses no writes, but may show part of a transaction')
     .action(async (argument: string | undefined, flags: ExportFlags) => {

@@ -6,6 +6,7 @@ import { FlotillaError, type Store } from '../../client/connect.ts';
 import { ExportWriter, type ExportRecord } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
 import { readMoment, type RecordBuffer } from '../../client/import-export/one-moment.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, removedAtSignal, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
 import { ProgressBar } from '../terminal/progress.ts';
@@ -13,7 +14,7 @@ import { countOf } from '../terminal/report.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
 import { SortedRecords } from './sorted-records.ts';
 
-export interface ExportFlags extends ClientFlags {
+export interface ExportFlags extends ClientFlags, LiteralFlags {
   readonly output?: string;
   /** False with `--no-atomic`. */
   readonly atomic?: boolean;
@@ -45,6 +46,7 @@ export async function runExport(prefixes: readonly string[], flags: ExportFlags)
   // On a terminal, the bar would mix with the export. At a pipe, it could mix with the next command's output.
   const progress = isPrinted ? undefined : new ProgressBar({ label: 'Exporting', unit: 'keys' });
   await withStore(flags, async (store) => {
+    for (const prefix of prefixes) await refusePattern(store, prefix, flags);
     const source = flags.atomic === false ? scanned(store, prefixes) : atOneMoment(store, prefixes, !isPrinted);
     if (isPrinted) return exportTo(print, source, progress);
     const fill = (write: Write): Promise<Counts> =>
