@@ -23,11 +23,13 @@ export class ClusterView {
     const { virtualNodes, replaceDownAfterMs } = config.placement;
     const isUp = (other: NodeId): boolean => other === nodeId || transport.linked(other);
     const now = clock.monotonicMs();
+    const recordedLost = state.lost?.record.nodes ?? [];
+    const isOverdue = (other: NodeId): boolean => now - (this.#downSince.get(other) ?? now) >= replaceDownAfterMs;
     return {
       map,
       moves: state.moves,
       isUp,
-      isLost: (other) => !isUp(other) && now - (this.#downSince.get(other) ?? now) >= replaceDownAfterMs,
+      isLost: (other) => !isUp(other) && (isOverdue(other) || recordedLost.includes(other)),
       isLow,
       replicationFactor: map.replicationFactor,
       virtualNodes,
@@ -44,6 +46,19 @@ export class ClusterView {
     const down = memberNodes(map).flatMap(({ nodeId }) => (isUp(nodeId) ? [] : [nodeId]));
     this.#downSince = new Map(down.map((nodeId) => [nodeId, this.#downSince.get(nodeId) ?? clock.monotonicMs()]));
     return !down.every(isLost);
+  }
+
+  /**
+   * Stores which members are lost, if that has changed. Otherwise a new controller would take them to be restarting: it
+   * would give up their stalled repairs as needless, and start no others until its own wait had ended.
+   */
+  async recordLost(deadlineAt: number): Promise<void> {
+    const { map, state, writer } = this.#ports;
+    const { isLost } = this.current();
+    const nodes = memberNodes(map).flatMap(({ nodeId }) => (isLost(nodeId) ? [nodeId] : []));
+    if (nodes.join() === (state.lost?.record.nodes ?? []).join()) return;
+    const record = { type: 'lost', record: { nodes } } as const;
+    await writer.write([{ type: 'put', record, revision: state.lost?.revision ?? 0 }], deadlineAt);
   }
 
   observeDisks(survey: DiskSurvey): void {

@@ -299,6 +299,7 @@ export class Controller {
     // Leader balancing waits for a node that may be restarting, but not for one that is lost.
     if (this.#view.observeNodes()) this.#leaders.postpone();
     if (this.#ports.map.awaitsThirdNode) await this.#changes.maybeRaiseFactor(this.#deadline());
+    await this.#view.recordLost(this.#deadline());
     await this.#teams.step(this.#deadline());
     await this.#admission.startPurges(
       config.placement.movesMax - this.#moves.tracker.advancing().length,

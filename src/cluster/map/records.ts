@@ -6,7 +6,7 @@
 import { isReplicationFactor } from '../../base/replication.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
-import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
 import { decodePolicy, type Policy } from './policy.ts';
 import type { NodeDescriptor } from './descriptors.ts';
@@ -81,6 +81,11 @@ export interface BalanceRecord {
   readonly sinceMs: number;
 }
 
+/** The members whose replicas are rebuilt elsewhere, because they have been down for too long. Version 0.8 ignores it. */
+export interface LostRecord {
+  readonly nodes: readonly NodeId[];
+}
+
 /** The newest raise of the feature level. A cluster that has stayed at its initial level has none. */
 export interface LevelRecord {
   readonly level: number;
@@ -107,6 +112,7 @@ export type MetadataRecord =
   | { readonly type: 'split'; readonly record: SplitRecord }
   | { readonly type: 'partitioning'; readonly record: PartitioningRecord }
   | { readonly type: 'move'; readonly record: MoveRecord }
+  | { readonly type: 'lost'; readonly record: LostRecord }
   | { readonly type: 'balance'; readonly record: BalanceRecord };
 
 export interface Revised<T> {
@@ -160,6 +166,7 @@ export function moveKey(partition: PartitionId): Buffer {
 }
 
 const balanceKey = Buffer.from('balance/wanted');
+const lostKey = Buffer.from('lost/nodes');
 const replicationKey = Buffer.from('replication/factor');
 const revocationsKey = Buffer.from('revocations/certificates');
 export const levelKey = Buffer.from('level/cluster');
@@ -177,6 +184,8 @@ export function keyOfRecord({ type, record }: MetadataRecord): Buffer {
       return partitioningKey;
     case 'move':
       return moveKey(record.partition);
+    case 'lost':
+      return lostKey;
     case 'balance':
       return balanceKey;
     case 'replication':
@@ -222,6 +231,7 @@ const decoders: ReadonlyMap<string, (fields: Fields) => MetadataRecord | undefin
   ['replication', (fields) => tagged('replication', toReplicationRecord(fields))],
   ['revocations', (fields) => tagged('revocations', toRevocationsRecord(fields))],
   ['auth', (fields) => tagged('policy', decodePolicy(fields))],
+  ['lost', ({ nodes }) => tagged('lost', isListOf(nodes, isNodeId) ? { nodes } : undefined)],
   ['balance', ({ sinceMs }) => tagged('balance', isCount(sinceMs) ? { sinceMs } : undefined)],
 ]);
 

@@ -11,6 +11,7 @@ import {
   metadataPartition,
   type BalanceRecord,
   type LevelRecord,
+  type LostRecord,
   type MapChange,
   type MoveRecord,
   type NodeRecord,
@@ -38,6 +39,7 @@ export class MetadataState {
   readonly splits = new Map<PartitionId, Revised<SplitRecord>>();
   readonly moves = new Map<PartitionId, Revised<MoveRecord>>();
   balance: Revised<BalanceRecord> | undefined;
+  lost: Revised<LostRecord> | undefined;
   partitioning: Revised<PartitioningRecord> | undefined;
   replication: Revised<ReplicationRecord> | undefined;
   revocations: Revised<RevocationsRecord> | undefined;
@@ -119,6 +121,7 @@ export class MetadataState {
     this.splits.clear();
     this.moves.clear();
     this.balance = undefined;
+    this.lost = undefined;
     this.partitioning = undefined;
     this.replication = undefined;
     this.revocations = undefined;
@@ -137,6 +140,8 @@ export class MetadataState {
       if (decoded === undefined) continue;
       if (decoded.type === 'balance') {
         this.balance = { record: decoded.record, revision };
+      } else if (decoded.type === 'lost') {
+        this.lost = { record: decoded.record, revision };
       } else if (decoded.type === 'replication') {
         this.replication = { record: decoded.record, revision };
         optional = { ...optional, replication: this.replication };

@@ -11,6 +11,7 @@ import {
   replicasOf,
   type MetadataRecord,
 } from '../../../src/cluster/map/records.ts';
+import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import { overTheWire } from '../routing/router-world.ts';
 import { moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
@@ -28,6 +29,7 @@ const records: readonly MetadataRecord[] = [
   { type: 'partition', record: partitionRecord(0, 1, ['n1']) },
   { type: 'move', record: moveRecord(7, ['n1', 'n4'], { reason: 'purge', sinceMs: 1_700_000_000_000 }) },
   { type: 'balance', record: { sinceMs: 0 } },
+  { type: 'lost', record: { nodes: ['n4' as NodeId] } },
 ];
 
 /** A stored text under a key, as some version may have written it. */
@@ -48,6 +50,7 @@ describe('stored records', () => {
       'partition/0',
       'move/7',
       'balance/wanted',
+      'lost/nodes',
     ]);
   });
 

@@ -18,7 +18,7 @@ export interface Cluster {
   readonly moves: ReadonlyMap<PartitionId, { readonly record: MoveRecord }>;
   /** Reachable from the controller. */
   readonly isUp: (nodeId: NodeId) => boolean;
-  /** Unreachable for at least `placement.replaceDownAfterMs`. */
+  /** Unreachable ever since this controller or an earlier one had waited `placement.replaceDownAfterMs` for it. */
   readonly isLost: (nodeId: NodeId) => boolean;
   /** Low on disk space. No move to the node starts. */
   readonly isLow: (nodeId: NodeId) => boolean;
