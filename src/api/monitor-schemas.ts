@@ -26,7 +26,13 @@ const nodeStats = object(
       ...object({ prefetches: count, readAheadBytes: count }),
       description: 'The keys prefetched since the start, and the data device’s read-ahead. Absent if that is unknown.',
     },
-    disk: { ...object({ freeBytes: count, totalBytes: count }), description: 'The data directory’s file system.' },
+    disk: {
+      ...object(
+        { freeBytes: count, totalBytes: count },
+        { fileSystemId: { type: 'string', description: 'Equal for nodes that share the file system. It can change.' } },
+      ),
+      description: 'The data directory’s file system.',
+    },
     space: {
       ...object({
         spareBytes: {

@@ -13,6 +13,7 @@ interface Member {
   readonly compressesTo?: number;
   readonly isOld?: boolean;
   readonly host?: string;
+  readonly fileSystemId?: string;
   readonly state?: NodeStatus['state'];
 }
 
@@ -24,11 +25,12 @@ function observation(groups: readonly string[], members: readonly Member[], fact
   const partitions = groups.map((digits) => {
     return { keys: 0, bytes: 100 * MiB, replicas: Array.from(digits, (digit) => ({ nodeId: `n${digit}` })) };
   });
-  const stats = members.map(({ spareMiB = 1000, compressesTo, isOld }, at) => {
+  const stats = members.map(({ spareMiB = 1000, compressesTo, isOld, fileSystemId }, at) => {
     const held = groups.filter((digits) => digits.includes(String(at + 1))).length;
     const replicaBytes = held * 100 * MiB * (compressesTo ?? 1);
     const space = { spareBytes: spareMiB * MiB, replicaBytes, compression: compressesTo !== undefined };
-    return { id: `n${at + 1}`, disk: { freeBytes: 2 ** 40, totalBytes: 2 ** 40 }, ...(isOld !== true && { space }) };
+    const measured = { freeBytes: 2 ** 40, totalBytes: 2 ** 40, fileSystemId };
+    return { id: `n${at + 1}`, disk: measured, ...(isOld !== true && { space }) };
   });
   const status = { nodes, partitions, replication: { target: factor } };
   return { status, stats, probes: new Map() } as unknown as Observation;
@@ -58,6 +60,15 @@ it('names what each node lacks for its worst loss, and is silent once that is ad
   const small = [{ spareMiB: 99.5 }, {}, {}, { spareMiB: -10 }, { state: 'draining' }] as const;
   expect(adviceFor(groups, small)).toBe('n1, n2, n3 or n4: n1 needs 1 MiB more, n4 needs 210 MiB more');
   expect(adviceFor(groups, [{ spareMiB: 100 }, {}, {}, { spareMiB: 200 }, small[4]])).toBe('');
+});
+
+it('counts the space of a shared file system once', () => {
+  const groups = ['123', '123'];
+  const on = (fileSystemId: string) => ({ spareMiB: 150, fileSystemId });
+  expect(adviceFor(groups, [full, full, full, on('a'), on('b')])).toBe('');
+  expect(adviceFor(groups, [full, full, full, on('a'), on('a')])).toBe(
+    'n1, n2 or n3: n4 needs 50 MiB more on the file system that it shares with n5',
+  );
 });
 
 it('spreads the replicas over the nodes that have space', () => {

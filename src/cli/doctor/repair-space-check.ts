@@ -18,8 +18,16 @@ interface MissingReplica {
   readonly candidates: readonly string[];
 }
 
+type ReportedSpace = NonNullable<NodeStats['space']>;
+
+interface Disk extends ReportedSpace {
+  readonly storedShare: number;
+  /** The other nodes on the same file system. */
+  readonly neighbours: readonly string[];
+}
+
 /** A node that reports no space is absent. Its replicas count as uncompressed, and its disk as large enough. */
-type Disks = ReadonlyMap<string, NonNullable<NodeStats['space']> & { readonly storedShare: number }>;
+type Disks = ReadonlyMap<string, Disk>;
 
 const MiB = 2 ** 20;
 
@@ -38,7 +46,9 @@ export function repairSpace({ status, stats, progress }: Observation): Finding[]
   if (losses.length === 0) return [];
   const needs = status.nodes.flatMap(({ nodeId }) => {
     const bytes = Math.max(...losses.map(({ lacking }) => lacking.get(nodeId) ?? 0));
-    return bytes > 0 ? `${nodeId} needs ${Math.ceil(bytes / MiB)} MiB more` : [];
+    const neighbours = new Intl.ListFormat('en-GB').format(disks.get(nodeId)?.neighbours ?? []);
+    const where = neighbours === '' ? '' : ` on the file system that it shares with ${neighbours}`;
+    return bytes > 0 ? `${nodeId} needs ${Math.ceil(bytes / MiB)} MiB more${where}` : [];
   });
   const lost = new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(losses.map(({ nodeId }) => nodeId));
   return [
@@ -51,11 +61,14 @@ export function repairSpace({ status, stats, progress }: Observation): Finding[]
 
 function disksOf({ partitions }: StoreStatus, stats: readonly NodeStats[]): Disks {
   return new Map(
-    stats.flatMap(({ id, space }) => {
+    stats.flatMap(({ id, space, disk }) => {
       if (space === undefined) return [];
       const hosted = partitions.filter(({ replicas }) => replicas.some(({ nodeId }) => nodeId === id));
       const plainBytes = hosted.reduce((sum, partition) => sum + plainBytesOf(totalsOf(partition)), 0);
-      return [[id, { ...space, storedShare: space.replicaBytes / (plainBytes || 1) }] as const];
+      const fileSystemId = disk?.fileSystemId;
+      const sharing = stats.filter((other) => fileSystemId !== undefined && other.disk?.fileSystemId === fileSystemId);
+      const neighbours = sharing.map((other) => other.id).filter((other) => other !== id);
+      return [[id, { ...space, storedShare: space.replicaBytes / (plainBytes || 1), neighbours }] as const];
     }),
   );
 }
@@ -82,7 +95,11 @@ function missingWithout({ nodes, partitions, replication }: StoreStatus, lost: s
 
 /** Gives each replica to the candidate with the most space left. Those with the least choice, then the largest, go first. */
 function lackingBytes(missing: readonly MissingReplica[], disks: Disks): ReadonlyMap<string, number> {
-  const left = new Map<string, number>();
+  const received = new Map<string, number>();
+  const leftOn = (nodeId: string): number => {
+    const { spareBytes = Infinity, neighbours = [] } = disks.get(nodeId) ?? {};
+    return [nodeId, ...neighbours].reduce((left, sharer) => left - (received.get(sharer) ?? 0), spareBytes);
+  };
   const ordered = missing.toSorted(
     (one, other) =>
       one.candidates.length - other.candidates.length ||
@@ -90,13 +107,15 @@ function lackingBytes(missing: readonly MissingReplica[], disks: Disks): Readonl
   );
   for (const replica of ordered) {
     const choices = replica.candidates.map((nodeId) => {
-      const spareBytes = left.get(nodeId) ?? disks.get(nodeId)?.spareBytes ?? Infinity;
-      return { nodeId, bytes: spareBytes - bytesOn(nodeId, replica, disks) };
+      const bytes = bytesOn(nodeId, replica, disks);
+      return { nodeId, bytes, leftBytes: leftOn(nodeId) - bytes };
     });
-    const best = choices.reduce((most, choice) => (choice.bytes > most.bytes ? choice : most));
-    left.set(best.nodeId, best.bytes);
+    const best = choices.reduce((most, choice) => (choice.leftBytes > most.leftBytes ? choice : most));
+    received.set(best.nodeId, (received.get(best.nodeId) ?? 0) + best.bytes);
   }
-  return new Map([...left].flatMap(([nodeId, bytes]) => (bytes < 0 ? [[nodeId, -bytes] as const] : [])));
+  return new Map(
+    [...received.keys()].filter((nodeId) => leftOn(nodeId) < 0).map((nodeId) => [nodeId, -leftOn(nodeId)]),
+  );
 }
 
 /** Any of the senders may be the leader, so the largest of their copies counts. */

@@ -210,7 +210,12 @@ export interface NodeStats {
   readonly storage?: { readonly cachedKeysMax: number; readonly tables: number; readonly openTablesMax: number };
   /** The keys prefetched since the start, and the data device's read-ahead. Absent if that is unknown. */
   readonly diskReads?: { readonly prefetches: number; readonly readAheadBytes: number };
-  readonly disk?: { readonly freeBytes: number; readonly totalBytes: number };
+  readonly disk?: {
+    readonly freeBytes: number;
+    readonly totalBytes: number;
+    /** Equal for nodes that share the file system. It can change. */
+    readonly fileSystemId?: string;
+  };
   /** Absent if the free space is unknown. */
   readonly space?: {
     /** The free space that moves may use: that above the node's reserve and margin. It can be negative. */

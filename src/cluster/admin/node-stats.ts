@@ -89,7 +89,7 @@ function decodeMeasurements(payload: unknown): NodeMeasurements | undefined {
     zone: typeof zone === 'string' ? zone : undefined,
     routing: routing === 'redirect' || routing === 'forward' ? routing : undefined,
     readiness: decodeReadiness(fields['readiness']),
-    disk: decodeCounts(fields['disk'], 'freeBytes', 'totalBytes'),
+    disk: decodeDisk(fields['disk']),
     space: decodeSpace(fields['space']),
     diskReads: decodeCounts(fields['diskReads'], 'prefetches', 'readAheadBytes'),
     descriptors: decodeCounts(fields['descriptors'], 'open', 'limit'),
@@ -113,6 +113,12 @@ function decodeReadiness(payload: unknown): NodeMeasurements['readiness'] {
   const isText = (value: unknown): value is string => typeof value === 'string';
   if (!isListOf(reasons, isText) || !isListOf(warnings, isText)) return undefined;
   return { reasons, warnings, ...decodeCounts(payload, 'diskStalledMs') };
+}
+
+function decodeDisk(payload: unknown): NodeMeasurements['disk'] {
+  const sizes = decodeCounts(payload, 'freeBytes', 'totalBytes');
+  const { fileSystemId } = fieldsOf(payload);
+  return sizes && typeof fileSystemId === 'string' ? { ...sizes, fileSystemId } : sizes;
 }
 
 function decodeSpace(payload: unknown): NodeMeasurements['space'] {

@@ -2,6 +2,7 @@
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { BlockReason } from '../admin/change-types.ts';
 import type { Cluster } from './moves/placements.ts';
+import type { DiskSurvey } from './space/disk-survey.ts';
 
 const namedNodesMax = 5;
 
@@ -22,11 +23,14 @@ export function lowOnSpace(nodes: readonly NodeId[]): BlockReason {
 }
 
 /** `missingBytes` is 0 for a node that is only known to be low. */
-export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>): BlockReason {
+export function lacksSpace(missingBytes: ReadonlyMap<NodeId, number>, disks: DiskSurvey | undefined): BlockReason {
   const nodes = [...missingBytes.keys()];
-  const needs = [...missingBytes].map(([nodeId, bytes]) =>
-    bytes > 0 ? `${nodeId} needs ${Math.ceil(bytes / 2 ** 20)} MiB more free disk space` : lowOnSpace([nodeId]).detail,
-  );
+  const needs = [...missingBytes].map(([nodeId, bytes]) => {
+    if (bytes <= 0) return lowOnSpace([nodeId]).detail;
+    const neighbours = disks?.sharing(nodeId).filter((other) => other !== nodeId) ?? [];
+    const where = neighbours.length === 0 ? '' : ` on the file system that it shares with ${nameNodes(neighbours)}`;
+    return `${nodeId} needs ${Math.ceil(bytes / 2 ** 20)} MiB more free disk space${where}`;
+  });
   return {
     cause: 'disk_space',
     detail: needs.join(', and '),

@@ -9,7 +9,7 @@ export interface LocalSpacePorts {
   readonly config: { readonly storage: StorageConfig };
   readonly storage: Pick<Storage, 'partitions' | 'tableBytes'>;
   readonly replica: (partition: PartitionId) => { machineState(): StateTotals } | undefined;
-  readonly disks: { readonly availableBytes: number };
+  readonly disks: { readonly availableBytes: number; readonly space?: { readonly fileSystemId?: string } | undefined };
   readonly quarantineStore: Pick<QuarantineStore, 'all'>;
 }
 
@@ -24,6 +24,7 @@ export async function localSpace(
   const sizes = await measure(ports);
   return {
     ...emptyNodeSpace(ports.config.storage, ports.disks.availableBytes),
+    fileSystemId: ports.disks.space?.fileSystemId,
     replicas: [...sizes].map(([partition, { bytes }]) => ({ partition, bytes })),
     received: received(),
     quarantined: ports.quarantineStore.all().map(({ partition }) => partition),

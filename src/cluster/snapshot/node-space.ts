@@ -15,6 +15,8 @@ export interface PartitionBytes {
 export interface NodeSpace {
   /** The free space above the node's reserve. It is negative below it, and Infinity if the system does not report it. */
   readonly availableBytes: number;
+  /** Equal for nodes that draw on the same free space. A node without one counts as having a disk of its own. */
+  readonly fileSystemId?: string | undefined;
   readonly marginBytes: number;
   readonly memtableBytes: number;
   readonly tableBytes: number;
@@ -55,14 +57,15 @@ export const nodeSpaceRpc: Rpc<null, NodeSpace> = {
 
 export function decodeNodeSpace(payload: unknown): NodeSpace | undefined {
   const fields = fieldsOf(payload);
-  const { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, quarantined } = fields;
+  const { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, quarantined, fileSystemId } = fields;
   const replicas = decodeAll(fields['replicas'], decodePartitionBytes);
   const received = decodeAll(fields['received'], decodePartitionBytes);
   if (typeof availableBytes !== 'number' || Number.isNaN(availableBytes)) return undefined;
   if (!isCount(marginBytes) || !isCount(memtableBytes) || !isCount(tableBytes)) return undefined;
   if (typeof compresses !== 'boolean') return undefined;
   if (replicas === undefined || received === undefined || !isListOf(quarantined, isPartitionId)) return undefined;
-  return { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, replicas, received, quarantined };
+  const space = { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, replicas, received, quarantined };
+  return typeof fileSystemId === 'string' ? { ...space, fileSystemId } : space;
 }
 
 function decodePartitionBytes(payload: unknown): PartitionBytes | undefined {

@@ -17,9 +17,9 @@ import type { PartitionId } from './ids.ts';
 export interface DiskSpace {
   /**
    * Calls back once with the free bytes, or with undefined if the system does not report them. A callback lets an
-   * implementation respond synchronously.
+   * implementation respond synchronously. Nodes that share a file system get the same `fileSystemId`.
    */
-  measure(then: (freeBytes: number | undefined, totalBytes?: number) => void): void;
+  measure(then: (freeBytes: number | undefined, totalBytes?: number, fileSystemId?: string) => void): void;
 }
 
 /** One replica's Raft state for the next group commit, in order: install, truncate, append, hard state, compact. */

@@ -1,7 +1,11 @@
 /** Measures the free space of the data directory's file system. */
-import { existsSync, statfs, type StatsFs } from 'node:fs';
+import { hash } from 'node:crypto';
+import { existsSync, type StatsFs } from 'node:fs';
+import { stat, statfs } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import path from 'node:path';
 import type { DiskSpace } from '../../core/ports/storage.ts';
+import { currentBootId } from './boot-id.ts';
 
 /** The disk is nearly full. The node stops cleanly before a write fails and leaves the disk's content unknown. */
 export class DiskFullError extends Error {
@@ -23,12 +27,33 @@ export interface Shortage {
 
 /** If `directory` does not exist yet, measures its nearest existing ancestor. */
 export function diskSpaceOf(directory: string): DiskSpace {
+  const machine = currentBootId() ?? hostname();
   return {
-    measure: (then) =>
-      statfs(existing(path.resolve(directory)), (error, stats) =>
-        error === null ? then(freeBytesOf(stats), stats.blocks * blockBytes(stats)) : then(undefined),
-      ),
+    measure: (then) => {
+      const measured = existing(path.resolve(directory));
+      void Promise.all([statfs(measured), stat(measured)]).then(
+        ([stats, { dev }]) => {
+          const totalBytes = stats.blocks * blockBytes(stats);
+          then(freeBytesOf(stats), totalBytes, fileSystemIdOf({ machine, dev, totalBytes }));
+        },
+        () => then(undefined),
+      );
+    },
   };
+}
+
+interface FileSystem {
+  /** The boot id, because containers on one machine have different host names, and cloned machines may have the same. */
+  readonly machine: string;
+  /** The device number, which is unique only within one running kernel. */
+  readonly dev: number;
+  /** It tells apart the directories of one device that have quotas of different sizes. */
+  readonly totalBytes: number;
+}
+
+/** Equal for directories that draw on the same free space. It is never stored, so it may change at any time. */
+export function fileSystemIdOf({ machine, dev, totalBytes }: FileSystem): string {
+  return hash('sha256', `${machine} ${dev} ${totalBytes}`).slice(0, 16);
 }
 
 type Blocks = Pick<StatsFs, 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number };

@@ -17,13 +17,13 @@ import path from 'node:path';
 import type { Clock } from '../../base/clock.ts';
 import { readChecked, writeChecked } from '../directory/checked-file.ts';
 import { syncDirectory } from '../../base/sync-directory.ts';
+import { currentBootId } from '../directory/boot-id.ts';
 import { PinnedFile } from '../directory/pinned-file.ts';
 import { checkRoundMs } from './live-tables.ts';
 import type { LiveTable } from './manifest.ts';
 import { Pauses } from '../pauses.ts';
 import { checkLater } from './table-check.ts';
 
-const bootIdFile = '/proc/sys/kernel/random/boot_id';
 /** Allowance for a stalled process that runs the periodic check late. */
 const lateMsMax = 10_000;
 /** The pause between two chunks of the background verification, which have up to 1 MiB each. */
@@ -98,15 +98,6 @@ function takeBootRecord(directory: string): BootRecord | undefined {
   fs.rmSync(file);
   syncDirectory(directory);
   return record;
-}
-
-/** Undefined on systems that have no boot id. */
-function currentBootId(): string | undefined {
-  try {
-    return fs.readFileSync(bootIdFile, 'latin1').trim();
-  } catch {
-    return undefined;
-  }
 }
 
 function fileIn(directory: string): string {

@@ -15,7 +15,8 @@
  * - sync_errno: syncs do nothing and fail with this error.
  * - full: writes fail with ENOSPC.
  * - free_bytes: the free space that statfs reports, or -1 for the real value. Appends reduce it and unlinks restore it.
- *   A write that does not fit fails, so a node that respects statfs never gets ENOSPC.
+ *   A write that does not fit fails, so a node that respects statfs never gets ENOSPC. Each control file is then a file
+ *   system of its own, and reports a size of its own, by which nodes tell file systems on one device apart.
  * - loop_blocked: the event loop does not return from epoll_pwait.
  * - sync_us_per_kib: extra time per KiB that the file has grown since its last sync, which limits throughput.
  */
@@ -47,6 +48,8 @@ struct control {
   volatile unsigned loop_blocked, sync_us_per_kib;
 };
 
+static ino_t control_inode;
+
 static struct control *control(void) {
   static struct control nothing = {.free_bytes = -1};
   static struct control *mapped;
@@ -55,6 +58,8 @@ static struct control *control(void) {
   int file = path == NULL ? -1 : open(path, O_RDWR | O_CLOEXEC);
   void *page =
       file < 0 ? MAP_FAILED : mmap(NULL, sizeof(struct control), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+  struct stat opened;
+  if (file >= 0 && fstat(file, &opened) == 0) control_inode = opened.st_ino;
   if (file >= 0) close(file);
   return mapped = page == MAP_FAILED ? &nothing : page;
 }
@@ -195,8 +200,10 @@ int statfs(const char *path, struct statfs *stats) {
   if (real == NULL) real = (statfs_call)dlsym(RTLD_NEXT, "statfs");
   int result = real(path, stats);
   long long free_bytes = control()->free_bytes;
-  if (result == 0 && free_bytes >= 0) stats->f_bfree = stats->f_bavail = (fsblkcnt_t)(free_bytes / stats->f_bsize);
-  return result;
+  if (result != 0 || free_bytes < 0) return result;
+  stats->f_bfree = stats->f_bavail = (fsblkcnt_t)(free_bytes / stats->f_bsize);
+  stats->f_blocks += control_inode % 65521;
+  return 0;
 }
 
 int statfs64(const char *path, struct statfs64 *stats) { return statfs(path, (struct statfs *)stats); }

@@ -32,6 +32,8 @@ export class ControllerWorld extends MetadataWorld {
     Promise.resolve({ phase: 'copy', progress: 0, blockedBy: null });
   /** The size of each disk above its reserve, if it is limited. The node's replicas use it up. */
   readonly capacities = new Map<string, number>();
+  /** The disk of each node that does not have one of its own, which has the node's name. */
+  readonly volumes = new Map<string, string>();
   /** Overrides what a node reports on its disk. */
   readonly spaces = new Map<string, Partial<NodeSpace>>();
   /** Runs before the nodes' reports arrive. */
@@ -106,13 +108,21 @@ export class ControllerWorld extends MetadataWorld {
 
   /** The free space above the node's reserve. A learner has received nothing yet. */
   availableBytes(name: string): number {
-    const held = [...this.groups].filter(([, { voters }]) => [...voters.values()].includes(name));
-    return (this.capacities.get(name) ?? Infinity) - held.reduce((sum, [id]) => sum + (this.sizes.get(id) ?? 100), 0);
+    const volume = this.volumeOf(name);
+    const sizes = [...this.groups].flatMap(([id, { voters }]) =>
+      [...voters.values()].filter((host) => this.volumeOf(host) === volume).map(() => this.sizes.get(id) ?? 100),
+    );
+    return (this.capacities.get(volume) ?? Infinity) - sizes.reduce((sum, bytes) => sum + bytes, 0);
+  }
+
+  volumeOf(name: string): string {
+    return this.volumes.get(name) ?? name;
   }
 
   #spaceOf(nodeId: NodeId): NodeSpace | undefined {
     if (!this.up.has(nodeId) || this.mute.has(nodeId)) return undefined;
-    return { ...emptyNodeSpace(defaults.storage, this.availableBytes(nodeId)), ...this.spaces.get(nodeId) };
+    const space = emptyNodeSpace(defaults.storage, this.availableBytes(nodeId));
+    return { ...space, fileSystemId: this.volumes.get(nodeId), ...this.spaces.get(nodeId) };
   }
 
   #reports(): StatusReports {

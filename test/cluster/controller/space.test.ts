@@ -1,5 +1,5 @@
 /** Replicas move only where they fit, and a change that lacks space says how much. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
 import { defaults } from '../../../src/config/config.ts';
@@ -25,8 +25,8 @@ async function loaded(nodes: number, partitions = 4): Promise<ControllerWorld> {
 }
 
 function leaveFree(world: ControllerWorld, name: string, bytes: number): void {
-  world.capacities.set(name, 0);
-  world.capacities.set(name, bytes - world.availableBytes(name));
+  world.capacities.set(world.volumeOf(name), 0);
+  world.capacities.set(world.volumeOf(name), bytes - world.availableBytes(name));
 }
 
 const dataOn = (world: ControllerWorld, name: string): number[] =>
@@ -311,4 +311,77 @@ test('a lower replication factor takes replicas off a low node first', async () 
   await world.ask({ type: 'set_replicas', factor: 3 });
   await world.rest();
   expect(dataOn(world, 'n2')).toEqual([]);
+});
+
+describe('nodes that share a file system', () => {
+  /** n2 and n3 have one volume, with this much free above their reserve. */
+  function share(world: ControllerWorld, bytes: number): void {
+    world.volumes.set('n2', 'shared').set('n3', 'shared');
+    leaveFree(world, 'n2', bytes);
+  }
+
+  /** The repairs of partition 1 on n2 and of partition 2 on n3 do not end. */
+  async function twoRepairs(freeBytes: number, progress = receiving(1)): Promise<ControllerWorld> {
+    const world = await loaded(3, 2);
+    share(world, freeBytes - 2 * GiB);
+    for (const partition of [1, 2]) world.group(partition).hinder = () => progress;
+    for (const name of ['n2', 'n3']) world.reported.set(name, { bytes: 0, appliedIndex: 0, role: 'learner' });
+    await dropReplicas(world, 'n2', [1]);
+    await dropReplicas(world, 'n3', [2]);
+    await world.rest(10_000);
+    return world;
+  }
+
+  const forOneCopy = margin + 1.5 * GiB;
+  const secondWaits = /disk_space: n\d needs \d+ MiB more free disk space on the file system that it shares with n\d$/;
+  /** Half a copy, the working space of two receivers in place of the margin, and two memtables. */
+  const missingMiB = 512 + (12 * memtableMiB - margin / MiB) + 2 * memtableMiB + 1;
+
+  test('get only the copies that fit together, and the other repair says what it waits for', async () => {
+    const world = await twoRepairs(forOneCopy);
+    expect([world.state.moves.size, waiting(world)]).toEqual([1, [expect.stringMatching(secondWaits)]]);
+  });
+
+  test('get both copies at once if those fit', async () => {
+    expect((await twoRepairs(forOneCopy + GiB)).state.moves.size).toBe(2);
+  });
+
+  test('finish one of two copies in flight once the space no longer suffices for both', async () => {
+    const refused = { ...receiving(1), snapshotFailure: 'the snapshot transfer has failed 3 times' };
+    const world = await twoRepairs(forOneCopy + GiB, refused);
+    leaveFree(world, 'n2', forOneCopy);
+    await world.rest(45_000);
+    expect(world.state.moves.size).toBe(1);
+    for (const group of world.groups.values()) group.hinder = () => undefined;
+    world.reported.clear();
+    await world.rest(10_000);
+    expect([world.group(1).voters.size, world.group(2).voters.size].sort()).toEqual([2, 3]);
+    expect([waiting(world), world.astray()]).toEqual([[expect.stringMatching(secondWaits)], []]);
+  });
+
+  test('get one copy of a partition that needs one on each, and the other once the advised space is added', async () => {
+    const world = await loaded(3, 1);
+    await world.ask({ type: 'set_replicas', factor: 1 });
+    await world.rest();
+    const others = ['n1', 'n2', 'n3'].filter((name) => dataOn(world, name).length === 0);
+    for (const name of others) world.volumes.set(name, 'shared');
+    leaveFree(world, others[0]!, forOneCopy);
+    const { risks } = planOf(await world.ask({ type: 'set_replicas', factor: 3 }));
+    await world.rest();
+    expect([world.group(1).hosts().length, waiting(world)]).toEqual([2, [expect.stringMatching(secondWaits)]]);
+    expect(Object.values(missing(risks))).toEqual([missingMiB]);
+    leaveFree(world, others[0]!, world.availableBytes(others[0]!) + missingMiB * MiB);
+    await world.rest();
+    expect([world.group(1).hosts().length, waiting(world)]).toEqual([3, []]);
+  });
+
+  test('split a partition only if the copies of both fit', async () => {
+    const world = await loaded(3, 1);
+    vi.spyOn(world.levels, 'active').mockReturnValue(6);
+    const split = () => world.ask({ type: 'split_partition', partition: id(1) }, true);
+    for (const name of ['n2', 'n3']) leaveFree(world, name, margin + 2 * GiB);
+    expect(JSON.stringify(await split())).not.toMatch(/disk space/);
+    share(world, margin + 2 * GiB);
+    expect(JSON.stringify(await split())).toMatch(/n2 needs \d+ MiB more free disk space to split/);
+  });
 });

@@ -74,6 +74,32 @@ test('a repair stops short of the reserve, names the missing space, and ends onc
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/low disk space/);
 });
 
+test('two nodes on a volume with space for one more copy get one, and doctor says what waits', async (context) => {
+  const disks = smallDisks(context);
+  const margin = 64 * MiB;
+  const { cluster, store } = await start({
+    partitions: 1,
+    replicationFactor: 1,
+    environment: () => disks.environment('n1'),
+    settings: { raft, storage: { ...storage, diskFreeBytesMargin: margin } },
+  });
+  const expectData = await fill(store, 12);
+  await disks.untilQuiet();
+  await disks.setFree(store, 'n1', reserve + margin + 18 * MiB);
+  const copies = async () => (await store.status()).partitions[0]!.replicas.length;
+
+  await store.cluster.setReplicas(3);
+  const waiting = async () => (await store.cluster.waiting()).map(({ detail }) => detail).join();
+  const state = async () => [await copies(), (await store.cluster.operations()).length, await waiting()];
+  await expect.poll(state, patience).toEqual([2, 0, expect.stringContaining('file system that it shares with')]);
+  const { stdout } = await run(['doctor', '--server', cluster.nodes[0]!.url, '--timeout', '30s']);
+  expect(stdout).toMatch(/^WARN +changes +.* waits .*needs \d+ MiB more .* that it shares with/m);
+
+  disks.add('n1', Math.max(...missingMiB(await waiting()).values()) * MiB);
+  await expect.poll(copies, patience).toBe(3);
+  await expectData();
+});
+
 test('a wiped node is rebuilt on a disk that holds its data only when compressed', async (context) => {
   const disks = smallDisks(context);
   const settings = { raft, storage: { ...storage, compression: true } };

@@ -1,6 +1,7 @@
 /**
  * Finds a way around a stalled move. A required move goes to another node, if one can take the replica. A move that
- * the group can do without is given up, so that it does not block a split or the rejoin of a node for good.
+ * the group can do without is given up, so that it does not block a split or the rejoin of a node for good. So is
+ * a move that competes with another copy for the space of one file system: the planner starts it again once it fits.
  *
  * A detour only gives the move a new target, which the usual steps then reach from any configuration.
  */
@@ -38,7 +39,7 @@ export class Detours {
   }
 
   /** The new target of the first move that has stalled for long enough and has one. It plans for one move at most. */
-  next(cluster: Cluster, stalled: readonly StalledMove[], budget: Pick<DiskBudget, 'fits'>): Target | undefined {
+  next(cluster: Cluster, stalled: readonly StalledMove[], budget: DiskBudget): Target | undefined {
     const now = this.#clock.monotonicMs();
     const searchAt = ({ record }: StalledMove): number => this.#searchAt.get(record.partition) ?? -Infinity;
     const [move] = stalled
@@ -52,7 +53,8 @@ export class Detours {
     // Two bad destinations must not take turns while a third would work.
     const nodes = [...new Set([...failed, ...(this.#avoidance(record.partition)?.nodes ?? [])])];
     const full = cluster.map.nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, record) ? [] : nodeId));
-    const target = detourOf(cluster, record, { failed: nodes, full });
+    const competes = blockReason.cause === 'disk_space' && hasRival(cluster, failed, budget);
+    const target = detourOf(cluster, record, { failed: nodes, full, competes });
     if (target !== undefined) this.#avoided.set(record.partition, { nodes, blockReason, until: now + avoidedMs });
     return target;
   }
@@ -96,12 +98,25 @@ function isDue({ blockReason, idleMs, mayBeCopying }: StalledMove): boolean {
   return blockReason.cause !== 'no_leader' && !mayBeCopying && idleMs >= stalledMsMax;
 }
 
-/** Undefined if the move is needed and no other node can take the replica. */
-function detourOf(
-  cluster: Cluster,
-  move: Target,
-  { failed, full }: { readonly failed: readonly NodeId[]; readonly full: readonly NodeId[] },
-): Target | undefined {
+/**
+ * Whether a move in flight leads to another node on the file system of a destination. Receivers know nothing of each
+ * other, so both would copy until the space ends, delete their halves and start again.
+ */
+function hasRival(cluster: Cluster, destinations: readonly NodeId[], budget: DiskBudget): boolean {
+  const neighbours = destinations.flatMap((nodeId) => budget.neighboursOf(nodeId));
+  const receivers = [...cluster.moves.values()].flatMap(({ record }) => destinationsOf(cluster, record));
+  return receivers.some((nodeId) => neighbours.includes(nodeId));
+}
+
+interface Obstacles {
+  readonly failed: readonly NodeId[];
+  readonly full: readonly NodeId[];
+  /** The move lacks space that a copy to another node is taking. */
+  readonly competes: boolean;
+}
+
+/** Undefined if the move is needed, no other node can take the replica, and giving up would help no other copy. */
+function detourOf(cluster: Cluster, move: Target, { failed, full, competes }: Obstacles): Target | undefined {
   const { partition, reason } = move;
   const moves = new Map([...cluster.moves].filter(([id]) => id !== partition));
   const held = placementOf({ ...cluster, moves }, partition);
@@ -114,5 +129,5 @@ function detourOf(
   const plan = planFor(without, { balance: false, avoided: [...failed, ...full] });
   const planned = targetsOf(without, plan).find((one) => one.partition === partition);
   const isComplete = held.length === cluster.replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId));
-  return planned ?? (isComplete ? { partition, target: held, reason: 'balance' } : undefined);
+  return planned ?? (isComplete || competes ? { partition, target: held, reason: 'balance' } : undefined);
 }

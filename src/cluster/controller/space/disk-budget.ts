@@ -1,5 +1,6 @@
 /**
- * Decides whether a copy fits on a node, beside everything else that the node is about to receive.
+ * Decides whether a copy fits on a node, beside everything else that is about to be written to its file system. Nodes
+ * that share a file system each report all of its free space, so their claims are added up.
  *
  * A node below its reserve rejects writes in all its partitions. So a repair that filled the surviving disks would turn
  * one lost node into a stopped cluster. A move must therefore leave its receiver the reserve and the margin. The
@@ -29,8 +30,8 @@ interface Claims {
 }
 
 export interface Demand {
-  /** In addition to the claims. */
-  readonly bytes: number;
+  /** The bytes that each node would receive, in addition to the claims. */
+  readonly copies: ReadonlyMap<NodeId, number>;
   readonly needsMargin: boolean;
   /** A repair or a drain does not wait for a split, which is abandoned if the disk reaches its margin. */
   readonly yieldsToSplits: boolean;
@@ -61,10 +62,15 @@ export class DiskBudget {
     }
   }
 
-  /** What the splits and moves in flight may still write to the node. */
+  /** What the splits and moves in flight may still write to the node's file system. */
   claimedBytes(nodeId: NodeId): number {
-    const { moveBytes, splitBytes } = this.#claimsOn(nodeId);
-    return moveBytes + splitBytes;
+    const claims = this.#survey.sharing(nodeId).map((one) => this.#claimsOn(one));
+    return claims.reduce((sum, { moveBytes, splitBytes }) => sum + moveBytes + splitBytes, 0);
+  }
+
+  /** The other nodes on the node's file system. */
+  neighboursOf(nodeId: NodeId): readonly NodeId[] {
+    return this.#survey.sharing(nodeId).filter((other) => other !== nodeId);
   }
 
   /**
@@ -77,38 +83,51 @@ export class DiskBudget {
   }
 
   /** At most 0 if the node has enough, or has not reported its free space. */
-  #missingBytes(nodeId: NodeId, { bytes, needsMargin, yieldsToSplits }: Demand): number {
+  #missingBytes(nodeId: NodeId, { copies, needsMargin, yieldsToSplits }: Demand): number {
     const space = this.#survey.spaceOf(nodeId);
     if (space === undefined) return 0;
-    const { moveBytes, splitBytes, releasedBytes } = this.#claimsOn(nodeId);
-    const incomingBytes = moveBytes + bytes;
-    const storedBytes = this.#survey.storedBytes(nodeId) + incomingBytes;
-    const flushedTableBytes = space.memtableBytes * this.#survey.tableShare(nodeId);
-    const compactionBytes = Math.min(storedBytes, compactionBytesOf(flushedTableBytes, space.tableBytes));
-    const workingBytes = flushBytesOf(incomingBytes, space.memtableBytes) + compactionBytes;
+    let addedBytes = 0;
+    let workingBytes = 0;
+    for (const sharer of this.#survey.sharing(nodeId)) {
+      const { moveBytes, splitBytes, releasedBytes } = this.#claimsOn(sharer);
+      const incomingBytes = moveBytes + (copies.get(sharer) ?? 0);
+      addedBytes += incomingBytes + (yieldsToSplits ? splitBytes : 0) - releasedBytes;
+      if (sharer === nodeId || incomingBytes > 0) workingBytes += this.#workingBytes(sharer, incomingBytes);
+    }
     // A node that has become low accepts nothing until it has its margin again.
     const marginBytes = needsMargin || this.#cluster.isLow(nodeId) ? space.marginBytes : 0;
-    const neededBytes = incomingBytes + (yieldsToSplits ? splitBytes : 0) + Math.max(workingBytes, marginBytes);
-    return Math.ceil(neededBytes - releasedBytes - space.availableBytes);
+    return Math.ceil(addedBytes + Math.max(workingBytes, marginBytes) - space.availableBytes);
   }
 
-  demandOf(nodeId: NodeId, target: Target): Demand {
+  /** What the node's LevelDB takes for a while to flush and compact the copies that it receives. */
+  #workingBytes(nodeId: NodeId, incomingBytes: number): number {
+    const { memtableBytes = 0, tableBytes = 0 } = this.#survey.spaceOf(nodeId) ?? {};
+    const storedBytes = this.#survey.storedBytes(nodeId) + incomingBytes;
+    const flushedTableBytes = memtableBytes * this.#survey.tableShare(nodeId);
+    const compactionBytes = Math.min(storedBytes, compactionBytesOf(flushedTableBytes, tableBytes));
+    return flushBytesOf(incomingBytes, memtableBytes) + compactionBytes;
+  }
+
+  /** What the move asks of the node's file system, if it also gives each of `others` a copy. */
+  demandOf(nodeId: NodeId, target: Target, others: readonly NodeId[] = []): Demand {
     const { partition } = target;
     return {
-      bytes: this.#survey.copyBytes(partition, nodeId),
+      copies: new Map([nodeId, ...others].map((to) => [to, this.#survey.copyBytes(partition, to)])),
       needsMargin: !this.#survey.isRebuild(nodeId, partition),
       yieldsToSplits: !isUrgent(this.#cluster, target),
     };
   }
 
-  /** Whether the node could receive a replica in this move. */
-  fits(nodeId: NodeId, target: Target): boolean {
-    return !this.#cluster.isLow(nodeId) && this.#missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0;
+  /** Whether the node could receive a replica in this move, if each of `others` receives one too. */
+  fits(nodeId: NodeId, target: Target, others: readonly NodeId[] = []): boolean {
+    return !this.#cluster.isLow(nodeId) && this.#missingBytes(nodeId, this.demandOf(nodeId, target, others)) <= 0;
   }
 
-  /** The move's new receivers that lack the space. */
-  shortNodes(target: Target): readonly NodeId[] {
-    return receiversOf(this.#cluster, target).filter((nodeId) => !this.fits(nodeId, target));
+  /** The move's new receivers that lack the space. On a shared file system, the earlier receivers get it first. */
+  shortNodes(target: Target, receivers = receiversOf(this.#cluster, target)): readonly NodeId[] {
+    const fitting: NodeId[] = [];
+    for (const nodeId of receivers) if (this.fits(nodeId, target, fitting)) fitting.push(nodeId);
+    return receivers.filter((nodeId) => !fitting.includes(nodeId));
   }
 
   claim(target: Target, receivers = receiversOf(this.#cluster, target)): void {

@@ -34,6 +34,7 @@ export class DiskSurvey {
   readonly #newest = new Map<PartitionId, ReplicaStatus>();
   readonly #storedBytes = new Map<NodeId, number>();
   readonly #tableShares = new Map<NodeId, number>();
+  readonly #byFileSystem = new Map<string, NodeId[]>();
   // These are indexed by `keyOf`.
   readonly #replicas = new Map<string, ReplicaStatus>();
   readonly #diskBytes = new Map<string, number>();
@@ -62,6 +63,9 @@ export class DiskSurvey {
     for (const [nodeId, space] of measured.spaces) {
       addAll(this.#diskBytes, nodeId, space?.replicas);
       addAll(this.#receivedBytes, nodeId, space?.received);
+      if (space?.fileSystemId !== undefined) {
+        this.#byFileSystem.set(space.fileSystemId, [...(this.#byFileSystem.get(space.fileSystemId) ?? []), nodeId]);
+      }
     }
     for (const [key, report] of this.#replicas) {
       // An earlier release reports no sizes on disk.
@@ -79,6 +83,12 @@ export class DiskSurvey {
   /** Undefined if the node did not respond. */
   spaceOf(nodeId: NodeId): NodeSpace | undefined {
     return this.#measured.spaces.get(nodeId);
+  }
+
+  /** The nodes that draw on the same free space as this one, which is among them. */
+  sharing(nodeId: NodeId): readonly NodeId[] {
+    const fileSystemId = this.spaceOf(nodeId)?.fileSystemId;
+    return (fileSystemId === undefined ? undefined : this.#byFileSystem.get(fileSystemId)) ?? [nodeId];
   }
 
   newest(id: PartitionId): ReplicaStatus | undefined {

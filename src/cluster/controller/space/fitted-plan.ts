@@ -24,7 +24,7 @@ export function fittedPlan(cluster: Cluster, options: PlanOptions): Plan {
   ];
   const warningOf = ([nodeId, bytes]: readonly [NodeId, number]): string => {
     const groups = [...waiting].flatMap(([id, nodes]) => (nodes.includes(nodeId) ? id : []));
-    return `${lacksSpace(new Map([[nodeId, bytes]])).detail}: ${nameGroups(groups)} cannot move there until it has the space`;
+    return `${lacksSpace(new Map([[nodeId, bytes]]), cluster.disks).detail}: ${nameGroups(groups)} cannot move there until it has the space`;
   };
   return {
     ...plan,

@@ -12,7 +12,7 @@ export interface Fitting {
   readonly targets: ReadonlyMap<PartitionId, Target>;
   /** The planned receivers for which each partition waits. It may also have a move, if another of its replicas fits. */
   readonly waiting: ReadonlyMap<PartitionId, readonly NodeId[]>;
-  /** How much more free space each of those needs for all its moves. It is 0 if that is unknown. */
+  /** How much more free space each of those needs for all moves to its file system. It is 0 if that is unknown. */
   readonly missingBytes: ReadonlyMap<NodeId, number>;
 }
 
@@ -45,7 +45,8 @@ export function fitTargets(planned: readonly Target[], input: FittingInput): Fit
   const missingBytes = new Map<NodeId, number>();
   for (const target of unfitted) {
     const given = targets.get(target.partition)?.target ?? [];
-    const short = budget.shortNodes(target).filter((nodeId) => !given.includes(nodeId));
+    const receivers = receiversOf(cluster, target).filter((nodeId) => !given.includes(nodeId));
+    const short = budget.shortNodes(target, receivers);
     if (short.length === 0) {
       // Later moves free the space that this one needs.
       if (given.length === 0) accept(target);
@@ -53,10 +54,14 @@ export function fitTargets(planned: readonly Target[], input: FittingInput): Fit
     }
     waiting.set(target.partition, short);
     for (const nodeId of short) {
-      const bytes = budget.advisedBytes(nodeId, budget.demandOf(nodeId, target));
+      const bytes = budget.advisedBytes(nodeId, budget.demandOf(nodeId, target, receivers));
       missingBytes.set(nodeId, Math.max(bytes, missingBytes.get(nodeId) ?? 0));
     }
     budget.claim(target, short);
+  }
+  // The figures of one file system include each other, so the largest is the one that suffices.
+  for (const [nodeId, bytes] of missingBytes) {
+    missingBytes.set(nodeId, Math.max(bytes, ...budget.neighboursOf(nodeId).map((one) => missingBytes.get(one) ?? 0)));
   }
   return { targets, waiting, missingBytes };
 }
@@ -65,9 +70,7 @@ export function fitTargets(planned: readonly Target[], input: FittingInput): Fit
 function alternatives({ cluster, budget, change = {} }: FittingInput): (target: Target) => Target | undefined {
   const plans = new Map<string, ReadonlyMap<PartitionId, Target>>();
   const nodes = [...cluster.map.nodes, ...(change.joining === undefined ? [] : [change.joining])];
-  return (target) => {
-    if (!isRequired(target)) return undefined;
-    const avoided = nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, target) ? [] : nodeId));
+  const plannedWithout = (avoided: readonly NodeId[], partition: PartitionId): Target | undefined => {
     const key = avoided.join();
     let plan = plans.get(key);
     if (plan === undefined) {
@@ -75,6 +78,14 @@ function alternatives({ cluster, budget, change = {} }: FittingInput): (target: 
       plan = new Map(others.map((other) => [other.partition, other]));
       plans.set(key, plan);
     }
-    return plan.get(target.partition);
+    const other = plan.get(partition);
+    // Two receivers that each have the space may not have it together.
+    const short = other === undefined ? [] : budget.shortNodes(other).filter((nodeId) => !avoided.includes(nodeId));
+    return short.length === 0 ? other : plannedWithout([...avoided, ...short], partition);
+  };
+  return (target) => {
+    if (!isRequired(target)) return undefined;
+    const avoided = nodes.flatMap(({ nodeId }) => (budget.fits(nodeId, target) ? [] : nodeId));
+    return plannedWithout(avoided, target.partition);
   };
 }

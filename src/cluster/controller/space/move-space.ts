@@ -9,7 +9,7 @@ import type { BlockReason } from '../../admin/change-types.ts';
 import type { StalledMove } from '../moves/move-tracker.ts';
 import { destinationsOf, type Cluster, type Target } from '../moves/placements.ts';
 import { lacksSpace } from '../block-reasons.ts';
-import { DiskBudget, receiversOf } from './disk-budget.ts';
+import { DiskBudget, receiversOf, type Demand } from './disk-budget.ts';
 import { DiskSurvey, type SurveyPorts } from './disk-survey.ts';
 import { fitTargets, type Fitting } from './fitting.ts';
 
@@ -25,6 +25,7 @@ const measureEveryMs = 5000;
 const retryMs = 250;
 /** After this time a move starts without knowing its receiver's space. The receiver still keeps its reserve. */
 const unmeasuredMsMax = 5000;
+const claimsOnly: Demand = { copies: new Map(), needsMargin: false, yieldsToSplits: false };
 
 export class MoveSpace {
   readonly #ports: MoveSpacePorts;
@@ -76,7 +77,7 @@ export class MoveSpace {
   mayStart(cluster: Cluster, target: Target, budget: DiskBudget | undefined): boolean {
     const receivers = receiversOf(cluster, target);
     if (budget === undefined) return receivers.length === 0;
-    return receivers.every((nodeId) => !this.#isAwaited(nodeId) && budget.fits(nodeId, target));
+    return !receivers.some((nodeId) => this.#isAwaited(nodeId)) && budget.shortNodes(target, receivers).length === 0;
   }
 
   /** The planned moves without those that lack space, and with other receivers where that helps. */
@@ -89,7 +90,8 @@ export class MoveSpace {
   blockReasonFor(cluster: Cluster, planned: readonly Target[], { partition }: Target): BlockReason | undefined {
     const fitting = this.#fittingOf(cluster, planned);
     const nodes = fitting?.targets.has(partition) === true ? undefined : fitting?.waiting.get(partition);
-    return nodes && lacksSpace(new Map(nodes.map((nodeId) => [nodeId, fitting?.missingBytes.get(nodeId) ?? 0])));
+    if (nodes === undefined) return undefined;
+    return lacksSpace(new Map(nodes.map((nodeId) => [nodeId, fitting?.missingBytes.get(nodeId) ?? 0])), this.#survey);
   }
 
   /**
@@ -101,9 +103,9 @@ export class MoveSpace {
     return stalled.map((move) => {
       const { cause, destination } = move.blockReason;
       if (destination === undefined || (cause !== 'disk_space' && cause !== 'snapshot')) return move;
-      const bytes = budget?.advisedBytes(destination, { bytes: 0, needsMargin: false, yieldsToSplits: false }) ?? 0;
+      const bytes = budget?.advisedBytes(destination, claimsOnly) ?? 0;
       return bytes > 0
-        ? { ...move, blockReason: { ...lacksSpace(new Map([[destination, bytes]])), destination } }
+        ? { ...move, blockReason: { ...lacksSpace(new Map([[destination, bytes]]), this.#survey), destination } }
         : move;
     });
   }

@@ -40,7 +40,9 @@ export class SplitSurvey {
       const space = this.#disks.spaceOf(nodeId);
       if (space === undefined) return [];
       const claimedBytes = budget?.claimedBytes(nodeId) ?? 0;
-      const lackingBytes = this.#disks.splitBytes(id, nodeId) + claimedBytes - spareBytesAbove(space);
+      const sharing = replicas.filter((replica) => this.#disks.sharing(nodeId).includes(replica.nodeId));
+      const splitBytes = sharing.reduce((sum, replica) => sum + this.#disks.splitBytes(id, replica.nodeId), 0);
+      const lackingBytes = splitBytes + claimedBytes - spareBytesAbove(space);
       return lackingBytes > 0 ? { text: `${nodeId} needs ${Math.ceil(lackingBytes / 2 ** 20)} MiB`, claimedBytes } : [];
     });
     const [first, ...others] = needs;

@@ -39,6 +39,12 @@ export interface DiskWatchOptions {
   readonly logger: Logger;
 }
 
+interface MeasuredDisk {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly fileSystemId?: string;
+}
+
 /** Announces low disk space, or with `null` that there is enough again. */
 const diskRpc = notification('disk', (payload) => {
   const { freeBytes } = fieldsOf(payload);
@@ -54,7 +60,7 @@ export class DiskWatch {
   /** When each peer last announced low space, in monotonic ms. */
   readonly #announcedAt = new Map<NodeId, number>();
   #freeBytes: number | undefined;
-  #space: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  #space: MeasuredDisk | undefined;
   /** The bytes of snapshots that were staged since the node started, and since then until `#freeBytes` was measured. */
   #receivedBytes = 0;
   #measuredReceivedBytes = 0;
@@ -75,7 +81,7 @@ export class DiskWatch {
   }
 
   /** This node's disk at the last check. Undefined if the system did not report it. */
-  get space(): { readonly freeBytes: number; readonly totalBytes: number } | undefined {
+  get space(): MeasuredDisk | undefined {
     return this.#space;
   }
 
@@ -134,10 +140,13 @@ export class DiskWatch {
   #check(then: () => void = () => undefined): void {
     const { disk, clock, limits } = this.#options;
     const receivedBytes = this.#receivedBytes;
-    disk.measure((freeBytes, totalBytes) => {
+    disk.measure((freeBytes, totalBytes, fileSystemId) => {
       if (this.#stopped) return then();
       if (freeBytes !== undefined) this.#measuredReceivedBytes = receivedBytes;
-      this.#space = freeBytes === undefined || totalBytes === undefined ? undefined : { freeBytes, totalBytes };
+      const isKnown = freeBytes !== undefined && totalBytes !== undefined;
+      this.#space = isKnown
+        ? { freeBytes, totalBytes, ...(fileSystemId !== undefined && { fileSystemId }) }
+        : undefined;
       this.#cancel = clock.after(limits.diskCheckMs, () => this.#check());
       this.#expireAnnouncements();
       this.#measured(freeBytes);

@@ -118,7 +118,9 @@ function ownState({ identity, supportedLevel }: JoinPhaseOptions, space: NodeSpa
 /** Lets the plan of the join say whether the node's share fits on its disk. */
 function measureSpace({ disk, config: { storage } }: JoinPhaseOptions): Promise<NodeSpace> {
   return new Promise((resolve) => {
-    disk.measure((freeBytes = Infinity) => resolve(emptyNodeSpace(storage, freeBytes - storage.diskFreeBytesMin)));
+    disk.measure((freeBytes = Infinity, _totalBytes, fileSystemId) =>
+      resolve({ ...emptyNodeSpace(storage, freeBytes - storage.diskFreeBytesMin), fileSystemId }),
+    );
   });
 }
 

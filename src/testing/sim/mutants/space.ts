@@ -6,11 +6,13 @@ const budget = 'cluster/controller/space/disk-budget';
 export const spaceMutants = {
   'moves-ignore-space': {
     description: 'The controller starts a move to any node that is not low on space yet.',
-    edits: [{ file: budget, find: '&& this.#missingBytes(nodeId, this.demandOf(nodeId, target)) <= 0', replace: '' }],
+    edits: [
+      { file: budget, find: '&& this.#missingBytes(nodeId, this.demandOf(nodeId, target, others)) <= 0', replace: '' },
+    ],
   },
   'moves-in-flight-uncounted': {
     description: 'Each move is fitted to the measured free space alone, so several take the same space.',
-    edits: [{ file: budget, find: 'incomingBytes = moveBytes + bytes', replace: 'incomingBytes = bytes' }],
+    edits: [{ file: budget, find: 'incomingBytes = moveBytes + ', replace: 'incomingBytes = ' }],
   },
   'rebuild-needs-margin': {
     description: 'A wiped node gets its replicas back only if it keeps the margin, which it did not have before.',
