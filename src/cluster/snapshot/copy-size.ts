@@ -59,6 +59,15 @@ export function compactionBytesOf(flushedTableBytes: number, tableBytes: number)
 }
 
 /**
+ * The most extra space that compactions take on a node with too little data to reach `compactionBytesOf`. That is more
+ * than the data itself: one flush can start compactions into level 1 and on into level 2, which rewrite the same records.
+ * LevelDB runs them without a pause, while a busy event loop is still verifying the inputs of the first.
+ */
+export function rewrittenBytesOf(storedBytes: number): number {
+  return 2 * storedBytes;
+}
+
+/**
  * Measures some of a node's replicas. The newest records are in no table yet, so each replica counts its share of one
  * memtable too. A replica whose tables cannot be measured is omitted.
  */

@@ -68,7 +68,8 @@ describe('the repair of a lost node', () => {
 
   test.each([
     { bytes: GiB, copyMiB: 100, workingMiB: 6 * memtableMiB },
-    { bytes: 10 * MiB, copyMiB: 1, workingMiB: 12 },
+    // Compactions in a row can hold all of a small node's data twice more.
+    { bytes: 10 * MiB, copyMiB: 1, workingMiB: 1 + 2 * 11 },
   ])('leaves a node without a margin $workingMiB MiB for compactions', async ({ bytes, copyMiB, workingMiB }) => {
     const world = await loaded(3, 1);
     world.sizes.set(1, copyMiB * MiB);

@@ -8,7 +8,7 @@
  * the space that LevelDB takes for a while to flush and compact it, if that exceeds the margin.
  */
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { compactionBytesOf, flushBytesOf } from '../../snapshot/copy-size.ts';
+import { compactionBytesOf, flushBytesOf, rewrittenBytesOf } from '../../snapshot/copy-size.ts';
 import {
   allPartitions,
   destinationsOf,
@@ -104,7 +104,7 @@ export class DiskBudget {
     const { memtableBytes = 0, tableBytes = 0 } = this.#survey.spaceOf(nodeId) ?? {};
     const storedBytes = this.#survey.storedBytes(nodeId) + incomingBytes;
     const flushedTableBytes = memtableBytes * this.#survey.tableShare(nodeId);
-    const compactionBytes = Math.min(storedBytes, compactionBytesOf(flushedTableBytes, tableBytes));
+    const compactionBytes = Math.min(rewrittenBytesOf(storedBytes), compactionBytesOf(flushedTableBytes, tableBytes));
     return flushBytesOf(incomingBytes, memtableBytes) + compactionBytes;
   }
 
