@@ -36,6 +36,16 @@ test('the commands on the page print what it shows', async () => {
   expect(await terminal.runExamples(markdown)).toBe(6);
 });
 
+test('the simple routes work as the manual shows at a follower, with plain curl', async () => {
+  const terminal = ManualTerminal.withoutCluster();
+  onTestFinished(() => terminal.close());
+  const { host } = new URL(await followerOf(cluster));
+  const sections = readFileSync(join(docs, 'reference/http-api.md'), 'utf8').split('\n## ');
+  const simple = sections.find((section) => section.startsWith('Simple routes'))!;
+  const dashboard = '```console\n$ curl -fs localhost:7001/dashboard\n{…"partitions":…}\n```\n';
+  expect(await terminal.runExamples(`${simple}\n${dashboard}`.replaceAll('localhost:7001', host))).toBe(8);
+});
+
 test.each([
   { language: 'python', file: 'client.py', count: 6 },
   { language: 'go', file: 'client.go', count: 1 },
