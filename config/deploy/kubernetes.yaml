@@ -4,6 +4,7 @@
 #   flotilla init --nodes $nodes --alt-names flotilla,flotilla.$ns.svc,localhost --partitions auto --out cluster
 #   for n in 0 1 2; do kubectl -n $ns create secret generic flotilla-$n --from-file cluster/flotilla-$n; done
 #   kubectl -n $ns apply -f config/deploy/kubernetes.yaml
+#   until kubectl -n $ns exec flotilla-0 -- flotilla bootstrap; do sleep 5; done
 # The rest is generated from helm/ by `npm run manifests`.
 # Only nodes reach the peer port, and only these namespaces reach the HTTP port.
 apiVersion: networking.k8s.io/v1

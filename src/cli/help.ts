@@ -117,6 +117,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       'flotilla init --nodes a=db1,b=db2,c=db3 --cores 8 --out cluster',
       'flotilla init --nodes a=db1,b=db2,c=db3 --nodes-per-host 4 --out cluster',
     ],
+    bootstrap: ['flotilla bootstrap --data n1/data'],
     cert: [
       'flotilla cert issue n4=db4 --dir cluster',
       'flotilla cert renew --dir cluster --days 365',

@@ -79,7 +79,9 @@ export const configSchema = section('The settings of a node.', {
   join: setting<readonly string[]>(memberUrls, {
     defaultText: 'none',
     public: true,
-    description: 'Members of an existing cluster. With an empty list, the node waits for `flotilla node add`.',
+    description:
+      'Members of an existing cluster. With an empty list, a node without data waits for an operator: for ' +
+      '`flotilla bootstrap` if it has a `bootstrap` section, and otherwise for `flotilla node add`.',
   }),
   tls,
   auth,

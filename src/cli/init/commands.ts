@@ -1,4 +1,4 @@
-/** Declares `flotilla init` and `flotilla cert`. Their code is loaded only when they run. */
+/** Declares `flotilla init`, `flotilla bootstrap` and `flotilla cert`. Their code is loaded only when they run. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
@@ -37,6 +37,17 @@ export function addInitCommands(program: Command): void {
     )
     .addOption(daysOption())
     .action(async (options: InitOptions) => (await import('./run.ts')).runInit(options));
+
+  program
+    .command('bootstrap')
+    .description('create the cluster once its initial members run; needed once, on the machine of any one of them')
+    .addOption(
+      new Option('--data <directory>', 'data directory of the running node')
+        .env('FLOTILLA_DATA_DIR')
+        .argParser(path)
+        .makeOptionMandatory(),
+    )
+    .action(async ({ data }: { readonly data: string }) => (await import('./bootstrap-run.ts')).runBootstrap(data));
 
   const cert = program.command('cert').description('issue, renew and revoke node certificates');
   certOptions(cert.command('issue'))

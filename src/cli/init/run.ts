@@ -56,6 +56,8 @@ export function runInit(options: InitOptions): Promise<void> {
       '',
       ...startLines(issued, directory),
       '',
+      ...bootstrapLines(issued, directory),
+      '',
       ...clientLines(issued, directory),
       ...coreLines(options, layout),
     ];
@@ -131,7 +133,7 @@ function outdatedReserves({ nodes, inventory }: Issued): string[] {
 }
 
 function startLines({ nodes }: Issued, directory: string): string[] {
-  if (nodes.every(({ host }) => isLoopback(host))) {
+  if (areLocal(nodes)) {
     return [
       'Start each node on this machine. It keeps its data in its directory.',
       '',
@@ -148,13 +150,25 @@ function startLines({ nodes }: Issued, directory: string): string[] {
   ];
 }
 
+function bootstrapLines({ nodes }: Issued, directory: string): string[] {
+  const command = ({ nodeId, host }: NodeAddress): string =>
+    areLocal(nodes)
+      ? `  ${commandName()} bootstrap --data ${pathWord(directory, nodeId, 'data')}`
+      : `  flotilla bootstrap --data ${pathWord(nodeId, 'data')}  # on ${host}`;
+  return ['The nodes wait until you create the cluster, once:', '', ...nodes.slice(0, 1).map(command)];
+}
+
+function areLocal(nodes: readonly NodeAddress[]): boolean {
+  return nodes.every(({ host }) => isLoopback(host));
+}
+
 function clientLines({ nodes }: Issued, directory: string): string[] {
   const servers = shellQuote(nodes.map(urlOf).join(','));
   // The variables must keep working in another working directory.
   const ca = pathWord(resolve(directory), clusterFiles.ca);
   const token = pathWord(resolve(directory), clusterFiles.adminToken);
   return [
-    'When all nodes are running:',
+    'Then connect:',
     '',
     `  export FLOTILLA_SERVER=${servers}`,
     `  export FLOTILLA_CA=${ca}`,

@@ -4,6 +4,9 @@ import { typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
 import type { Rpc } from '../../network/rpc/rpc.ts';
 import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
 
+/** Whether an operator has asked a member that waits for one to create the cluster. */
+export type Permit = 'awaited' | 'given';
+
 /** The response to `formation.state`: an initial member's durable state. */
 export type InitialMemberState = {
   readonly founding: string;
@@ -11,7 +14,7 @@ export type InitialMemberState = {
   readonly nonce: string;
   readonly levels: LevelReport;
 } & (
-  | { readonly phase: 'unformed'; readonly clusterId: null }
+  | { readonly phase: 'unformed'; readonly clusterId: null; readonly permit?: Permit }
   | { readonly phase: 'prepared' | 'formed'; readonly clusterId: string }
 );
 
@@ -48,10 +51,13 @@ const hex32 = /^[0-9a-f]{32}$/;
 
 function decodeMemberState(payload: unknown): InitialMemberState | undefined {
   if (!isFields(payload)) return undefined;
-  const { phase, clusterId, founding, nonce } = payload;
+  const { phase, clusterId, founding, nonce, permit } = payload;
   if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
   const levels = decodeLevelReport(payload['levels']);
-  if (phase === 'unformed') return { phase, clusterId: null, founding, nonce, levels };
+  if (phase === 'unformed') {
+    const isKnown = permit === 'awaited' || permit === 'given';
+    return { phase, clusterId: null, founding, nonce, levels, ...(isKnown && { permit }) };
+  }
   if ((phase !== 'prepared' && phase !== 'formed') || !isHex32(clusterId)) return undefined;
   return { phase, clusterId, founding, nonce, levels };
 }

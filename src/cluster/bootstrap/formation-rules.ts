@@ -1,7 +1,7 @@
 /** Decides an initial member's next bootstrap step from all members' durable states. See `formation.ts` for safety. */
 import type { FormationState } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { InitialMemberState } from './formation-messages.ts';
+import type { InitialMemberState, Permit } from './formation-messages.ts';
 import { bootstrapListDifference, describesSameCluster } from '../map/bootstrap-list.ts';
 import type { LevelReport } from '../features/level-report.ts';
 
@@ -37,6 +37,8 @@ export interface BootstrapView {
   /** This node's bootstrap list. Once the node is prepared, it is the stored one. */
   readonly founding: string;
   readonly coordinates: boolean;
+  /** Undefined if this node needs none. */
+  readonly permit?: Permit | undefined;
   readonly others: readonly NodeId[];
   /** The states of the members that responded. */
   readonly states: ReadonlyMap<NodeId, InitialMemberState>;
@@ -47,6 +49,7 @@ export interface BootstrapView {
 }
 
 export const listeningReason = 'listening for the members of an existing cluster';
+export const permitReason = 'waiting for an operator to create the cluster';
 
 export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
   const { own, founding, coordinates, others, states, isListening, witness } = view;
@@ -72,6 +75,7 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
   if (witness !== undefined) return { type: 'quarantine', message: describeWitness(witness), mayJoin: true };
   const absent = others.filter((nodeId) => !states.has(nodeId));
   if (absent.length > 0) return { type: 'wait', reason: `waiting for the initial members ${absent.join(', ')}` };
+  if (lacksPermit(view)) return { type: 'wait', reason: permitReason };
   if (!coordinates) return { type: 'wait', reason: 'waiting for the coordinator to form the cluster' };
   if (own.phase !== 'prepared') return { type: 'draw' };
   const unprepared = [...states]
@@ -79,6 +83,15 @@ export function decideBootstrapStep(view: BootstrapView): BootstrapDecision {
     .map(([nodeId, { nonce }]) => ({ nodeId, nonce }));
   if (unprepared.length === 0) return form(own);
   return { type: 'prepare', clusterId: own.clusterId, founding: own.founding, unprepared };
+}
+
+/** One member that waits for a permit holds up all, and a permit at any member is enough. */
+function lacksPermit({ own, permit, states }: BootstrapView): boolean {
+  const others = [...states.values()];
+  // A prepared member shows that the coordinator has had the permit.
+  if ([own, ...others].some(({ phase }) => phase !== 'unformed')) return false;
+  const permits = [permit, ...others.map((state) => (state.phase === 'unformed' ? state.permit : undefined))];
+  return permits.includes('awaited') && !permits.includes('given');
 }
 
 /**

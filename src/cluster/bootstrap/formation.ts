@@ -23,6 +23,9 @@
  * dials, and neither prepares nor forms a cluster once a member of another one has dialed it. One such initial member
  * is enough, because forming needs them all.
  *
+ * That fails if those nodes are away too, or if there are none. So members can also be configured to wait for an
+ * operator's permit, without which the coordinator generates no id.
+ *
  * A crash at any point only causes a delay: each start resumes from the durable state.
  *
  * The coordinator also picks the highest feature level that all members support. Each promises it in the write that
@@ -38,6 +41,7 @@ import {
   formationPrepareRpc,
   formationStateRpc,
   type InitialMemberState,
+  type Permit,
   type PrepareRequest,
 } from './formation-messages.ts';
 import {
@@ -45,6 +49,7 @@ import {
   decideBootstrapStep,
   describeWitness,
   listeningReason,
+  permitReason,
   refusal,
   type BootstrapDecision,
   type Witness,
@@ -67,6 +72,8 @@ export interface FormationPorts {
   readonly limits: Pick<LimitsConfig, 'formationRetryDelayMs' | 'formationRequestTimeoutMs'>;
   /** How long a start listens for the members of an existing cluster. With 0 it ignores them. */
   readonly listenMs: number;
+  /** Absent if the node may bootstrap without an operator. */
+  readonly hasPermit?: (() => boolean) | undefined;
   /** Called with a description of what the node is waiting for, whenever that changes. */
   readonly onWaiting: (reason: string) => void;
 }
@@ -122,6 +129,11 @@ export class Formation {
     return this.#hasBootstrapped;
   }
 
+  /** Whether all initial members are running and empty, and only the permit is missing. */
+  get awaitsPermit(): boolean {
+    return this.#lastWaiting === permitReason && this.#formation().phase === 'unformed';
+  }
+
   /** A member of a formed cluster has dialed this node. That never affects a node that is formed itself. */
   memberDialed(witness: Witness): void {
     if (this.#ports.listenMs > 0 && witness.clusterId !== this.#ownState().clusterId) this.#witness ??= witness;
@@ -169,7 +181,7 @@ export class Formation {
     const own = this.#formation();
     const { founding } = this.#ownState();
     const coordinates = this.#nodeId === this.#coordinator;
-    const view = { own, founding, coordinates, others: this.#others, states };
+    const view = { own, founding, coordinates, permit: this.#permit(), others: this.#others, states };
     const decision = decideBootstrapStep({ ...view, isListening: !this.#listening.isOver, witness: this.#witness });
     return this.#execute(decision, [...states.values()]);
   }
@@ -264,8 +276,15 @@ export class Formation {
     const { store, founding, supportedLevel } = this.#ports;
     const { nonce, formation } = store.identity();
     const levels = { supported: supportedLevel, ...store.levels() };
-    if (formation.phase === 'unformed') return { phase: 'unformed', clusterId: null, founding, nonce, levels };
-    return { ...formation, nonce, levels };
+    if (formation.phase !== 'unformed') return { ...formation, nonce, levels };
+    const permit = this.#permit();
+    return { phase: 'unformed', clusterId: null, founding, nonce, levels, ...(permit && { permit }) };
+  }
+
+  #permit(): Permit | undefined {
+    const { hasPermit } = this.#ports;
+    if (hasPermit === undefined) return undefined;
+    return hasPermit() ? 'given' : 'awaited';
   }
 
   #call<Request, Response>(to: NodeId, rpc: Rpc<Request, Response>, request: Request): Promise<Response | undefined> {

@@ -45,7 +45,7 @@ const factor: Format = {
   check: { enum: [...replicationFactors, 'auto'] },
 };
 
-export const bootstrap = section('Creates a new cluster. A node has either this section or `join`.', {
+export const bootstrap = section('Creates a new cluster. A node has either this section or addresses in `join`.', {
   partitions: setting<number | 'auto'>(partitionCount, {
     defaultText: '12 in a single-node store',
     required: true,

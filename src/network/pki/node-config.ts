@@ -59,6 +59,8 @@ export function nodeConfig(inventory: Inventory, node: NodeAddress, membership: 
             replicationFactor: membership.replicationFactor,
             nodes: membership.nodes.map(initialMember),
           },
+          // The node waits for `flotilla bootstrap`, so a start without its volume creates no cluster.
+          join: [],
         }),
   };
   return `${JSON.stringify(config, undefined, 2)}\n`;

@@ -137,6 +137,8 @@ export interface NodeParts {
   readonly keepsBootstrapPlacement?: boolean | undefined;
   /** Returns 32 unpredictable lower-case hex digits. */
   readonly drawClusterId: () => string;
+  /** Whether an operator has asked this start to create the cluster. Absent if it needs no such permit. */
+  readonly hasBootstrapPermit?: (() => boolean) | undefined;
   /** The source of token secrets. Default: the operating system's generator. */
   readonly secretBytes?: SecretBytes;
   /** The node must stop: a record is corrupt, an invariant is broken, or the initial members disagree. */

@@ -20,6 +20,7 @@ import { LogDivergence } from '../../core/raft/divergence.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../../storage/corruption.ts';
+import { hasPermit } from '../../storage/directory/bootstrap-permit.ts';
 import { diskSpaceOf, checkSpaceToStart } from '../../storage/directory/disk-space.ts';
 import { isLiveCopy, openIdentity, type Listeners, type OpenIdentity } from '../../storage/directory/identity.ts';
 import { openKnownTokens } from '../../storage/directory/known-tokens.ts';
@@ -55,7 +56,13 @@ import { reviewLabels } from './lifecycle/own-labels.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
 import { checkStandalone, noPeers } from './lifecycle/standalone.ts';
 import { logRecoveries } from './lifecycle/recoveries.ts';
-import { noteMembers, planJoin, reviewQuarantined, unquarantineCommand } from './lifecycle/rejoin.ts';
+import {
+  needsBootstrapPermit,
+  noteMembers,
+  planJoin,
+  reviewQuarantined,
+  unquarantineCommand,
+} from './lifecycle/rejoin.ts';
 import { StorageWatch } from './admission/storage-watch.ts';
 import { asError } from '../../base/errors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
@@ -276,6 +283,9 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       onDiskFull: full.report,
       startTransport: listen,
       drawClusterId: () => randomBytes(16).toString('hex'),
+      hasBootstrapPermit: needsBootstrapPermit(config)
+        ? () => hasPermit(config.dataDir, identity.identity().nonce)
+        : undefined,
       onFailure: failure.report,
       quarantineStore,
       knownTokens: openKnownTokens(config.dataDir, logger, isInPlace),

@@ -41,3 +41,20 @@ test.each([
   const view = { own: stateOf(own), founding, coordinates: role === 'coordinator', others, states };
   expect(decideBootstrapStep({ ...view, isListening: false, witness: undefined }).type).toBe(step);
 });
+
+test.each([
+  ['unformed', 'awaited', [undefined, undefined], 'wait'],
+  ['unformed', undefined, [undefined, 'awaited'], 'wait'],
+  ['unformed', 'given', ['awaited', 'awaited'], 'draw'],
+  ['unformed', 'awaited', ['awaited', 'given'], 'draw'],
+  ['prepared', 'awaited', ['awaited', 'awaited'], 'prepare'],
+] as const)(
+  'a coordinator that is %s, with the permit %s and %j at the others, takes the step %s',
+  (own, permit, theirs, step) => {
+    const states = new Map(
+      theirs.map((one, at) => [others[at]!, { ...stateOf('unformed'), permit: one } as InitialMemberState]),
+    );
+    const view = { own: stateOf(own), founding, coordinates: true, permit, others, states };
+    expect(decideBootstrapStep({ ...view, isListening: false, witness: undefined }).type).toBe(step);
+  },
+);

@@ -58,7 +58,10 @@ test.runIf(process.platform === 'linux')(
     const layout = ['--nodes', list, '--nodes-per-host', '3', '--partitions', '18'];
     const init = await run(['init', ...layout, '--out', 'cluster'], { cwd });
     expect(init).toMatchObject({ code: 0, stderr: '' });
-    await Promise.all(nodes.map((node) => node.start()));
+    await Promise.all([
+      ...nodes.map((node) => node.start()),
+      run(['bootstrap', '--data', 'cluster/a-1/data'], { cwd }),
+    ]);
     const urls = hosts.map((host) => `https://${addressOf(host)}:${port}`);
     const token = read('admin.token').trim();
     const client = (store = connect(urls, { tls: { ca: read('ca.pem') }, token, timeoutMs: 60_000 }));

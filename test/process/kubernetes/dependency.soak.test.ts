@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { chart, shopChart } from '../../deploy/support/charts.ts';
 import { ManualPage } from '../support/page-shell.ts';
 import { hasKubernetes } from './support/control-plane.ts';
-import { Site } from './support/site.ts';
+import { bootstrapStep, Site } from './support/site.ts';
 
 const page = new ManualPage('docs/operations/kubernetes.md');
 
@@ -22,9 +22,11 @@ describe.skipIf(!hasKubernetes)('a dependency with a name of its own', () => {
     const db = { fullnameOverride: 'flotilla', tlsSecrets: true, extraEnv: { FLOTILLA_LABELS_RACK: 7 } };
     const shop = shopChart(chart, { names: ['db'], values: { db } });
 
-    await run(page.block('Install').replaceAll(/^(for|helm|kubectl) .*/gm, ''));
+    await run(page.block('Install').replaceAll(/^(for|helm|until|kubectl) .*/gm, ''));
     await createSecrets('0 1 2');
-    await run(`helm install shop ${shop}; kubectl rollout status statefulset/flotilla`);
+    await run(`helm install shop ${shop}`);
+    await run(bootstrapStep.exec(page.block('Install'))![0]);
+    await run('kubectl rollout status statefulset/flotilla');
     await run(page.block('Connect'));
     // The Service gets its endpoints after the pods are ready.
     await vi.waitFor(() => run('flotilla status'), { timeout: 60_000, interval: 500 });

@@ -5,7 +5,7 @@ import { program } from '../../cli/program.ts';
 import { ManualPage } from '../support/page-shell.ts';
 import { hasKubernetes } from './support/control-plane.ts';
 import { zoneLabel } from './support/objects.ts';
-import { Site } from './support/site.ts';
+import { bootstrapStep, Site } from './support/site.ts';
 
 const page = new ManualPage('docs/operations/kubernetes.md');
 const patience = { timeout: 240_000, interval: 1000 };
@@ -182,7 +182,10 @@ describe.skipIf(!hasKubernetes)('a release of the chart', { timeout: 600_000 }, 
     await run('helm uninstall flotilla; kubectl delete pvc --all; kubectl uncordon c1');
     await run('helm install flotilla config/deploy/helm');
     await expect.poll(uids, patience).toHaveLength(1);
-    await run(page.block('When a pod stays Pending'));
+    await Promise.all([
+      run(page.block('When a pod stays Pending')),
+      run(bootstrapStep.exec(page.block('Install'))![0]),
+    ]);
     expect(site.machines.pods.map(({ pod, isReady }) => isReady && pod.spec.nodeName)).toEqual(['c1', 'c1', 'c1']);
   });
 

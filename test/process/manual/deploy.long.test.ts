@@ -155,9 +155,13 @@ test.each(platforms)('%s: the cluster starts, serves and stops', async (name, re
       running.child.kill('SIGKILL');
       await running.finished;
     });
-    return { ...local, running, url: `https://localhost:${portOf(index, '7001')}` };
+    return { ...local, running, dataDir: `${volume}/data`, url: `https://localhost:${portOf(index, '7001')}` };
   });
 
+  expect(file(name)).toContain('flotilla bootstrap');
+  const { dataDir, environment } = nodes[0]!;
+  const bootstrap = start(['bootstrap', ...(read === systemd ? ['--data', dataDir] : [])], { environment });
+  expect(await bootstrap.finished).toMatchObject({ code: 0, stderr: '' });
   await Promise.all(nodes.map(({ running }) => running.prints(/^ready /)));
   const put = await client.request('PUT', `${nodes[0]!.url}/v1/kv/hello`, { body: 'world', redirectsMax: 1 });
   expect(put.status).toBe(201);

@@ -30,6 +30,9 @@ test('systemd finds the unit, and the unit its configuration', async () => {
   await shell.run('flotilla init --nodes n1=localhost --out cluster; mv cluster/n1 .');
   await shell.run(page.block('systemd'));
   const flags = /^ExecStart=flotilla start (.*)/m.exec(deployFile('flotilla@.service'))![1]!.replaceAll('%i', 'n1');
+  const bootstrap = page.block('systemd', 1).trim();
+  expect(deployFile('flotilla@.service')).toContain(bootstrap);
+  expect(flags).toContain(/--data .*/.exec(bootstrap)![0]);
   expect(await shell.run(`flotilla config ${flags}`)).toMatch(/^nodeId +"n1"/m);
   expect(statSync(join(shell.directory, 'etc/flotilla/n1/key.pem')).mode & 0o777).toBe(0o600);
 });

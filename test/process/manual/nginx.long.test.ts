@@ -30,6 +30,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
     await shell.run(`flotilla init --nodes ${members.join()} --partitions 1 --alt-names flotilla --out cluster`);
     token = readFileSync(join(shell.directory, 'cluster/admin.token'), 'utf8').trim();
     nodes = [1, 2, 3].map((n) => shell.start(`flotilla start --config cluster/n${n}/config.json --data data${n}`));
+    await shell.run('flotilla bootstrap --data data1');
     for (const node of nodes) await vi.waitFor(() => expect(node.output()).toContain('ready nodeId='), patience);
 
     const site = example

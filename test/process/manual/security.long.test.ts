@@ -70,9 +70,16 @@ class Site {
     await vi.waitFor(() => expect(node.output()).toMatch(/^ready /m), patiently);
   }
 
+  /** Starts the initial members and creates the cluster, as the quick start does. */
+  async create(nodeIds: readonly string[], cwd?: string): Promise<void> {
+    const command = security.block('Quick start', 3).replace('n1/', `${nodeIds[0]}/`);
+    const started = nodeIds.map((nodeId) => this.start(nodeId, cwd));
+    await Promise.all([...started, this.shell.run(command, cwd ?? 'machines/127.0.0.1')]);
+  }
+
   /** Points commands at the cluster, as the quick start does. */
   async exportVariables(): Promise<void> {
-    await this.shell.run(security.block('Quick start', 3).replace('flotilla status', ''));
+    await this.shell.run(security.block('Quick start', 4).replace('flotilla status', ''));
   }
 
   async kill(nodeId: string): Promise<void> {
@@ -152,14 +159,14 @@ describe('a cluster from the quick start', () => {
     site = await Site.open();
     await run(security.block('Quick start', 0));
     await run(security.block('Quick start', 1));
-    await Promise.all(['n1', 'n2', 'n3'].map((nodeId) => site.start(nodeId)));
+    await site.create(['n1', 'n2', 'n3']);
     await site.exportVariables();
   });
   afterAll(() => site.shell.close());
 
   async function expectFaultTolerance(): Promise<void> {
     const [, shown] = /```text\n +(.*)/.exec(security.markdown)!;
-    await expect.poll(() => run(security.block('Quick start', 3)), sparingly).toContain(shown);
+    await expect.poll(() => run(security.block('Quick start', 4)), sparingly).toContain(shown);
   }
 
   test('may lose any one zone', expectFaultTolerance);
@@ -167,7 +174,7 @@ describe('a cluster from the quick start', () => {
   test('reports its status while the zone of the first node is down', async ({ onTestFinished }) => {
     await site.kill('n1');
     onTestFinished(() => site.start('n1'));
-    for (const exported of [security.block('Quick start', 3), `${cluster.block('Cluster changes')}flotilla status`]) {
+    for (const exported of [security.block('Quick start', 4), `${cluster.block('Cluster changes')}flotilla status`]) {
       await expect
         .poll(async () => (await site.shell.attempt(exported)).stdout, sparingly)
         .toContain('2 of 3 nodes up');
@@ -175,7 +182,7 @@ describe('a cluster from the quick start', () => {
   });
 
   test("serves an application's token", async () => {
-    await run(security.block('Quick start', 4));
+    await run(security.block('Quick start', 5));
     expect(await run('flotilla get shop/greeting')).toContain('hello');
   });
 
@@ -258,7 +265,7 @@ test('several nodes per host keep the replicas of each partition on different ho
   const site = await Site.open();
   onTestFinished(() => site.shell.close());
   await site.shell.run(sizing.block('Several nodes per host').replace('cluster-x2', 'cluster'));
-  await Promise.all(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'].map((nodeId) => site.start(nodeId, 'cluster')));
+  await site.create(['a-1', 'a-2', 'b-1', 'b-2', 'c-1', 'c-2'], 'cluster');
   await site.exportVariables();
   await site.expectNoMovesLeft();
   expectTwoNodesPerHost(await site.status());
@@ -269,7 +276,7 @@ test('a running cluster gets a second node on each host', async ({ onTestFinishe
   const { shell } = site;
   onTestFinished(() => shell.close());
   await shell.run('flotilla init --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 --out cluster');
-  await Promise.all(['a', 'b', 'c'].map((nodeId) => site.start(nodeId, 'cluster')));
+  await site.create(['a', 'b', 'c'], 'cluster');
   await site.exportVariables();
   await shell.run('flotilla put before kept');
 
@@ -318,7 +325,7 @@ test.runIf(hasOpenssl)('certificates from OpenSSL work, and their CA can be rota
     const settings = JSON.parse(forNode(/```json\n(.*?)```/s.exec(tls.markdown)![1]!, n)) as object;
     writeFileSync(join(shell.directory, path), JSON.stringify({ ...JSON.parse(site.read(path)), ...settings }));
   }
-  await Promise.all(['n1', 'n2', 'n3'].map((nodeId) => site.start(nodeId)));
+  await site.create(['n1', 'n2', 'n3']);
   await site.exportVariables();
 
   // Step 2 without step 1 on the other nodes. Both CAs have the same name.

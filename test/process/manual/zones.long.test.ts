@@ -18,8 +18,9 @@ test('the cluster in three zones says what it survives, and serves without a lea
   shell.replace(/10\.0\.0\.(\d):7001/g, `127.0.0.$1:${port}`);
   await shell.run(page.block('Create a cluster in three zones'));
   const nodes = ['n1', 'n2', 'n3'].map((nodeId) => shell.start(quickStart(3).replace('n1', nodeId), 'cluster'));
+  await shell.run(quickStart(4), 'cluster');
   const [, shown] = /```text\n(.*?)```/s.exec(page.markdown)!;
-  await expect.poll(() => shell.run(quickStart(4)), { timeout: 120_000, interval: 1000 }).toContain(shown);
+  await expect.poll(() => shell.run(quickStart(5)), { timeout: 120_000, interval: 1000 }).toContain(shown);
 
   nodes[1]!.child.kill('SIGKILL');
   await nodes[1]!.finished;

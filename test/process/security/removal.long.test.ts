@@ -45,7 +45,7 @@ beforeAll(async () => {
     ['ca.pem', 'admin.token'].map((name) => readFile(join(cwd, 'c', name), 'utf8')),
   );
   client = new HttpClient({ ca, token: token!.trim() });
-  await Promise.all(nodes.map((node) => node.start()));
+  await Promise.all([...nodes.map((node) => node.start()), run(['bootstrap', '--data', 'c/n1/data'], { cwd })]);
 });
 
 afterAll(async () => {

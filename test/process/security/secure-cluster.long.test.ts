@@ -89,6 +89,7 @@ test('no request is served without TLS and a token, from before the cluster has 
     start(1);
     await expect.poll(() => status(1, '/livez', null), paced).toBe(200);
     [2, 3].forEach(start);
+    await once(spawn('sh', ['-c', commands.find((line) => line.includes(' bootstrap '))!], { cwd, env }), 'close');
     await Promise.all([1, 2, 3].map(ready));
   } finally {
     isForming = false;
@@ -104,7 +105,7 @@ test('no request is served without TLS and a token, from before the cluster has 
 });
 
 test('the printed client commands work', async () => {
-  const script = commands.filter((line) => !line.includes(' start ')).join('\n');
+  const script = commands.filter((line) => !/ (start|bootstrap) /.test(line)).join('\n');
   const { stdout } = await promisify(execFile)('sh', ['-ec', script], { cwd, env });
   output += stdout;
   expect(stdout).toContain('cluster flotilla: 3 of 3 nodes up');

@@ -7,6 +7,7 @@
 import path from 'node:path';
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
+import { shellQuote } from '../../../base/platform.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { writeChecked } from '../../../storage/directory/checked-file.ts';
 import { ownerOf } from '../../../storage/directory/identity.ts';
@@ -60,6 +61,18 @@ export function planJoin(options: {
 export function noteMembers(dataDir: string, joinAt: readonly string[]): void {
   const note = rebuildNote(dataDir);
   if (note !== undefined) writeChecked(path.join(dataDir, noteName), { ...note, joinAt });
+}
+
+/** An empty `join` list makes any node without data wait for an operator. An initial member waits for a permit. */
+export function needsBootstrapPermit({ bootstrap, join }: Config): boolean {
+  return bootstrap !== undefined && join !== undefined;
+}
+
+export function bootstrapAdvice(dataDir: string): string {
+  return (
+    'no initial member has any data. If the cluster has run before, restart the nodes with their volumes. To create a ' +
+    `new cluster, run "flotilla bootstrap --data ${shellQuote(path.resolve(dataDir))}" on this node's machine`
+  );
 }
 
 export function unquarantineCommand(dataDir: string): string {

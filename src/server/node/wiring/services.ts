@@ -23,6 +23,7 @@ import { reachesAnyPartition } from '../groups/reachable-partitions.ts';
 import { NodeHealth } from '../health.ts';
 import { NodeKvBackend } from '../kv-backend.ts';
 import { connectivityProblems } from '../lifecycle/connectivity.ts';
+import { bootstrapAdvice } from '../lifecycle/rejoin.ts';
 import type { Rebuilding } from '../quarantine/rebuilding.ts';
 import { RestoreHost } from '../restore-host.ts';
 import { peerStatistics } from './peers.ts';
@@ -91,7 +92,11 @@ export function buildServices(
   const { auth } = metadata;
   const health = new NodeHealth({
     missing: () => [rebuilding?.reason(), host.quarantined.reason()],
-    unfit: () => [auth.unreadyReason(), drainedReason(subsystems)],
+    unfit: () => [
+      subsystems.formation.awaitsPermit ? bootstrapAdvice(subsystems.parts.config.dataDir) : undefined,
+      auth.unreadyReason(),
+      drainedReason(subsystems),
+    ],
     reachesAnyPartition: () =>
       reachesAnyPartition({ ...ports, replicas: host.replicas, replication: host.replication }),
     connectivity: () => connectivityProblems(peerStatistics(subsystems), advertised?.peer ?? ''),

@@ -292,6 +292,7 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     drawClusterId: () => datedClusterId(parts.drawClusterId(), clock.wallMs()),
     limits: config.limits,
     listenMs: bootstrapListenMs(parts),
+    hasPermit: parts.hasBootstrapPermit,
     onWaiting: (reason) => logger.info(`bootstrap: ${reason}`),
   });
   return { ...base, reports, samples, monitor, stopGuard, dialer, audit, metadata, formation };

@@ -13,6 +13,20 @@ import { Machines } from './machines.ts';
 import { machine, storageClass, volumes } from './objects.ts';
 import { withPodNetwork } from './pod-process.ts';
 
+/** The real kubectl, except that it needs a kubelet for `exec`. The script stands in for that with `flotilla bootstrap`. */
+function kubectlScript(planeDirectory: string): string {
+  return `
+    case "$*" in *' exec '*' -- flotilla bootstrap')
+      uid=$('${pathOf('kubectl')}' -n "$2" get pod "$4" -o 'jsonpath={.metadata.uid}') || exit
+      root='${planeDirectory}/pods/'$uid
+      FLOTILLA_DATA_DIR="$root/var/lib/flotilla/data" exec "$root/flotilla" bootstrap
+    esac
+    exec '${pathOf('kubectl')}' "$@"`;
+}
+
+/** The step of the installation that creates the cluster. */
+export const bootstrapStep = /^until .* flotilla bootstrap; .*/m;
+
 export class Site {
   readonly plane = new ControlPlane();
   readonly machines: Machines;
@@ -40,7 +54,7 @@ export class Site {
     const [port] = await freePorts(1);
     await this.machines.start(port!);
     this.url = `https://localhost:${port}`;
-    this.shell.define('kubectl', `exec '${pathOf('kubectl')}' "$@"`);
+    this.shell.define('kubectl', kubectlScript(this.plane.directory));
     // It needs a kubelet.
     this.shell.replace(/^kubectl .*port-forward.*/gm, '');
     this.shell.replace('https://localhost:7001', this.url);
