@@ -16,9 +16,6 @@ x-node: &node
   cap_drop: [ALL]
   ulimits:
     nofile: 65536
-  environment:
-    # The host cannot follow a redirect to a container's name.
-    FLOTILLA_ROUTING: forward
   healthcheck:
     test:
       - CMD

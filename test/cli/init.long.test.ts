@@ -81,12 +81,6 @@ test('leaders are together if every node holds every partition, also on a node t
   expect([config('n1').placement, config('n4').placement]).toEqual(Array(2).fill({ leaders: 'together' }));
 });
 
-test('init warns of zones that are probably mistakes', async () => {
-  const { stdout } = await flotilla('init --nodes n1=root@db1,n2=root@db2,n3=h@DB2 --out c');
-  expect(stdout).toContain('Warning: the host root is in several zones.');
-  expect(stdout).toContain('Warning: zones db2 and DB2 differ only in case');
-});
-
 test('zones and leader zones reach every node, also one that joins later', async () => {
   await flotilla('init --nodes x=h1@a,y=h2:8001:9001@b,z=h3@c --nodes-per-host 2 --leader-zones a,b --out c');
   const placement = { leaderZones: ['a', 'b'] };
@@ -95,7 +89,10 @@ test('zones and leader zones reach every node, also one that joins later', async
   expect(await flotilla('config --config c/y-2/config.json')).toMatchObject({ code: 0, stderr: '' });
   await flotilla('cert forget x-1 x-2 --dir c');
   await flotilla('cert renew y-1 --dir c');
-  expect((await flotilla('cert issue v=h4@d w=h5 --dir c')).stdout).toContain('no zone for w,');
+  expect((await flotilla('cert issue v=h4@d w=h5 --dir c')).stderr).toContain('w has no zone');
+  expect((await flotilla('cert issue v=h4@B --dir c')).stderr).toContain('differ only in case');
+  await flotilla('cert issue v=h4@d z-3=h3 --dir c');
+  expect(config('z-3')).toMatchObject({ labels: { zone: 'c' } });
   expect(config('v')).toMatchObject({ labels: { zone: 'd' }, placement });
   expect(read('c/inventory.json')).toContain('"y-1=h2:8001:9001@b"');
 });
@@ -103,7 +100,7 @@ test('zones and leader zones reach every node, also one that joins later', async
 test.each([
   ['n1=h1,n2=h2,n3=h3', /tolerance: 1 node may fail\.\nKeep/],
   ['n1=h1@a,n2=h2@a,n3=h3@b,n4=h4@b,n5=h5@c', /1 node may fail, or any one of zones a, b and c\.\nKeep/],
-  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop .*partitions and the metadata group\.\nWarning: .* three zones/],
+  ['n1=h1@a,n2=h2@a,n3=h3@b', /zone a would stop .*partitions and the metadata group\.\nSurviving .* three zones/],
 ])('init says what %s survives', async (nodes, expected) => {
   expect((await flotilla(`init --nodes ${nodes} --out c`)).stdout).toMatch(expected);
 });
@@ -161,6 +158,10 @@ test.each([
   ['init --nodes n1=a --out c --cluster-name a/b', /invalid cluster name/],
   ['init --nodes n1=h@a --out c --leader-zones a,A', /"A", but no node is in that zone. Choose from a\./],
   ['init --nodes n1=h --out c --leader-zones ,', /is empty. Give each node a zone/],
+  ['init --nodes n1=root@db1,n2=root@db2 --out c', /host root cannot be in both zones db1 and db2/],
+  ['init --nodes n1=h1@a,n2=h2@A --out c', /zones a and A differ only in case/],
+  ['init --nodes n1=h1@a,n2=h2 --out c', /n2 has no zone, but n1 has one/],
+  ['cert renew , --dir c', /name the nodes to renew/],
   ['cert issue n4=d --dir c', /directory that "flotilla init" created/],
   [`init --nodes flt_${'a'.repeat(43)} --out c`, /invalid node "flt_\[redacted\]"/],
 ])('%j is a usage error', async (line, message) => {

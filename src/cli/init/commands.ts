@@ -2,9 +2,8 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
-import { printWarning } from '../terminal/report.ts';
 import type { InitOptions } from './layout.ts';
-import type { CertOptions, IssueOptions } from './run.ts';
+import type { CertOptions, IssueOptions, RenewOptions } from './run.ts';
 
 export const defaultClusterName = 'flotilla';
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, each with an optional @ZONE, separated by commas';
@@ -58,9 +57,12 @@ export function addInitCommands(program: Command): void {
   certOptions(cert.command('renew'))
     .description('replace the certificates, keys and CA files of nodes')
     .argument('[nodeIds...]', 'the nodes to renew (default: all)')
-    .action(async (given: string[], options: CertOptions) => {
-      const ids = given.flatMap((text) => list(text));
-      if (given.length > 0 && ids.length === 0) printWarning('the node id is empty, so all nodes are renewed');
+    .option(
+      '--replace-ca',
+      'renew although the CA has changed, so that nodes cannot connect until all have the new files',
+    )
+    .action(async (given: string[], options: RenewOptions) => {
+      const ids = given.length === 0 ? undefined : given.flatMap((text) => list(text));
       await (await import('./run.ts')).runRenew(ids, options);
     });
   directoryOption(cert.command('forget'))

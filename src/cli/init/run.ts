@@ -20,7 +20,7 @@ import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { coreLines } from './core-lines.ts';
 import { layoutOf, type InitOptions } from './layout.ts';
-import { survivalLines, zoneWarnings } from './zone-lines.ts';
+import { survivalLines } from './zone-lines.ts';
 
 export interface CertOptions {
   readonly dir: string;
@@ -31,10 +31,9 @@ export interface IssueOptions extends CertOptions {
   readonly nodesPerHost?: number;
 }
 
-const caChanged = [
-  'Warning: the CA has changed, and the previous files of some nodes do not fit the new ones. Such nodes cannot connect',
-  'until all have the new files. To replace the CA without an outage, see docs/operations/tls.md#rotate-the-ca.',
-];
+export interface RenewOptions extends CertOptions {
+  readonly replaceCa?: boolean;
+}
 
 export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {
@@ -49,7 +48,6 @@ export function runInit(options: InitOptions): Promise<void> {
       `Created cluster ${clusterName} in ${directory} (partitions: ${partitions}, replicas of each: ${replicationFactor}).`,
       ...(isFactorAuto ? ['Data gets three copies once the cluster has three nodes.'] : []),
       ...survivalLines({ partitions, replicationFactor, nodes: nodes.map(initialMember) }),
-      ...zoneWarnings(issued),
       ...tooFewHosts(issued, replicationFactor),
       `Keep ${clusterFiles.caKey} and ${clusterFiles.adminToken} secret, and back them up. The nodes need neither.`,
       expiry(issued, directory),
@@ -71,7 +69,6 @@ export function runIssue(entries: readonly string[], options: IssueOptions): Pro
     const issued = await addNodes({ directory, days }, repeatPerHost(entries, nodesPerHost));
     return [
       `Created ${names(issued)} in ${directory}. A node joins the cluster when it starts.`,
-      ...zoneWarnings(issued),
       ...outdatedReserves(issued),
       expiry(issued, directory),
       '',
@@ -80,14 +77,17 @@ export function runIssue(entries: readonly string[], options: IssueOptions): Pro
   });
 }
 
-export function runRenew(nodeIds: readonly string[], { dir: directory, days = nodeDays }: CertOptions): Promise<void> {
+/** Without `nodeIds`, renews all nodes. */
+export function runRenew(nodeIds: readonly string[] | undefined, options: RenewOptions): Promise<void> {
   return report(async () => {
-    const issued = await renewNodes({ directory, days }, nodeIds);
+    const { dir: directory, days = nodeDays, replaceCa: replacesCa } = options;
+    if (nodeIds?.length === 0)
+      throw new SetupError('name the nodes to renew, like n1,n2, or leave them out to renew all.');
+    const issued = await renewNodes({ directory, days, replacesCa }, nodeIds ?? []);
     return [
       `Renewed ${names(issued)} in ${directory}.`,
       expiry(issued, directory),
       `Copy each node's ${nodeFiles.cert}, ${nodeFiles.key} and ${nodeFiles.ca} to its machine. A running node loads them by itself.`,
-      ...(issued.fitsPrevious ? [] : caChanged),
     ];
   });
 }

@@ -44,6 +44,11 @@ export function directoryTrust(nodeDirectory: string): CertificateTrust | undefi
   }
 }
 
+/** The trust of the node directories that this authority issues. */
+export function issuedTrust({ signer, bundle }: Authority): CertificateTrust {
+  return certificateTrust(certificatesIn(signer.cert), certificatesIn(bundle));
+}
+
 function certificatesIn(text: string): X509Certificate[] {
   const blocks = text.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? [];
   return blocks.map((block) => new X509Certificate(block));

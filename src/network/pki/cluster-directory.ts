@@ -9,7 +9,7 @@ import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
 import { decodeText } from '../../base/text-encoding.ts';
 import { newToken, tokenHash } from '../../base/tokens.ts';
 import { readConfigFile } from '../../config/file.ts';
-import { directoryTrust, parseAuthority, type Authority } from './authority.ts';
+import { directoryTrust, issuedTrust, parseAuthority, type Authority } from './authority.ts';
 import { createCa, dayMs, issueNodeCertificate } from './certificates.ts';
 import { writeFiles, type File } from './files.ts';
 import {
@@ -23,6 +23,7 @@ import {
 import { nodeConfig, nodeFiles, type Membership } from './node-config.ts';
 import { parseNodes, type NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';
+import { checkZones, withZoneOfHost } from './zone-checks.ts';
 
 export const clusterFiles = {
   ca: 'ca.pem',
@@ -46,11 +47,6 @@ export interface Issued {
   readonly expires: Date;
 }
 
-export interface Renewed extends Issued {
-  /** False if nodes with the new files and nodes with the previous ones would reject each other. */
-  readonly fitsPrevious: boolean;
-}
-
 /** Everything that is needed to issue a node's certificate. */
 interface Issuer {
   readonly directory: string;
@@ -67,6 +63,7 @@ export async function createCluster(
 ): Promise<Issued> {
   const { directory } = target;
   const { nodes } = checkInventory(inventory);
+  checkZones(nodes, nodes);
   for (const name of Object.values(clusterFiles)) refuseExisting(join(directory, name));
   const signer = await createCa();
   const issuer = issuerOf(target, inventory, { signer, bundle: signer.cert });
@@ -87,9 +84,11 @@ export async function createCluster(
 /** Creates the directories of nodes that join the cluster. `entries` are as for `parseNodes`. */
 export async function addNodes(target: Target, entries: readonly string[]): Promise<Issued> {
   const before = readInventory(target.directory);
-  const nodes = parseNodes(entries, before.nodes);
+  const nodes = parseNodes(entries, before.nodes).map((node) => withZoneOfHost(node, before.nodes));
   const inventory = checkInventory({ ...before, nodes: [...before.nodes, ...nodes] });
   const issuer = issuerOf(target, inventory, readCa(target.directory));
+  requireCaFits(issuer, 'Run "flotilla cert renew" first, and copy its files to the nodes');
+  checkZones(inventory.nodes, nodes);
   const joinToken = read(target.directory, clusterFiles.joinToken).trim();
   const create = await nodeDirectories(issuer, nodes, { type: 'join', nodes: before.nodes }, joinToken);
   whileUnchanged(target.directory, before, () =>
@@ -99,16 +98,31 @@ export async function addNodes(target: Target, entries: readonly string[]): Prom
 }
 
 /** Replaces the certificates, keys and CA files of these nodes, or of all if none is named. */
-export async function renewNodes(target: Target, nodeIds: readonly string[]): Promise<Renewed> {
+export async function renewNodes(
+  target: Target & { readonly replacesCa?: boolean | undefined },
+  nodeIds: readonly string[],
+): Promise<Issued> {
   const inventory = readInventory(target.directory);
   requireKnown(inventory, nodeIds);
   const nodes = inventory.nodes.filter(({ nodeId }) => nodeIds.length === 0 || nodeIds.includes(nodeId));
   const issuer = issuerOf(target, inventory, readCa(target.directory));
-  const before = [...nodeDirectoryTrust(target.directory).values()];
+  if (target.replacesCa !== true)
+    requireCaFits(issuer, 'To accept an outage until all have the new files, pass --replace-ca');
   writeFiles({ replace: (await Promise.all(nodes.map((node) => certificateFiles(issuer, node)))).flat() });
-  const after = nodes.flatMap(({ nodeId }) => directoryTrust(join(target.directory, nodeId)) ?? []);
-  const fitsPrevious = before.every((old) => after.every((now) => trusts(old, now) && trusts(now, old)));
-  return { nodes, inventory, expires: issuer.expires, fitsPrevious };
+  return { nodes, inventory, expires: issuer.expires };
+}
+
+/** Refuses to issue files with which a node could not connect to one that has the files of its directory here. */
+function requireCaFits({ directory, ca }: Issuer, remedy: string): void {
+  const next = issuedTrust(ca);
+  // No node runs with a directory whose own files do not fit each other, and a renewal repairs it.
+  const usable = [...nodeDirectoryTrust(directory)].filter(([, old]) => trusts(old, old));
+  const unfit = usable.filter(([, old]) => !trusts(old, next) || !trusts(next, old)).map(([path]) => path);
+  if (unfit.length === 0) return;
+  throw new SetupError(
+    `the CA has changed, and nodes with new files could not connect to those with the files in ${unfit.join(', ')}. ` +
+      `${remedy}. To replace the CA without an outage, see docs/operations/tls.md#rotate-the-ca.`,
+  );
 }
 
 /** The CAs in each node directory that is still here, by path. Empty if `directory` has no readable inventory. */

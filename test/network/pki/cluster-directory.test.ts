@@ -164,7 +164,7 @@ test('renewal replaces only the certificate and key, and never outlasts the CA',
   const ca = await createCa({ notAfter: new Date(Date.now() + dayMs) });
   write('ca.pem', ca.cert);
   write('ca.key', ca.key);
-  await renewNodes(target(90), []);
+  await renewNodes({ ...target(90), replacesCa: true }, []);
   expect(certificate('n3').validTo).toBe(new X509Certificate(ca.cert).validTo);
 });
 
@@ -178,7 +178,7 @@ test('each step of replacing the CA leaves files that fit each other and those o
   ];
   for (const [index, [path, text, signer]] of steps.entries()) {
     write(path, text);
-    expect(await renewNodes(target(), [])).toMatchObject({ fitsPrevious: true });
+    await renewNodes(target(), []);
     await addNodes(target(), [`new${index}=h`]);
     for (const nodeId of ['n1', `new${index}`]) {
       expect(read(`${nodeId}/ca.pem`)).toBe(read('ca.pem'));
@@ -187,14 +187,17 @@ test('each step of replacing the CA leaves files that fit each other and those o
   }
 });
 
-test('a CA that is replaced in one step gives usable directories, and a warning', async () => {
+test('a CA that is replaced in one step is refused, unless that is meant', async () => {
   await init();
   const ca = await createCa();
   write('ca.pem', ca.cert);
   write('ca.key', ca.key);
-  const { fitsPrevious } = await renewNodes(target(), []);
+  const before = read('n1/cert.pem');
+  await expect(renewNodes(target(), [])).rejects.toThrow(/the CA has changed.*--replace-ca/);
+  await expect(addNodes(target(), ['n9=h'])).rejects.toThrow(/the CA has changed.*cert renew/);
+  expect(read('n1/cert.pem')).toBe(before);
+  await renewNodes({ ...target(), replacesCa: true }, []);
   expect(read('n1/ca.pem')).toBe(ca.cert);
-  expect(fitsPrevious).toBe(false);
 });
 
 test('an unusable CA or inventory is named', async () => {

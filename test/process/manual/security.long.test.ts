@@ -195,7 +195,7 @@ describe('a cluster from the quick start', () => {
     await site.expectState('n4', 'removed');
     await site.stop('n4');
     await run(cluster.block('Remove a node').replace('n3', 'n4'));
-    expect(await run('flotilla cert issue n5=10.0.0.4 --dir cluster')).toContain('Created n5');
+    expect(await run('flotilla cert issue n5=10.0.0.4@a --dir cluster')).toContain('Created n5');
     await run(cluster.block('Remove a node').replace('n3', 'n5'));
     await run('rm -r cluster/n4 cluster/n5');
   });
