@@ -8,7 +8,7 @@ import type { JsonBatch, JsonOperation, OutgoingBody } from '../../../api/schema
 import type { RequestContext } from '../../service/context.ts';
 import { bytesToEncode, type RequestMemory } from '../../service/memory-budget.ts';
 import { countBatched } from '../batch-metrics.ts';
-import { failure, refusalFailure, type Failure } from '../failure.ts';
+import { busy, failure, refusalFailure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { readJson } from '../parse/json-body.ts';
 import { parseRequestOptions } from '../parse/key-options.ts';
@@ -26,6 +26,12 @@ export const batchesRoute: Route = {
   methods: ['POST'],
   serve: serveBatches,
 };
+
+/**
+ * A batch costs about as much as a put of its own, however few bytes it has. Batches beyond this many therefore start in
+ * groups that each wait for a turn, or one request would hold up the event loop for all callers.
+ */
+const groupSize = 32;
 
 async function serveBatches(context: HttpContext, exchange: Exchange, _: string, memory: RequestMemory): Promise<void> {
   const options = parseRequestOptions(exchange, context.config);
@@ -45,20 +51,45 @@ async function serveBatches(context: HttpContext, exchange: Exchange, _: string,
     return exchange.problem(refusalFailure(memory.refusal));
 
   const lines = new Lines(exchange, batches.length);
-  const run = async (one: JsonBatch, batch: number): Promise<void> => {
+  const fail = (one: JsonBatch, batch: number, cause: Failure): void => {
+    if ('txn' in one) countBatched(context, 'txn', cause.code);
+    else for (const { op } of one.ops) countBatched(context, op, cause.code);
+    lines.add({ batch, error: problem({ ...cause, requestId: exchange.requestId() }) });
+  };
+  const run = async (one: JsonBatch, batch: number, timeoutMs: number | undefined): Promise<void> => {
     const { idempotencyKey, idempotencyKeys } = one;
-    const request: RequestContext = { ...options, idempotencyKey, idempotencyKeys, route: 'forward' };
+    const request: RequestContext = { ...options, timeoutMs, idempotencyKey, idempotencyKeys, route: 'forward' };
     const done = await ('ops' in one
       ? runJsonBatch(context, exchange, { ops: one.ops, request, memory })
       : runJsonTransaction({ context, exchange }, one.txn, request));
-    const error = done.type === 'failure' ? done.code : undefined;
-    if ('txn' in one) countBatched(context, 'txn', error);
-    else if (error !== undefined) for (const { op } of one.ops) countBatched(context, op, error);
-    if (done.type === 'failure') lines.add({ batch, error: problem({ ...done, requestId: exchange.requestId() }) });
-    else if (done.type === 'results') lines.add({ batch, servedBy: done.servedBy, results: done.results });
-    else lines.add({ batch, servedBy: done.servedBy, ...done.body });
+    if (done.type === 'failure') return fail(one, batch, done);
+    if (done.type === 'results') return lines.add({ batch, servedBy: done.servedBy, results: done.results });
+    countBatched(context, 'txn', undefined);
+    lines.add({ batch, servedBy: done.servedBy, ...done.body });
   };
-  await Promise.all(batches.map(run));
+  const runGroup = async (first: number): Promise<void> => {
+    const group = batches.slice(first, first + groupSize);
+    const turn = first === 0 ? options : await takeTurn(context, exchange, options.timeoutMs, group.length);
+    if (turn.type === 'failure') return group.forEach((one, at) => fail(one, first + at, turn));
+    await Promise.all(group.map((one, at) => run(one, first + at, turn.timeoutMs)));
+  };
+  const groups = Math.ceil(batches.length / groupSize);
+  await Promise.all(Array.from({ length: groups }, (_, group) => runGroup(group * groupSize)));
+}
+
+/** Waits in the scheduler for the start of `count` batches. The wait counts against a timeout that the client has set. */
+async function takeTurn(
+  { scheduler, admin, config }: HttpContext,
+  { account }: Exchange,
+  timeoutMs: number | undefined,
+  count: number,
+): Promise<{ readonly type: 'turn'; readonly timeoutMs: number | undefined } | Failure> {
+  // Without one, batches may wait about as long as a request that has not started.
+  const deadlineAt = admin.nowMs() + (timeoutMs ?? config.limits.receiveTimeoutMs / 2);
+  const refusal = await scheduler.requests.takeTurn(count, { account, deadlineAt });
+  if (refusal !== undefined) return busy(refusal);
+  const leftMs = Math.max(1, Math.floor(deadlineAt - admin.nowMs()));
+  return { type: 'turn', timeoutMs: timeoutMs === undefined ? undefined : leftMs };
 }
 
 /** The values that a transaction reads are not reserved in the memory budget, so many of them could exhaust it. */
