@@ -107,7 +107,7 @@ function failureOf(
   return failure('value_too_large', detail);
 }
 
-/** A skipped operation keeps the code and outcome of the one that blocked it, so a client handles both alike. */
+/** The detail of a skipped operation names the one that blocked it. */
 function explainSkipped({ blockedBy }: BatchFailure, cause: Failure): Failure {
   if (blockedBy === undefined) return cause;
   return { ...cause, detail: `Skipped because ops[${blockedBy}] on the same key did not complete: ${cause.detail}` };
