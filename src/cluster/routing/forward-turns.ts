@@ -34,7 +34,8 @@ export async function waitForTurn(
   const waiting = takePlaces(ports, state, hint.nodeId);
   const turn = await ports.hints.calls.unlessReplaced(waiting, hint.nodeId, [{ partition, term: hint.term }]);
   if (turn !== 'replaced') {
-    return typeof turn === 'function' ? turn : { type: 'overloaded', partition, detail: turn, retryAfterMs: 0 };
+    if (typeof turn === 'function') return turn;
+    return { type: 'overloaded', partition, detail: turn, retryAfterMs: 0, congested: true };
   }
   void waiting.then((unused) => typeof unused === 'function' && unused(false));
   return 'again';

@@ -492,7 +492,7 @@ test('a large write that gets no turn to be forwarded is refused, and is never s
   world.forwardRefusal = 'too many large writes wait';
   const body = encodeCommand(put('large', 'x'.repeat(queuedForwardBytesMin)));
   const { outcome } = await world.run('n1', { type: 'write', key: Buffer.from('large'), body });
-  expect(outcome).toMatchObject({ type: 'overloaded', detail: 'too many large writes wait' });
+  expect(outcome).toMatchObject({ type: 'overloaded', detail: 'too many large writes wait', congested: true });
   expect(world.asked).toEqual([]);
 });
 
