@@ -12,42 +12,60 @@ export interface AssumedLeadership {
   readonly term: number;
 }
 
-interface CallInFlight {
+export interface CallInFlight {
   readonly nodeId: NodeId;
   readonly leaderships: readonly AssumedLeadership[];
-  readonly resolve: (result: 'replaced') => void;
+  readonly onReplaced: () => void;
+  /** Its position among the calls, or -1 once it has been removed. */
+  at: number;
 }
 
 export class CallsInFlight {
-  readonly #calls = new Set<CallInFlight>();
+  /** In no order. Every forwarded request passes through it, and a `Set` would cost several times as much. */
+  readonly #calls: CallInFlight[] = [];
 
   /**
-   * Settles like `response`, or with 'replaced' once another node is known to lead one of the partitions in a later
-   * term. The call itself goes on, and may still have its effect.
+   * Calls `onReplaced` once another node is known to lead one of the partitions in a later term, unless `remove` was
+   * called first. The call itself goes on, and may still have its effect.
    */
+  add(nodeId: NodeId, leaderships: readonly AssumedLeadership[], onReplaced: () => void): CallInFlight {
+    const call = { nodeId, leaderships, onReplaced, at: this.#calls.length };
+    this.#calls.push(call);
+    return call;
+  }
+
+  /** Returns false if the call's leader has been replaced. */
+  remove(call: CallInFlight): boolean {
+    if (call.at < 0) return false;
+    const last = this.#calls.pop() as CallInFlight;
+    if (last !== call) {
+      this.#calls[call.at] = last;
+      last.at = call.at;
+    }
+    call.at = -1;
+    return true;
+  }
+
+  /** Settles like `response`, or with 'replaced' as `add` describes. */
   unlessReplaced<Response>(
     response: Promise<Response>,
     nodeId: NodeId,
     leaderships: readonly AssumedLeadership[],
   ): Promise<Response | 'replaced'> {
     return new Promise((resolve, reject) => {
-      const call = { nodeId, leaderships, resolve };
-      this.#calls.add(call);
+      const call = this.add(nodeId, leaderships, () => resolve('replaced'));
       response.then(
-        (value) => this.#calls.delete(call) && resolve(value),
+        (value) => this.remove(call) && resolve(value),
         // oxlint-disable-next-line typescript/prefer-promise-reject-errors -- The transport's failure is passed on.
-        (failure: unknown) => this.#calls.delete(call) && reject(failure),
+        (failure: unknown) => this.remove(call) && reject(failure),
       );
     });
   }
 
   leaderKnown(id: PartitionId, leader: LeaderHint): void {
-    for (const call of this.#calls) {
-      if (call.nodeId === leader.nodeId) continue;
-      if (!call.leaderships.some(({ partition, term }) => partition === id && term < leader.term)) continue;
-      this.#calls.delete(call);
-      call.resolve('replaced');
-    }
+    const isEarlier = ({ partition, term }: AssumedLeadership): boolean => partition === id && term < leader.term;
+    const replaced = this.#calls.filter((call) => call.nodeId !== leader.nodeId && call.leaderships.some(isEarlier));
+    for (const call of replaced) if (this.remove(call)) call.onReplaced();
   }
 }
 

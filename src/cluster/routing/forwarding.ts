@@ -49,9 +49,9 @@ export interface ForwardedRequest {
   readonly account?: Account | undefined;
 }
 
-/** Spread it into a forwarded request. */
-export function addressOf({ id, parent }: PartitionDescriptor): Pick<ForwardedRequest, 'child'> {
-  return parent === undefined ? {} : { child: id };
+/** See `ForwardedRequest.child`. */
+export function childOf({ id, parent }: PartitionDescriptor): PartitionId | undefined {
+  return parent === undefined ? undefined : id;
 }
 
 /** The bootstrap partitions that keys and partitions belong to, on which the maps of all nodes agree. */
@@ -84,18 +84,20 @@ export function forwardRpc(map: Pick<PartitionMap, 'partitionOf' | 'partition'>)
   };
 }
 
+/** Adds the optional fields in place, because a spread for each would copy the others again for every request. */
 export function encodeForward(forwarded: ForwardedRequest): Fields {
   const { request, child, termStamp, account } = forwarded;
-  let fields = encodeRequest(forwarded);
-  if (child !== undefined) fields = { child, ...fields };
-  if (termStamp !== undefined) fields = { termStamp, ...fields };
-  if (account !== undefined) fields = { account: encodeAccount(account), ...fields };
-  if (forwarded.isDetour === true) fields = { isDetour: true, ...fields };
-  if ('splits' in request && request.splits !== undefined) fields = { splits: request.splits, ...fields };
-  return 'failOnStall' in request && request.failOnStall === true ? { failOnStall: true, ...fields } : fields;
+  const fields = encodeRequest(forwarded);
+  if (child !== undefined) fields['child'] = child;
+  if (termStamp !== undefined) fields['termStamp'] = termStamp;
+  if (account !== undefined) fields['account'] = encodeAccount(account);
+  if (forwarded.isDetour === true) fields['isDetour'] = true;
+  if ('splits' in request && request.splits !== undefined) fields['splits'] = request.splits;
+  if ('failOnStall' in request && request.failOnStall === true) fields['failOnStall'] = true;
+  return fields;
 }
 
-function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Fields {
+function encodeRequest({ request, hops, remainingMs }: ForwardedRequest): Record<string, unknown> {
   if (request.type === 'range') {
     const { type, partition, range } = request;
     return { type, partition, range: { ...range, ...encodeBounds(range) }, hops, remainingMs };

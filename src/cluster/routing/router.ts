@@ -21,7 +21,7 @@ import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { maybeTakeTurn, waitForTurn, type ForwardTurnPorts } from './forward-turns.ts';
-import { addressOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
+import { childOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
   afterFailure,
@@ -326,24 +326,26 @@ export class Router {
     const termStamp = canConfirm ? this.#ports.termStamp() : undefined;
     const hops = options.hops + 1;
     const { account } = options;
-    const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, ...addressOf(partition) };
+    const forwarded = { request, hops, remainingMs, termStamp, isDetour, account, child: childOf(partition) };
     const response = call(transport, hint.nodeId, this.#forwardRpc, forwarded, leftMs);
-    // The transport counts the request until it settles, even if the router has stopped waiting for it.
-    response.then(
-      (outcome) => endTurn(outcome?.type === 'done'),
-      () => endTurn(false),
-    );
     // On a detour, the node that passes the request on watches the leader.
-    const watched = isDetour
-      ? response
-      : hints.calls.unlessReplaced(response, hint.nodeId, [{ partition: partition.id, term: hint.term }]);
-    return watched.then(
-      (outcome) =>
-        outcome === 'replaced'
-          ? this.#onReplaced(state, hint, { response, leftMs })
-          : this.#onForwardOutcome(state, hint, outcome),
-      (failure: unknown) => this.#onForwardFailure(state, hint, failure),
-    );
+    const leaderships = isDetour ? [] : [{ partition: partition.id, term: hint.term }];
+    return new Promise((resolve, reject) => {
+      // The replica that reports the new leader is in the middle of its turn, so the next attempt starts after it.
+      const inFlight = hints.calls.add(hint.nodeId, leaderships, () =>
+        resolve(Promise.resolve().then(() => this.#onReplaced(state, hint, { response, leftMs }))),
+      );
+      // The transport counts the request until it settles, so the turn lasts that long even after a replacement.
+      const onOutcome = (outcome: KvOutcome | undefined): void => {
+        endTurn(outcome?.type === 'done');
+        if (hints.calls.remove(inFlight)) resolve(this.#onForwardOutcome(state, hint, outcome));
+      };
+      const onFailure = (failure: unknown): void => {
+        endTurn(false);
+        if (hints.calls.remove(inFlight)) resolve(this.#onForwardFailure(state, hint, failure));
+      };
+      response.then(onOutcome, onFailure).catch(reject);
+    });
   }
 
   /** Another node leads now, and `hint` has not responded. `leftMs` is the time that the request had when it was sent. */

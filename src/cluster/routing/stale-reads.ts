@@ -11,7 +11,7 @@ import type { Transport } from '../../core/ports/transport.ts';
 import { nodeAccount } from '../scheduler/account.ts';
 import type { LinkQueue } from '../scheduler/link-queue.ts';
 import { askingOrder, type LeaderSources } from './best-leader.ts';
-import { addressOf, forwardRpc } from './forwarding.ts';
+import { childOf, forwardRpc } from './forwarding.ts';
 import { congested, isCongestion } from './leader-search.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import {
@@ -93,7 +93,7 @@ export class StaleReads {
       request: { ...request, stalenessMsMax: Infinity },
       hops: hops + 1,
       remainingMs: remainingAtPeer(this.#ports, nodeId, timeoutMs),
-      ...addressOf(partition),
+      child: childOf(partition),
     };
     try {
       const outcome = await call(transport, nodeId, forwardRpc(map), forwarded, timeoutMs);
