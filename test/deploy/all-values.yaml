@@ -12,7 +12,7 @@ podAnnotations: { note: 'a: "b"' }
 stopTimeoutSeconds: 31536000
 settings:
   logLevel: warn
-  labels: { rack: 'it''s: "$(POD)"' }
+  labels: { rack: 'it''s: "$(POD-NAME)"' }
   storage: { headerCacheBytes: 1073741824, compression: true }
   cors: { origins: ['http://localhost:5173'] }
 networkPolicy: { clientNamespaces: [monitoring, '123'] }

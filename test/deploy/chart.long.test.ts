@@ -64,7 +64,7 @@ describe.skipIf(!hasHelm)('with Helm', () => {
 
   test('a node understands the settings', async () => {
     const [{ args }] = specOf('StatefulSet', allValues).template!.spec.containers;
-    expect(args).toContain('--set=labels.rack=it\'s: "$$(POD)"');
+    expect(args).toContain('--set=labels.rack=it\'s: "$$(POD-NAME)"');
     const { stdout } = await run(['config', ...args.slice(3)]);
     expect(stdout).toMatch(/^storage\.headerCacheBytes +1073741824 /m);
     expect(stdout).toMatch(/^placement\.leaderZones +\["a","b"\] /m);
