@@ -57,7 +57,8 @@ describe('a batch', () => {
     const { batch, node } = await startServer();
     node.answerNext(() => failing('unknown'));
     const results = await batch([put('o', 'first'), get('x'), put('o', 'last'), put('x')]);
-    expect(results.map(({ status }) => status)).toEqual([504, 404, 504, 201]);
+    expect(results.map(({ status }) => status)).toEqual([504, 404, 503, 201]);
+    expect(results[2]?.error?.outcome).toBe('not_applied');
     expect(results[2]?.error?.detail).toContain('ops[0]');
   });
 
