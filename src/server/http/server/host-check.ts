@@ -12,6 +12,8 @@ import { failure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { Exchange } from './exchange.ts';
 
+/** PowerShell begins its name like a browser, and so do the programs that call themselves compatible. */
+const browserAgent = /^Mozilla\/5(?!.*(?:\(compatible;|PowerShell\/))/;
 /** They reveal no data, and monitoring services often call themselves browsers. */
 const healthUrl = /^\/(?:livez|readyz)\/?(?:\?|$)/;
 
@@ -35,8 +37,7 @@ export function checkHost({ access, config }: HttpContext, exchange: Exchange): 
 /** Programs may use any name, such as that of a container or a load balancer. */
 function isFromBrowser(headers: IncomingHttpHeaders): boolean {
   if (headers.origin !== undefined || headers['sec-fetch-site'] !== undefined) return true;
-  const agent = headers['user-agent'];
-  if (agent?.startsWith('Mozilla/5') === true && !agent.includes('PowerShell/')) return true;
+  if (browserAgent.test(headers['user-agent'] ?? '')) return true;
   // Safety: some browsers let a page replace `User-Agent`. It cannot remove `Accept-Language`, add the `Sec-Fetch-Mode`
   // that Node's `fetch` sends, or choose `Accept-Encoding`, which is `gzip, deflate`, or `identity` for a range.
   if (headers['accept-language'] === undefined || headers['sec-fetch-mode'] !== undefined) return false;

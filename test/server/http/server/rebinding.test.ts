@@ -88,6 +88,7 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
     { 'User-Agent': 'node', 'Accept-Language': '*', 'Sec-Fetch-Mode': 'cors', 'Accept-Encoding': 'gzip, deflate' },
     { 'User-Agent': 'Deno/2.1.4', 'Accept-Language': '*', 'Accept-Encoding': 'gzip,br' },
     { 'User-Agent': 'Mozilla/5.0 (Windows NT 10.0; Microsoft Windows 10.0.22631; en-US) PowerShell/7.4.6' },
+    { 'User-Agent': 'Mozilla/5.0 (compatible; Google-Apps-Script)' },
     { 'User-Agent': 'Go-http-client/1.1', 'Accept-Encoding': 'gzip', Referer: 'http://other.test/v1/kv?prefix=' },
     { ...browser, Origin: 'https://app.test' },
   ])('serves %j under any name', async (headers) => {
