@@ -12,7 +12,7 @@ import { checkKeys, checkTogether } from './checks.ts';
 import { isSection } from './declaration.ts';
 import { ConfigDraft, type Setting } from './draft.ts';
 import { readEnvironment, type Environment } from './environment.ts';
-import { readConfigFile } from './file.ts';
+import { readConfigFile, syntaxExpectedIn } from './file.ts';
 import { reviewUnknownVariables } from './misspelled-variables.ts';
 import { refuseMistakenValues } from './mistaken-values.ts';
 import { normalizeOrigins } from './origins.ts';
@@ -185,6 +185,8 @@ function addValue(draft: ConfigDraft, { path, given, source }: GivenValue): void
   }
   const value = typeof given === 'string' ? readValue(declaration, given) : given;
   if (value === undefined) return draft.add({ path, expected: declaration.expected, found: given, source });
+  const expected = typeof given === 'string' && declaration.reads === 'json' ? syntaxExpectedIn(given) : undefined;
+  if (expected !== undefined) return draft.add({ path, expected, found: given, source });
   draft.set(path, value, source);
 }
 

@@ -12,6 +12,8 @@ export type ConfigFile =
 const syntax = { allowTrailingComma: true };
 /** The parser is recursive. A valid configuration has at most five levels. */
 const depthMax = 32;
+/** A parsed file takes many times its size in memory. The largest valid one is far smaller. */
+const fileMiBMax = 1;
 
 const expectations: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>> = {
   InvalidSymbol: 'JSON (names and strings in double quotes, comments after //)',
@@ -39,7 +41,9 @@ export function readConfigFile(file: string): ConfigFile {
     problem: { path: 'config', expected, found, source: `file ${place}` },
   });
   try {
-    const text = decodeText(readFileSync(file));
+    const bytes = readFileSync(file);
+    if (bytes.length > fileMiBMax * 2 ** 20) return bad(`a file of at most ${fileMiBMax} MiB`, `${bytes.length} bytes`);
+    const text = decodeText(bytes);
     checkSyntax(text);
     // The library's `parse` would treat "__proto__" as a prototype. The clone turns bare objects into ordinary ones.
     const tree = parseTree(text, [], syntax);
@@ -49,6 +53,17 @@ export function readConfigFile(file: string): ConfigFile {
   } catch (error) {
     if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
     return bad('a readable JSON file', errorMessage(error));
+  }
+}
+
+/** Applies the rules of a file to the JSON of a flag or variable. Returns what was expected, if they are broken. */
+export function syntaxExpectedIn(text: string): string | undefined {
+  try {
+    checkSyntax(text);
+    return undefined;
+  } catch (error) {
+    if (error instanceof SyntaxProblem) return error.message;
+    throw error;
   }
 }
 

@@ -5,7 +5,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { editDistance } from '../base/edit-distance.ts';
 import type { ConfigDraft } from './draft.ts';
-import { suggestion } from './nearest-key.ts';
 import { configKeys, environmentName } from './schema.ts';
 import { readValue } from './values.ts';
 
@@ -18,6 +17,7 @@ const pathsByOtherName: ReadonlyMap<string, string> = new Map([
   ['PORT', 'http.port'],
   ['AUTH', 'auth.required'],
   ['AUTH_ENABLED', 'auth.required'],
+  ['ENABLE_AUTH', 'auth.required'],
   ['CERT_FILE', 'tls.certFile'],
   ['PARTITIONS', 'bootstrap.partitions'],
   ['REPLICATION_FACTOR', 'bootstrap.replicationFactor'],
@@ -44,7 +44,7 @@ export function reviewUnknownVariables(draft: ConfigDraft, { variables, hasFile,
       continue;
     }
     const path = intendedPath(words);
-    if (path === undefined) draft.notices.push(`ignoring unknown environment variable ${name}${suggestion(name)}`);
+    if (path === undefined) draft.notices.push(`ignoring unknown environment variable ${name}`);
     else if (!flagged.includes(path) && !hasValue(draft, path, text)) {
       refuse(`Rename it to ${environmentName(path)}, or unset it.`);
     }
@@ -66,10 +66,10 @@ function intendedPath(words: readonly string[]): string | undefined {
 /** Words in another order count as one edit, and so does the omission of the last word, such as a unit. */
 function editsBetween(words: readonly string[], path: string): number {
   const right = environmentName(path).split('_').slice(1);
-  const isReordered = isDeepStrictEqual(words.toSorted(), right.toSorted());
+  const distance = (one: readonly string[], other: readonly string[]): number =>
+    editDistance(one.join(''), other.join(''), { swaps: true });
   const isShortened = words.length > 1 && isDeepStrictEqual(words, right.slice(0, -1));
-  const edits = editDistance(words.join(''), right.join(''), { swaps: true });
-  return isReordered || isShortened ? Math.min(1, edits) : edits;
+  return Math.min(distance(words, right), 1 + distance(words.toSorted(), right.toSorted()), isShortened ? 1 : Infinity);
 }
 
 function hasValue(draft: ConfigDraft, path: string, text: string): boolean {

@@ -35,6 +35,7 @@ describe('a variable that is not a setting', () => {
     ['FLOTILLA_JOINS', 'a:1', 'FLOTILLA_JOIN'],
     ['FLOTILLA_PORT', '7005', 'FLOTILLA_HTTP_PORT'],
     ['FLOTILLA_AUTH_REQUIRE', 'true', 'FLOTILLA_AUTH_REQUIRED'],
+    ['FLOTILLA_REQUIRE_AUTH', 'true', 'FLOTILLA_AUTH_REQUIRED'],
     ['FLOTILLA_TLS_CERT', 'cert.pem', 'FLOTILLA_TLS_CERT_FILE'],
     ['FLOTILLA_LIMITS_MAX_CONNECTIONS', '5', 'FLOTILLA_LIMITS_CONNECTIONS_MAX'],
     ['FLOTILLA_LABEL_ZONE', 'a', 'FLOTILLA_LABELS_ZONE'],
@@ -59,7 +60,7 @@ describe('a variable that is not a setting', () => {
     'is only logged if it may belong to another program, as FLOTILLA_%s may',
     (name) => {
       const variable = `FLOTILLA_${name}`;
-      const notices = [expect.stringContaining(`ignoring unknown environment variable ${variable}`)];
+      const notices = [`ignoring unknown environment variable ${variable}`];
       expect(load({ content: fileWith({}), environment: { [variable]: '1' } })).toMatchObject({ notices });
     },
   );
@@ -81,7 +82,15 @@ it.each(['FLOTILLA_AUTH_REQUIRED', 'FLOTILLA_TLS_CERT_FILE'])('an empty %s leave
   expect(load({ environment: { [name]: '', FLOTILLA_INSECURE: 'true' } }).type).toBe('ok');
 });
 
+it('a name that appears twice in the JSON of a variable is refused', () => {
+  expect(problems({ environment: { FLOTILLA_LABELS: '{"zone":"a","zone":"b"}' } })).toContain('each name once');
+});
+
 describe('the file', () => {
+  it('is refused by its size before it is parsed', () => {
+    expect(problems({ content: `{"join":[${'{},'.repeat(400_000)}{}]}` })).toContain('a file of at most 1 MiB');
+  });
+
   it.each(['"auth": { "required": true },\n"auth": {}', '"auth": { "required": true,\n"required": false }'])(
     'is refused with a name that appears twice: %j',
     (members) => {
