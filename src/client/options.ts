@@ -668,7 +668,7 @@ export interface Restored {
   /** The keys that the backup omits because they were attached to leases. */
   readonly leasedKeys: number;
   /** The keys that have expired since the backup was taken. `keys` and `bytes` omit them. */
-  readonly expiredKeys: number;
+  readonly expiredKeys?: number;
   readonly generation: number;
   readonly credentials: 'restored' | 'skipped' | 'absent';
   /** Warnings about roles and tokens for the operator. Absent if there are none. */

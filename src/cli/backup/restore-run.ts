@@ -77,7 +77,7 @@ async function upload(
 }
 
 function reportLines(
-  { keys, bytes, leasedKeys, expiredKeys, clusterId, createdAt, generation, credentials }: Restored,
+  { keys, bytes, leasedKeys, expiredKeys = 0, clusterId, createdAt, generation, credentials }: Restored,
   flags: RestoreFlags,
 ): string[] {
   const source = `of cluster ${clusterId} as of ${createdAt.toISOString()}`;
