@@ -1,6 +1,6 @@
 /** `flotilla del`, the scope of other changes, and the messages for a missing key and an invalid transaction. */
 import { spawn } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -11,7 +11,7 @@ import { queue } from '../../src/client/queue/queue.ts';
 import { startCluster, type TestCluster } from '../start-cluster.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
-import { run, start, type Finished } from './program.ts';
+import { program, run, start, type Finished } from './program.ts';
 
 let cluster: TestCluster;
 let store: Store;
@@ -83,7 +83,6 @@ describe('a prefix delete', () => {
   it.each<[string[], Setting, string]>([
     [[], { terminal, input: 'Y\n' }, question],
     [['--yes'], { terminal }, ''],
-    [[], { terminal: ['stdin', 'stderr'] }, ''],
     [[], { terminal: ['stdout', 'stderr'] }, ''],
   ])('with %j and %j deletes', async (flags, setting, asked) => {
     await setAll('c/a', 'config/x');
@@ -115,6 +114,27 @@ describe('a prefix delete', () => {
     onTestFinished(() => void terminal.kill('SIGKILL'));
     expect(await text(terminal.stdout)).toMatch(output);
     expect(await store.count(prefix)).toBe(left);
+  });
+
+  it.each([
+    ['del --prefix redirected/ | cat >log', 'Delete 1 key'],
+    ['del --prefix redirected/ >log', 'Delete 1 key'],
+    ['del --prefix redirected/ >log 2>&1', 'Delete 1 key'],
+    ['queue clear redirected-jobs --state waiting >log', 'Delete 1 waiting job'],
+    ['import redirected.jsonl --prefix redirected/ --prune >log 2>&1', 'deletes 1 other key'],
+  ])('"%s" asks on the terminal', async (line, asked) => {
+    const jobs = queue(store, 'redirected-jobs');
+    await Promise.all([setAll('redirected/key'), jobs.add(0, { id: 'job', replace: true })]);
+    writeFileSync(join(cluster.dataRoot, 'redirected.jsonl'), '{"key":"redirected/new","value":"v"}');
+    const terminal = spawn('script', ['-qc', `${process.execPath} ${program} --timeout 30s ${line}`, '/dev/null'], {
+      cwd: cluster.dataRoot,
+      env: { ...process.env, FLOTILLA_SERVER: cluster.nodes[0]!.url },
+    });
+    onTestFinished(() => void terminal.kill('SIGKILL'));
+    terminal.stdin.write('n\n');
+    expect(await text(terminal.stdout)).toMatch(new RegExp(`${asked}.*\\[y/N\\]`));
+    expect(readFileSync(join(cluster.dataRoot, 'log'), 'utf8')).not.toContain('[y/N]');
+    expect([await store.has('redirected/key'), (await jobs.counts()).waiting]).toEqual([true, 1]);
   });
 
   it('does not ask if there is no key', async () => {

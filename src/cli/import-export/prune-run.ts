@@ -19,12 +19,13 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
   const range = keys === 0 ? '' : ` (${keys === 1 ? quote(first) : `${quote(first)} to ${quote(last)}`})`;
   const spared = leased === 0 ? '' : `, and spares ${countOf(leased, 'leased key')}`;
   const plan = `takes ${countOf(records, 'key')} from the input, deletes ${countOf(keys, 'other key')}${range}${spared}`;
-  printNotice(`Under ${quote(prefix)}, this ${plan}.`);
+  const summary = `Under ${quote(prefix)}, this ${plan}.`;
+  printNotice(summary);
   if (isAnswered) return true;
   if (!canAsk()) {
     process.exitCode = usageExitCode;
     printNotice('Nothing was changed. Pass --yes to go on without a terminal.');
     return false;
   }
-  return confirm('Go on?');
+  return confirm(process.stderr.isTTY ? 'Go on?' : `${summary} Go on?`);
 }
