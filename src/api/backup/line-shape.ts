@@ -14,12 +14,22 @@ const closingBracket = 0x5d;
 const openingBrace = 0x7b;
 const closingBrace = 0x7d;
 
+export interface ShapeLimits {
+  readonly valuesMax: number;
+  readonly depthMax: number;
+}
+
 export class LineShape {
+  readonly #limits: ShapeLimits;
   /** Each value in an array or object follows a comma or an opening bracket, so those are counted. */
   #values = 0;
   #depth = 0;
   #isInString = false;
   #isEscaped = false;
+
+  constructor(limits: ShapeLimits = { valuesMax: lineValuesMax, depthMax: lineDepthMax }) {
+    this.#limits = limits;
+  }
 
   /** Returns what is wrong with the line so far, to complete a sentence that begins with "line 2". */
   add(bytes: Uint8Array): string | undefined {
@@ -36,13 +46,13 @@ export class LineShape {
       } else if (byte === openingBracket || byte === openingBrace) {
         this.#values += 1;
         this.#depth += 1;
-        if (this.#depth > lineDepthMax) return 'is nested too deeply';
+        if (this.#depth > this.#limits.depthMax) return 'is nested too deeply';
       } else if (byte === closingBracket || byte === closingBrace) {
         this.#depth -= 1;
       }
     }
     this.#isInString = isInString;
     this.#isEscaped = at > bytes.length;
-    return this.#values > lineValuesMax ? 'has too many JSON values' : undefined;
+    return this.#values > this.#limits.valuesMax ? 'has too many JSON values' : undefined;
   }
 }

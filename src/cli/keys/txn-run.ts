@@ -2,18 +2,15 @@
 import { createReadStream } from 'node:fs';
 import { getSystemErrorMap } from 'node:util';
 import { putOptionNames } from '../../api/put-options.ts';
-import { decodeStream } from '../../base/text-encoding.ts';
 import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import { bytesInJson, keyInJson } from './run.ts';
 import { exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { OversizedJson, readJsonText } from '../terminal/json-input.ts';
 
 type Result = TxnResult['results'][number];
-
-/** The largest JSON body that a cluster can be configured for. */
-const charactersMax = 256 * 1024 * 1024;
 
 /** `source` is the JSON itself, a file, or `-` for standard input. */
 export async function runTxn(source: string, flags: ClientFlags): Promise<void> {
@@ -32,14 +29,11 @@ export async function runTxn(source: string, flags: ClientFlags): Promise<void> 
 
 async function readText(path: string): Promise<string> {
   if (path === '-' && process.stdin.isTTY) throw invalidArgument('Pass a transaction. See: flotilla txn --help');
-  let text = '';
   try {
-    for await (const part of decodeStream(path === '-' ? process.stdin : createReadStream(path))) {
-      text += part;
-      if (text.length > charactersMax) throw invalidArgument('The transaction is larger than any cluster accepts.');
-    }
-    return text;
+    return await readJsonText(path === '-' ? process.stdin : createReadStream(path));
   } catch (error) {
+    if (error instanceof OversizedJson)
+      throw invalidArgument(`Cannot read the transaction: ${error.message}. Split it.`);
     const { code, errno = 0 } = error as NodeJS.ErrnoException;
     const reason = code === 'ERR_ENCODING_INVALID_ENCODED_DATA' ? 'not UTF-8' : getSystemErrorMap().get(errno)?.[1];
     throw reason === undefined ? error : invalidArgument(`Cannot read the transaction from ${path}: ${reason}.`);

@@ -1,8 +1,10 @@
 /** Reads the JSON of `flotilla queue add`, and prints that of a stored job. Neither rounds a number. */
-import { text } from 'node:stream/consumers';
 import { errorMessage } from '../../base/errors.ts';
-import { decodeStream } from '../../base/text-encoding.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
+import { OversizedJson, readJsonText } from '../terminal/json-input.ts';
+
+/** The largest value that a cluster can be configured for. */
+const jobMebibytesMax = 64;
 
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 const stringOrSpace = /("[^"\\]*(?:\\.[^"\\]*)*")|\s+/g;
@@ -29,9 +31,12 @@ export function compactJson(stored = ''): string | undefined {
 
 async function readJson(source: string): Promise<{ json: string; data: unknown }> {
   try {
-    const json = source === '-' ? await text(decodeStream(process.stdin)) : source;
+    const json = source === '-' ? await readInput() : source;
     return { json, data: JSON.parse(json) };
   } catch (error) {
+    if (error instanceof OversizedJson) {
+      throw invalidArgument(`Cannot read the job's data: ${error.message}. Store it elsewhere, and pass its name.`);
+    }
     if ((error as NodeJS.ErrnoException).code === 'ERR_ENCODING_INVALID_ENCODED_DATA') {
       throw invalidArgument("The job's data is not UTF-8. Convert it, for example with iconv.");
     }
@@ -39,8 +44,17 @@ async function readJson(source: string): Promise<{ json: string; data: unknown }
   }
 }
 
+/** Safety: adding a job copies its text several times, and one character beyond Latin-1 doubles the size of each copy. */
+async function readInput(): Promise<string> {
+  const json = await readJsonText(process.stdin);
+  const mebibytesMax = /[\u0100-\uffff]/.test(json) ? jobMebibytesMax / 2 : jobMebibytesMax;
+  if (json.length > mebibytesMax * 1024 * 1024) throw new OversizedJson(`is larger than ${mebibytesMax} MiB`);
+  return json;
+}
+
 function firstRoundedNumber(json: string): string | undefined {
-  return json.match(stringOrNumber)?.find((token) => !token.startsWith('"') && isRounded(token));
+  for (const [token] of json.matchAll(stringOrNumber)) if (!token.startsWith('"') && isRounded(token)) return token;
+  return undefined;
 }
 
 function isRounded(token: string): boolean {

@@ -1,5 +1,5 @@
 /** Runs `flotilla recover`. Exits with 1 if the recovery is refused, which changes nothing, and 2 on a usage error. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { createReadStream, writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { errorMessage } from '../../base/errors.ts';
 import { decide, type Decision } from '../../server/recovery/decide.ts';
@@ -7,6 +7,7 @@ import { decodeSurvey, encodeSurvey } from '../../server/recovery/survey-file.ts
 import type { SurvivorInventory } from '../../server/recovery/survey.ts';
 import { openSurvivor, type Survivor } from '../../server/recovery/survivor.ts';
 import { decisionLines, doneLines, surveyLines, tokenLines, transactionLines } from './lines.ts';
+import { readJsonText } from '../terminal/json-input.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
 import { writingFile } from '../terminal/write-failure.ts';
 
@@ -25,7 +26,7 @@ type NodeIds = Parameters<typeof decide>[1];
 const refusedExitCode = 1;
 
 export async function runRecover(flags: RecoverFlags): Promise<void> {
-  const plans = (flags.plans ?? []).map(readPlan);
+  const plans = await Promise.all((flags.plans ?? []).map(readPlan));
   const bad = plans.flatMap((plan) => (typeof plan === 'string' ? [plan] : []));
   if (bad.length > 0) return refuse(bad, usageExitCode);
   const opened = await openSurvivor(flags.data).catch((error: unknown) => {
@@ -121,11 +122,10 @@ async function ask({ input, output }: Terminal): Promise<string> {
 }
 
 /** Returns the survey, or a description of the problem with the file. */
-function readPlan(file: string): SurvivorInventory | string {
+async function readPlan(file: string): Promise<SurvivorInventory | string> {
   try {
-    return (
-      decodeSurvey(readFileSync(file, 'utf8')) ?? `${file} is not a plan file; create one with flotilla recover --plan`
-    );
+    const survey = decodeSurvey(await readJsonText(createReadStream(file)));
+    return survey ?? `${file} is not a plan file; create one with flotilla recover --plan`;
   } catch (error) {
     return `${file} can't be read: ${errorMessage(error)}`;
   }

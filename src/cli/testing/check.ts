@@ -5,8 +5,8 @@ import { checkHistory, type CheckResult } from '../../testing/history/check.ts';
 import { describeViolation } from '../../testing/history/describe.ts';
 import { readHistory } from '../../testing/history/jsonl.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
-import { decodeStream } from '../../base/text-encoding.ts';
 import { escapeField } from '../terminal/escape.ts';
+import { OversizedJson, readJsonLines } from '../terminal/json-input.ts';
 
 export interface CheckOptions {
   /** `-` for standard input. */
@@ -41,6 +41,9 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
   try {
     return await readOperations(file, name);
   } catch (error) {
+    if (error instanceof OversizedJson) {
+      return refuse(`${name}, line ${error.line}: ${error.message}; expected one operation per line`);
+    }
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
     // Replacing invalid bytes would make different values equal, and could hide a violation.
@@ -50,7 +53,7 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
 }
 
 async function readOperations(file: string, name: string): Promise<Parameters<typeof checkHistory>[0] | undefined> {
-  const read = await readHistory(decodeStream(file === '-' ? process.stdin : createReadStream(file)));
+  const read = await readHistory(readJsonLines(file === '-' ? process.stdin : createReadStream(file)));
   if (read.type === 'malformed') return refuse(`${name}, line ${read.line}: ${read.problem}`);
   // If an empty history passed, a broken recorder would go unnoticed.
   if (read.operations.length === 0) return refuse(`${name}: the history contains no operations`);

@@ -3,7 +3,7 @@
  * subdirectory goes to one node, and holds neither the CA's key nor the admin token.
  */
 import { X509Certificate } from 'node:crypto';
-import { lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { lstatSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
 import { decodeText } from '../../base/text-encoding.ts';
@@ -33,6 +33,9 @@ export const clusterFiles = {
   inventory: 'inventory.json',
   prometheusTargets: 'prometheus-targets.json',
 } as const;
+
+/** Far more than the inventory of the largest cluster, or a bundle of CAs. */
+const fileBytesMax = 4 * 1024 * 1024;
 
 export interface Target {
   readonly directory: string;
@@ -250,6 +253,8 @@ function read(directory: string, name: string): string {
 }
 
 function requireFile(path: string): void {
-  if (lstatSync(path, { throwIfNoEntry: false }) !== undefined) return;
-  throw new SetupError(`${path} does not exist. Set --dir to the directory that "flotilla init" created.`);
+  const remedy = 'Set --dir to the directory that "flotilla init" created.';
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) throw new SetupError(`${path} does not exist. ${remedy}`);
+  if (stats.size > fileBytesMax) throw new SetupError(`${path} is larger than ${fileBytesMax} bytes. ${remedy}`);
 }

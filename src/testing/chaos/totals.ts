@@ -1,5 +1,5 @@
 /** Totals over all runs. They can be kept in a file, so that counts accumulate. */
-import { readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 
 export interface KindTotal {
   readonly count: number;
@@ -82,16 +82,14 @@ export function sum(one: KindTotal | undefined, other: KindTotal): KindTotal {
   };
 }
 
+/** Totals are far smaller. Parsing a large file of another kind could exhaust the heap. */
+const fileBytesMax = 8 * 1024 * 1024;
+
 /** Returns empty totals if the file does not exist. Throws if it contains anything else. */
 export function readTotals(file: string): Totals {
-  let text: string;
-  try {
-    text = readFileSync(file, 'utf8');
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return noTotals;
-    throw error;
-  }
-  const parsed = JSON.parse(text) as Partial<Totals> | null;
+  const stats = statSync(file, { throwIfNoEntry: false });
+  if (stats === undefined) return noTotals;
+  const parsed = stats.size > fileBytesMax ? null : (JSON.parse(readFileSync(file, 'utf8')) as Partial<Totals> | null);
   if (typeof parsed?.runs !== 'number' || typeof parsed.kinds !== 'object') {
     throw new Error(`${file} does not contain totals of earlier runs; choose another file`);
   }

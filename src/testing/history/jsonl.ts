@@ -37,10 +37,35 @@ export function parseOperation(text: string): ParsedLine {
   if (!isObject(parsed)) return { type: 'malformed', problem: 'expected one JSON object per line' };
   const problem = problemOf(parsed);
   if (problem !== undefined) return { type: 'malformed', problem };
-  return { type: 'ok', operation: parsed as unknown as Operation };
+  return { type: 'ok', operation: knownFields(parsed) as unknown as Operation };
 }
 
 type Fields = Readonly<Record<string, unknown>>;
+
+const operationFields = [
+  'process',
+  'op',
+  'key',
+  'input',
+  'condition',
+  'ttl',
+  'at',
+  'output',
+  'call',
+  'return',
+  'outcome',
+];
+const innerFields = ['value', 'created', 'deleted', 'refused', 'revision', 'expiresAt'];
+
+/** All operations stay in memory, so whatever else a recorder has added to them is dropped. */
+function knownFields(fields: Fields, names: readonly string[] = operationFields): Fields {
+  const known: Record<string, unknown> = {};
+  for (const name of names.filter((each) => each in fields)) {
+    const value = fields[name];
+    known[name] = isObject(value) ? knownFields(value, innerFields) : value;
+  }
+  return known;
+}
 
 function problemOf(fields: Fields): string | undefined {
   const { process, op, key, input, call, outcome } = fields;
