@@ -135,6 +135,14 @@ it('--no-atomic reads once, whatever changes', async () => {
   expect([code, totalOf(stdout)]).toEqual([0, 105]);
 });
 
+it.each([
+  ['backup', 'Omit --no-atomic'],
+  ['reader', 'Use a prefix that it has'],
+] as const)('--no-atomic names the remedy for a %s token that may not read the keys', async (role, remedy) => {
+  const { code, stderr } = await flotilla(['export', 'other', '--no-atomic'], role);
+  expect([code, stderr]).toEqual([6, expect.stringContaining(remedy)]);
+});
+
 it('checks every page of a long range', async () => {
   await Promise.all(Array.from({ length: 230 }, (_, at) => store.set(`wide/${100 + at}`, '0')));
   afterReading('wide/329', () => store.set('wide/329', '1'), 1);

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FlotillaError, type Store } from '../../client/connect.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
 import { ExportWriter, type ExportRecord } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
 import { readMoment, type RecordBuffer } from '../../client/import-export/one-moment.ts';
@@ -85,9 +86,18 @@ async function exportTo(write: WriteText, source: RecordSource, progress: Progre
 function scanned(store: Store, prefixes: readonly string[]): RecordSource {
   return async (use) => {
     let leasedKeys = 0;
-    await use(exportRecords(store, prefixes, () => (leasedKeys += 1)));
+    await use(exportRecords(store, prefixes, () => (leasedKeys += 1))).catch(async (error: unknown) => {
+      const isCutAllowed = hasCode(error, 'forbidden') && (await store.auth.whoami()).roles.includes('backup');
+      throw isCutAllowed ? onlyByCut(error) : error;
+    });
     return leasedKeys;
   };
+}
+
+function onlyByCut(cause: unknown): FlotillaError {
+  const detail =
+    'With --no-atomic, export needs a read grant for the keys, which the backup role does not give. Omit --no-atomic.';
+  return new FlotillaError({ code: 'forbidden', detail, outcome: 'not_applied', retryable: false, cause });
 }
 
 function atOneMoment(store: Store, prefixes: readonly string[], showsProgress: boolean): RecordSource {
