@@ -25,7 +25,11 @@ function addRoleCommands(role: Command): void {
     .addOption(new Option('--read-all', 'allow reading all keys').conflicts('read'))
     .addOption(new Option('--write-all', 'allow writing all keys').conflicts('write'))
     .addOption(literalOption())
-    .option('--rate <number>', 'limit each token to this many operations per second on each node', parseRate)
+    .option(
+      '--rate <number>',
+      'limit each token to this many operations per second on each node, or "none"',
+      parseLimit,
+    )
     .option('--replace', 'drop the read grants, write grants or rate of an existing role if they are omitted')
     .action(async (name: string, flags: RoleFlags) => (await import('./role-put.ts')).runRolePut(name, flags));
   clientCommand(role, 'get')
@@ -109,9 +113,4 @@ function parseLimit(text: string): LimitFlags['rate'] {
   throw new InvalidArgumentError(
     'Expected a whole number of operations per second from 1, or "none" to lift the limit.',
   );
-}
-
-function parseRate(text: string): number {
-  if (ratePattern.test(text)) return Number(text);
-  throw new InvalidArgumentError('Expected a whole number of operations per second. Omit --rate for no limit.');
 }

@@ -12,22 +12,24 @@ export interface RoleFlags extends ClientFlags, LiteralFlags {
   readonly write?: readonly string[];
   readonly readAll?: boolean;
   readonly writeAll?: boolean;
-  readonly rate?: number;
+  readonly rate?: number | 'none';
   readonly replace?: boolean;
 }
 
-type GivenRole = Pick<Role, 'read' | 'write'> & { readonly rate: number | undefined };
+type GivenRole = Pick<Role, 'read' | 'write'> & Pick<RoleFlags, 'rate'>;
 
 export function runRolePut(name: string, flags: RoleFlags): Promise<void> {
   return withStore(flags, async (store) => {
     const read = flags.readAll === true ? [''] : (flags.read ?? []);
     const write = flags.writeAll === true ? [''] : (flags.write ?? []);
-    for (const prefix of [...read, ...write]) await refusePattern(store, prefix, flags);
-    const given = { read, write, rate: flags.rate };
-    const before = flags.replace === true ? undefined : await store.auth.getRole(name);
+    const before = await store.auth.getRole(name);
+    // A star in a grant that the role has was accepted when it was granted.
+    const granted = [...(before?.read ?? []), ...(before?.write ?? [])];
+    for (const prefix of [...read, ...write]) if (!granted.includes(prefix)) await refusePattern(store, prefix, flags);
     // The node refuses any change of a built-in role.
-    if (before?.builtIn === false) refuseOmissions(before, given);
-    return printRole(await store.auth.putRole(name, given), flags);
+    if (flags.replace !== true && before?.builtIn === false) refuseOmissions(before, { ...flags, read, write });
+    const rate = flags.rate === 'none' ? undefined : flags.rate;
+    return printRole(await store.auth.putRole(name, { read, write, rate }), flags);
   });
 }
 
@@ -43,5 +45,8 @@ function refuseOmissions(before: Role, given: GivenRole): void {
 }
 
 function grantOption(access: 'read' | 'write', prefix: Key): string {
-  return prefix.length === 0 ? `--${access}-all` : `--${access} ${shellQuote(escapeField(prefix))}`;
+  if (prefix.length === 0) return `--${access}-all`;
+  const text = escapeField(prefix);
+  // As a word of its own, a prefix such as --json would be refused as an option in place of a value.
+  return `--${access}${text.startsWith('-') ? '=' : ' '}${shellQuote(text)}`;
 }
