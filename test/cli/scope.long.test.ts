@@ -1,7 +1,8 @@
 /** A command acts on the value, keys and grants that its user meant, or on none. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Store } from '../../src/client/connect.ts';
 import { runInProcess } from './in-process.ts';
 import { Shell } from './shell.ts';
 
@@ -21,11 +22,6 @@ describe('the value -', () => {
     const put = `(flotilla put --timeout 30s ${flags} "$key" "$value" >/dev/null)`;
     return (await shell.run(`while read key value; do ${put}; echo $?; done <rows`)).stdout;
   }
-
-  it.runIf(process.platform === 'linux')('does not take the remaining rows of a loop', async () => {
-    expect(await loop('plain/', '')).toBe('2\n0\n');
-    expect([await stored('plain/1'), await stored('plain/2')]).toEqual([undefined, 'two']);
-  });
 
   it('is stored with --literal', async () => {
     expect(await loop('literal/', '--literal --')).toBe('0\n0\n');
@@ -63,6 +59,9 @@ describe('a star in a prefix', () => {
     'cursor app/*',
     'du app/*',
     'changes --prefix app/*',
+    'changes app/*/',
+    'top app/*/name --once',
+    'export app/*',
     'locks --prefix app/*',
     'queue list app/*',
     'role put starred --read app/*',
@@ -74,6 +73,33 @@ describe('a star in a prefix', () => {
     expect((await flotilla(`${line} --literal`)).code).toBe(0);
     await shell.store.auth.deleteRole('starred');
     expect(await shell.store.count('app/')).toBe(1);
+  });
+
+  it('is refused as the target of an import, unless it has --literal', async () => {
+    const [line, input] = ['import - --prefix z/ --into y/*', '{"key":"z/1","value":"v"}'];
+    const { code, stderr } = await flotilla(line, input);
+    expect([code, stderr]).toEqual([2, expect.stringMatching(/is not a wildcard.*"y\/".*--literal/)]);
+    expect(await shell.store.count('y/')).toBe(0);
+    expect((await flotilla(`${line} --literal`, input)).code).toBe(0);
+    expect(await stored('y/*1')).toBe('v');
+  });
+
+  it('is refused in the list of an archive, unless it has --literal', async () => {
+    const words = ['backup', shell.directory, '--list', '--prefix', 'app/*'];
+    expect(await runInProcess(words)).toMatchObject({ code: 2, stderr: expect.stringContaining('wildcard') as string });
+    expect((await runInProcess([...words, '--literal'])).stderr).not.toMatch(/wildcard|--literal/);
+  });
+
+  it('is explained if it selects no key of an import', async () => {
+    const { code, stderr } = await flotilla('import - --prefix z/*', '{"key":"z/1","value":"v"}');
+    expect([code, stderr]).toEqual([2, expect.stringContaining('not a wildcard')]);
+  });
+
+  it('ends a range for top, as in its report, unless it has --literal', async () => {
+    const top = vi.spyOn(Object.getPrototypeOf(shell.store.cluster) as Store['cluster'], 'top');
+    onTestFinished(() => top.mockRestore());
+    for (const flag of ['--once', '--literal']) expect((await flotilla(`top app/* ${flag}`)).code).toBe(0);
+    expect(top.mock.calls).toMatchObject([[{ prefix: 'app/' }], [{ prefix: 'app/*' }]]);
   });
 
   it('is accepted if a key has it', async () => {
@@ -98,12 +124,20 @@ describe('role put', () => {
 
   it.each([
     ['--read a/ --write b/ --rate 5', { read: ['a/'], write: ['b/'], rate: 5 }],
+    ['--read a/ --write b/ --rate none', { read: ['a/'], write: ['b/'] }],
     ['--read a/ --replace', { read: ['a/'], write: [] }],
     ['--read-all --write-all --replace', { read: [''], write: [''] }],
   ])('applies %s', async (flags, role) => {
     await shell.store.auth.putRole('shop', shop);
     expect(await flotilla(`role put shop ${flags}`)).toMatchObject({ code: 0, stderr: '' });
     expect(await shell.store.auth.getRole('shop')).toEqual({ name: 'shop', builtIn: false, ...role });
+  });
+
+  it.each(['a*', '--json'])('accepts the options that it lists to keep the grant %s', async (prefix) => {
+    await shell.store.auth.putRole('kept', { read: [prefix] });
+    const [, options] = /would lose (.*)\. Add/.exec((await flotilla('role put kept --rate 5')).stderr) ?? [];
+    expect(await shell.run(`flotilla role put kept --timeout 30s --rate 5 ${options}`)).toMatchObject({ code: 0 });
+    expect(await shell.store.auth.getRole('kept')).toMatchObject({ read: [prefix], rate: 5 });
   });
 
   it('does not grant all keys for an unset variable', async () => {

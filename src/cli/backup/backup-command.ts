@@ -15,6 +15,7 @@ const modesOf = {
   every: ['follow'],
   keep: ['follow'],
   prefix: ['list'],
+  literal: ['list'],
   from: ['list'],
   cluster: ['list', 'verify'],
 } as const;
@@ -48,6 +49,7 @@ export function addBackupCommand(program: Command): void {
     .addOption(verify.conflicts(['credentials', 'maxPause', 'follow']))
     .addOption(list.conflicts(['credentials', 'maxPause', 'follow', 'verify']))
     .option('--prefix <prefix>', 'with --list: count only the keys with this prefix')
+    .option('--literal', 'with --list: accept a * as a character of the prefix')
     .option('--from <time>', 'with --list: begin at this time, such as "1h ago"', time);
   addClusterOption(command).action(async (file: string, flags: Flags) => {
     for (const [name, modes] of Object.entries(modesOf)) {

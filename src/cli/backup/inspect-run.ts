@@ -3,19 +3,25 @@ import { isoTime } from '../../archive/names.ts';
 import { listPoints, type ListedRow } from '../../archive/read/list.ts';
 import { onlyCluster, ArchiveContents, withArchive } from '../../archive/read/contents.ts';
 import { restorableAdvice, verify } from '../../archive/read/verify.ts';
+import { notAWildcard, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, line, print, printNotice, type ClientFlags } from '../session/session.ts';
 import { formatCount, ProgressBar } from '../terminal/progress.ts';
-import { countOf } from '../terminal/report.ts';
+import { countOf, usageExitCode } from '../terminal/report.ts';
 import { reportingArchiveErrors } from './archive-input.ts';
 
-export interface InspectFlags extends ClientFlags {
+export interface InspectFlags extends ClientFlags, LiteralFlags {
   readonly cluster?: string;
   readonly prefix?: string;
   /** In ms since 1970. */
   readonly from?: number;
 }
 
-export function runList(location: string, { cluster, prefix, from, json }: InspectFlags): Promise<void> {
+export async function runList(location: string, { cluster, prefix, literal, from, json }: InspectFlags): Promise<void> {
+  // Whether a key has the prefix would show only after the whole archive has been read.
+  if (prefix?.includes('*') === true && literal !== true) {
+    process.exitCode = usageExitCode;
+    return printNotice(notAWildcard(prefix));
+  }
   return reportingArchiveErrors(() =>
     withArchive(location, cluster, async (archive) => {
       const contents = await ArchiveContents.of(await onlyCluster(archive));

@@ -13,6 +13,7 @@ const searchTimeoutS = 60;
 export function addDiagnosisCommands(program: Command): void {
   prefixCommand(program, 'top')
     .description('show the busiest callers, keys and ranges')
+    .addOption(literalOption())
     .option('--caller <caller>', 'only the calls of this token id, token name, address or client')
     .addOption(new Option('--sort <measure>', 'what selects and orders the rows').choices(topSorts).default('cost'))
     .option('--last <time>', 'the period, up to 1m (default: 10s)')

@@ -1,6 +1,7 @@
 /** Runs `flotilla top`: once into a pipe or as JSON, and on a terminal until `q` or an interruption. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { FlotillaError, type TopOptions, type TopReport } from '../../client/connect.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodeOf, exitCodes, printLines, withStore, type ClientFlags } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { outputWidth } from '../terminal/fitting.ts';
@@ -9,7 +10,7 @@ import { onQuitKey } from '../terminal/quit-key.ts';
 import { writeStdout } from '../terminal/write-failure.ts';
 import { fittedLines, topLines, type TopLayout } from './top-lines.ts';
 
-export interface TopFlags extends ClientFlags, TopLayout, Pick<TopOptions, 'last' | 'caller'> {
+export interface TopFlags extends ClientFlags, LiteralFlags, TopLayout, Pick<TopOptions, 'last' | 'caller'> {
   readonly once?: boolean;
 }
 
@@ -19,8 +20,10 @@ const clearScreen = '\x1b[H\x1b[J';
 export function runTop(prefix: string | undefined, flags: TopFlags): Promise<void> {
   const { last, sort, caller, limit, once = false, json = false } = flags;
   // A range may be pasted from the report, with its star.
-  const options = { prefix: prefix?.replace(/\*$/, ''), last, sort, caller, limit };
-  return withStore(flags, async ({ cluster }) => {
+  const options = { prefix: flags.literal === true ? prefix : prefix?.replace(/\*$/, ''), last, sort, caller, limit };
+  return withStore(flags, async (store) => {
+    await refusePattern(store, options.prefix, flags);
+    const { cluster } = store;
     const first = await cluster.top(options);
     const refreshes = process.stdout.isTTY && process.env['TERM'] !== 'dumb' && !once && !json;
     if (!refreshes) return printLines(flags, first, topLines(first, flags, outputWidth()));

@@ -49,6 +49,7 @@ function addImport(program: Command): void {
       collect,
     )
     .option('--into <prefix>', 'put them under this prefix instead', nonEmptyTarget)
+    .addOption(literalOption())
     .addOption(new Option('--strip-prefix', 'remove the prefix from their keys').conflicts(['into', 'prune']))
     .addOption(prune.conflicts('allowPartial'))
     .option('--keep-changed', 'with --prune, keep the keys that are written meanwhile, as after a question')

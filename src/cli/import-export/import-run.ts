@@ -9,13 +9,14 @@ import { findSurplus } from '../../client/import-export/prune.ts';
 import { withPoint } from '../backup/archive-input.ts';
 import type { PointFlags } from '../backup/archive-options.ts';
 import { deleteShown } from '../keys/delete-run.ts';
+import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { formatCount, ProgressBar } from '../terminal/progress.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';
 import { confirmPrune } from './prune-run.ts';
 
-export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions, PointFlags {
+export interface ImportFlags extends Omit<ClientFlags, 'dryRun'>, ImportOptions, LiteralFlags, PointFlags {
   readonly yes?: boolean;
   readonly keepChanged?: boolean;
 }
@@ -25,6 +26,7 @@ export async function runImport(path: string, flags: ImportFlags): Promise<void>
     const { at, cluster: clusterId, prefixes, ifAbsent, dryRun, prune, pauseTtls } = flags;
     // First, so that a wrong address or token shows before a long pipe is read.
     const cluster = await ClusterCheck.create(store, ifAbsent === true || dryRun === true || prune === true);
+    await refusePattern(store, flags.into, flags);
     const wanted = definedOnly({
       at,
       cluster: clusterId,

@@ -9,11 +9,16 @@ export interface LiteralFlags {
 /** Refuses a prefix with a star, unless a key has that prefix, or the command has `--literal`. */
 export async function refusePattern(store: Store, prefix: string | undefined, flags: LiteralFlags): Promise<void> {
   if (prefix?.includes('*') !== true || flags.literal === true || (await hasKnownKey(store, prefix))) return;
+  throw invalidArgument(notAWildcard(prefix));
+}
+
+/** The refusal of a prefix that contains a star. */
+export function notAWildcard(prefix: string): string {
   const start = prefix.slice(0, prefix.indexOf('*'));
   const remedy = start === '' ? 'Use a prefix without it' : `Use the prefix ${JSON.stringify(start)}`;
-  throw invalidArgument(
+  return (
     `The * in ${JSON.stringify(prefix)} is not a wildcard: a prefix covers all keys that start with it. ` +
-      `${remedy}, or pass --literal if the keys contain a *.`,
+    `${remedy}, or pass --literal if the keys contain a *.`
   );
 }
 

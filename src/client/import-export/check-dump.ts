@@ -76,7 +76,8 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   if (problems.length === 0) {
     // Safety: with a mistyped prefix, or a point from before the keys existed, `prune` would delete them all.
     for (const prefix of unmatched) {
-      report(new InputError(`No key in it has the prefix ${quoted(prefix)}. Correct or omit that --prefix.`));
+      const hint = prefix.includes('*') ? ' A * is not a wildcard.' : '';
+      report(new InputError(`No key in it has the prefix ${quoted(prefix)}.${hint} Correct or omit that --prefix.`));
     }
     if (keys !== undefined) report(cluster.uncovered(targetPrefix(options)));
   }
