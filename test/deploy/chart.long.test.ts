@@ -48,6 +48,15 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     ['settings.peer.port=8081', 'settings.peer.port must be 7101'],
     ['extraEnv.FLOTILLA_HTTP_PORT=8080', 'FLOTILLA_HTTP_PORT in extraEnv must be 7001'],
     ['extraEnv.POD=other', 'extraEnv cannot change POD'],
+    ['extraEnv.FLOTILLA_DATA_DIR=/data', 'FLOTILLA_DATA_DIR in extraEnv is "/data"'],
+    ['extraEnv.FLOTILLA_DATA_DIR=data', 'FLOTILLA_DATA_DIR'],
+    ['extraEnv.FLOTILLA_DATA_DIR=', 'FLOTILLA_DATA_DIR'],
+    ['extraEnv.FLOTILLA_DATA_DIR=/var/lib/flotilla/../data', 'FLOTILLA_DATA_DIR'],
+    ['extraEnv[0].name=FLOTILLA_DATA_DIR,extraEnv[0].value=/var/lib/flotilla2', 'FLOTILLA_DATA_DIR'],
+    [
+      'extraEnv.FLOTILLA_DATA_DIR=/ssd2,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/ssd',
+      'FLOTILLA_DATA_DIR',
+    ],
     ['extraVolumes[0].name=data', 'extraVolumes cannot have a volume named data'],
     [
       'extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/var/lib/flotilla/',
@@ -60,6 +69,16 @@ describe.skipIf(!hasHelm)('with Helm', () => {
     const { status, stderr } = helm(['template', chart, '--set', values.replace('TOKEN', newToken())]);
     expect(status).toBe(1);
     expect(stderr).toContain(named);
+  });
+
+  test.each([
+    'extraEnv.FLOTILLA_DATA_DIR=/var/lib/flotilla',
+    'extraEnv.FLOTILLA_DATA_DIR=/var/lib/flotilla/$(POD)/',
+    'extraEnv.FLOTILLA_DATA_DIR=/ssd/data,extraVolumeMounts[0].name=a,extraVolumeMounts[0].mountPath=/ssd/',
+    'extraEnv[0].name=FLOTILLA_DATA_DIR,extraEnv[0].valueFrom.configMapKeyRef.key=directory',
+  ])('%s is accepted', (values) => {
+    const { status, stderr } = helm(['template', chart, '--set', values]);
+    expect(status, stderr).toBe(0);
   });
 
   test('a node understands the settings', async () => {

@@ -108,6 +108,9 @@ yields only whole numbers, of another kind.
 {{- if and (eq .name "POD") (ne (dig "valueFrom" "fieldRef" "fieldPath" "" .) "metadata.name") }}
 {{- fail "extraEnv cannot change POD, by which a node finds its Secret. Give your variable another name." }}
 {{- end }}
+{{- if and (eq .name "FLOTILLA_DATA_DIR") (not .valueFrom) }}
+{{- include "flotilla.checkDataDir" (list (.value | default "") $.Values.extraVolumeMounts) }}
+{{- end }}
 {{- end }}
 {{- range .Values.extraVolumes }}
 {{- if eq (toString .name) "data" }}
@@ -125,5 +128,17 @@ yields only whole numbers, of another kind.
 {{- fail (printf "%s cannot have a container named flotilla, which is the node's own. Rename it." $field) }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes a data directory and the extra mounts. The image's working directory, and so a relative path, is on no volume. */}}
+{{- define "flotilla.checkDataDir" -}}
+{{- $directory := first . }}
+{{- $isOnVolume := false }}
+{{- range append (last . | default list) (dict "mountPath" "/var/lib/flotilla") }}
+{{- if hasPrefix (print (clean (toString .mountPath)) "/") (print (clean $directory) "/") }}{{ $isOnVolume = true }}{{ end }}
+{{- end }}
+{{- if not $isOnVolume }}
+{{- fail (printf "FLOTILLA_DATA_DIR in extraEnv is %q, which is on no volume. Remove it, or use an absolute path under /var/lib/flotilla or one of extraVolumeMounts." $directory) }}
 {{- end }}
 {{- end }}
