@@ -64,11 +64,22 @@ const member = object(
   },
 );
 
-const replication = object({
-  target: { ...count, description: 'The replication factor.' },
-  achieved: { ...count, description: 'The fewest replicas that any partition has, on nodes that are up or down.' },
-  pending: { ...count, description: 'Partitions, including partition 0, with more or fewer replicas than the target.' },
-});
+const replication = object(
+  {
+    target: { ...count, description: 'The replication factor.' },
+    achieved: { ...count, description: 'The fewest replicas that any partition has, on nodes that are up or down.' },
+    pending: {
+      ...count,
+      description: 'Partitions, including partition 0, with more or fewer replicas than the target.',
+    },
+  },
+  {
+    auto: {
+      type: 'boolean',
+      description: 'Present and true while the factor is 1 and will rise to 3 by itself once three nodes are up.',
+    },
+  },
+);
 
 const zoneSurvival = object({
   zone: text,

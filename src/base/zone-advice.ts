@@ -12,8 +12,9 @@ export function criticalZones({ nodes, zones }: Survival): ZoneSurvival[] {
   return nodes < 0 ? [] : zones.filter(({ mayFail, down }) => !mayFail && !down);
 }
 
-/** For a layout that has critical zones. `factor` is the replication factor. */
-export function zoneAdvice(layout: Layout, factor: number): string {
+/** For a layout that has critical zones. `factor` is the replication factor, and `willRise` is its `auto` in the status. */
+export function zoneAdvice(layout: Layout, factor: number, willRise = false): string {
+  if (willRise) return 'Data has one copy. With nodes in three zones, the replication factor rises to 3 by itself.';
   if (factor < 3) return 'Data has one copy. With nodes in three zones, run: flotilla replicas 3';
   const staying = layout.nodes.filter(({ isDraining }) => isDraining !== true);
   if (!canSeparate(staying, factor)) {

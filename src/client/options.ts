@@ -585,6 +585,8 @@ export interface ReplicationStatus {
   readonly achieved: number;
   /** The number of partitions with more or fewer replicas than the target. */
   readonly pending: number;
+  /** Present and true while the factor is 1 and will rise to 3 by itself once three nodes are up. */
+  readonly auto?: boolean;
 }
 
 /** The failures after which every partition and the metadata group still have a quorum. */

@@ -114,7 +114,7 @@ it.each<[Changes, RegExp]>([
   ],
   [{ partition: { leader: null }, replica: { state: 'unreachable' } }, /^fail redundancy: .*; n2 is unreachable/],
   [{ partition: { restoring: true } }, /^fail redundancy: an unfinished restore/],
-  [{ partition: { replicas: alone }, target: 1 }, /^warn redundancy: data has one copy.*\| Run: flotilla replicas 3/],
+  [{ partition: { replicas: alone }, target: 1 }, /^warn redundancy: data has one copy.*\| .*run: flotilla replicas 3/],
   [{ partition: { replicas: alone } }, /^warn redundancy: data has one copy.*\| See what is moving/],
   [{ replica: { state: 'in_doubt' } }, /^warn redundancy: .*one more failure stops service/],
   [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],

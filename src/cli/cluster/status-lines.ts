@@ -93,12 +93,26 @@ export function replicationLine({ target, achieved, pending }: ReplicationStatus
   return `replication factor: target ${target}, achieved ${achieved}${rest}`;
 }
 
-/** Adding nodes does not add copies, which is easy to overlook. */
-export function singleCopyWarning({ nodes, replication }: StoreStatus): string[] {
+/** A second node adds no copy, and neither does a third if the factor was chosen. That is easy to overlook. */
+export function singleCopyWarning(status: StoreStatus): string[] {
+  const { nodes, replication } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   if (replication?.target !== 1 || up < 2) return [];
-  const advice = up === 2 ? 'Add a third node, then run' : 'To keep three copies, run';
-  return [`warning: data has one copy, although ${up} nodes are up. ${advice}: flotilla replicas 3`];
+  return [`warning: data has one copy, although ${up} nodes are up. ${threeCopiesAdvice(status)}`];
+}
+
+/** How a cluster with the replication factor 1 gets three copies. */
+export function threeCopiesAdvice({ nodes, replication }: StoreStatus): string {
+  const staying = nodes.filter(({ state }) => state !== 'removed' && state !== 'draining');
+  const up = staying.filter(({ state }) => state === 'up');
+  const grow = staying.length === 2 ? 'Add a third node' : 'Grow to three nodes';
+  if (replication?.auto === true) {
+    if (staying.length < 3) return `${grow}, and the replication factor rises to 3 by itself.`;
+    if (up.length < 3) return 'Once three nodes are up, the replication factor rises to 3 by itself.';
+    return 'The replication factor rises to 3 by itself. If it does not, see why with: flotilla replicas 3 --dry-run';
+  }
+  if (staying.length < 3) return `${grow}, then run: flotilla replicas 3`;
+  return `${up.length < 3 ? 'Once three nodes are up' : 'To keep three copies'}, run: flotilla replicas 3`;
 }
 
 /** A node that can dial none of the others reports them as down. */

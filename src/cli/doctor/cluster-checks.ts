@@ -3,7 +3,8 @@ import { spareVoters } from '../../base/group-survival.ts';
 import { votersOf } from '../../base/status-layout.ts';
 import { FlotillaError, type NodeStatus } from '../../client/connect.ts';
 import { describeGroups, describeOutOfSync, groupsOf, lacksVoter } from '../cluster/groups.ts';
-import { missingNodes } from '../cluster/status-lines.ts';
+import { missingNodes, threeCopiesAdvice } from '../cluster/status-lines.ts';
+import type { Probe } from '../session/readiness-probe.ts';
 import { countOf } from '../terminal/report.ts';
 import { emptyNodeFindings, emptyNodes } from './empty-nodes-check.ts';
 import { fail, orOk, warn, type Check, type Finding } from './finding.ts';
@@ -85,7 +86,7 @@ function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Fi
 
 export const redundancy: Check = (observed) => {
   const { status } = observed;
-  const { nodes, partitions, metadata, replication } = status;
+  const { partitions, metadata, replication } = status;
   const groups = groupsOf(status);
   const copies = Math.min(...partitions.map((partition) => votersOf(partition).voters.length));
   const tolerated = Math.min(...groups.map(votersOf).map(spareVoters));
@@ -109,7 +110,6 @@ export const redundancy: Check = (observed) => {
     outside.length > 0 ? 'Follow the advice of the reachability check.' : 'Bring back a majority of their nodes.';
   const listMoves = 'See what is moving or blocked with: flotilla ops';
   const isGrowing = (replication?.target ?? 1) > 1;
-  const grow = `${nodes.length < 3 ? 'Grow to three nodes, then run' : 'Run'}: flotilla replicas 3`;
   return orOk(
     [
       leaderless !== undefined &&
@@ -137,7 +137,8 @@ export const redundancy: Check = (observed) => {
         ),
       lagging !== undefined &&
         warn(`a follower lags far behind in ${lagging}`, `Check the disk and network of its node. ${listReplicas}`),
-      copies === 1 && warn('data has one copy, so losing a disk loses data', isGrowing ? listMoves : grow),
+      copies === 1 &&
+        warn('data has one copy, so losing a disk loses data', isGrowing ? listMoves : threeCopiesAdvice(status)),
       copies > 1 && hasOneMetadataCopy && warn('the metadata group has one copy', listMoves),
       withTwoCopies !== undefined &&
         warn(`there are only two copies of ${withTwoCopies}, so neither may fail`, listMoves),

@@ -219,9 +219,11 @@ export function replicationStatus({
   replicationFactor: target,
   metadata,
   partitions,
+  awaitsThirdNode,
 }: PartitionMap): ReplicationStatus {
   const counts = [metadata, ...partitions].map(({ replicas }) => replicas.length);
-  return { target, achieved: Math.min(...counts), pending: counts.filter((count) => count !== target).length };
+  const pending = counts.filter((count) => count !== target).length;
+  return { target, achieved: Math.min(...counts), pending, ...(awaitsThirdNode === true && { auto: true }) };
 }
 
 function stateOf({ nodeId, standing }: MapNode, reports: StatusReports): NodeState {

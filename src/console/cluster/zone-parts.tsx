@@ -18,7 +18,9 @@ export function SurvivalLine() {
   return (
     <p class={`survival ${isExposed ? 'note warn' : 'muted'}`}>
       {sentence(survival.summary)}
-      {isExposed && <strong class="advice">{zoneAdvice(layout, cluster.replication.target)}</strong>}
+      {isExposed && (
+        <strong class="advice">{zoneAdvice(layout, cluster.replication.target, cluster.replication.auto)}</strong>
+      )}
     </p>
   );
 }

@@ -48,6 +48,7 @@ test.each([1, 3])(
     await expect.poll(() => send('PUT', '/v1/kv/hello', 'world'), patience).toMatch(/^20/);
 
     await killAll();
+    expect((await send('GET', '/v1/cluster')).includes('"auto":true')).toBe(count === 1);
     renameSync(join(cwd, 'v'), join(cwd, 'unmounted'));
     startAll();
     await expect.poll(() => send('GET', '/readyz'), patience).toMatch(waiting);

@@ -1,5 +1,6 @@
 /** A cluster whose replication factor was not chosen keeps its only copies in place, and gets three at the third node. */
 import { expect, test } from 'vitest';
+import { replicationStatus } from '../../../src/cluster/admin/status.ts';
 import { allGroups } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addNode, change, join, leaders, restartController, untilCount } from './partitioning-world.ts';
@@ -87,4 +88,13 @@ test.each(['at the bootstrap', 'later'])('a factor of 1 that was chosen %s stays
   await addNode(world, 'n3');
   await world.nodes.run(settleMs);
   expect(placements(world)).toEqual(['n1', 'n2', 'n3']);
+});
+
+test('the status says that the factor will rise, until it is chosen', async () => {
+  const world = await start();
+  const replication = () => replicationStatus(world.client.node.map()!);
+  expect(replication()).toEqual({ target: 1, achieved: 1, pending: 0, auto: true });
+  await change(world, { type: 'set_replicas', factor: 1 });
+  await world.nodes.run(settleMs);
+  expect(replication()).toEqual({ target: 1, achieved: 1, pending: 0 });
 });
