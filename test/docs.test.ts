@@ -242,3 +242,8 @@ function anchors(page: string): string[] {
     heading.replaceAll(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-'),
   );
 }
+
+test("the export of a duplicate cluster names its nodes, because FLOTILLA_SERVER also has the original's", () => {
+  const [section] = captures(read('docs/operations/recovery.md'), /^## Two clusters have formed$(.*?)^## /gms);
+  expect(section).toMatch(/^ *flotilla export --server \S+/m);
+});
