@@ -1,9 +1,11 @@
 /** What `flotilla doctor` concludes from what it observes. `tools.long.test.ts` runs it against real nodes. */
 import { describe, expect, it } from 'vitest';
 import { diagnose } from '../../src/cli/doctor/run.ts';
-import { throughTunnel, type Observation, type Probe } from '../../src/cli/doctor/observe.ts';
+import { throughTunnel, type Observation } from '../../src/cli/doctor/observe.ts';
+import type { Probe } from '../../src/cli/session/readiness-probe.ts';
 import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
+import { duplicateAdvice } from '../../src/storage/directory/duplicate-marker.ts';
 
 const [GiB, dayMs, nowMs] = [1024 ** 3, 86_400_000, 1_900_000_000_000];
 const ids = ['n1', 'n2', 'n3'];
@@ -338,6 +340,27 @@ describe('through a tunnel, which reaches no advertised address', () => {
     const warnings = ids.map((id): unknown => expect.stringContaining(`warn ${id} cannot be reached from here`));
     expect([reachability({ routing: 'redirect' }), reachability({}, false)]).toEqual([warnings, warnings]);
   });
+});
+
+describe('a node that has stopped serving a duplicate cluster', () => {
+  const probe = { ...ready, reasons: [duplicateAdvice('/data')] };
+  const refusedByPeers = (observation({}).stats as NodeStats[]).map((node) =>
+    node.id === 'n2' ? node : { ...node, otherClusters: [{ nodeId: 'n2', clusterId: 'd' }] },
+  );
+
+  it.each([
+    ['while its peers remember the other cluster', { stats: refusedByPeers }],
+    ['afterwards', {}],
+  ])('is reported with its own reason %s', (_when, all) => {
+    expect(problems({ node: { state: 'down' }, probe, all })).toEqual([
+      expect.stringMatching(/^fail reachability: n2 is running, but .*created a second cluster.*--serve-duplicate/),
+    ]);
+  });
+});
+
+it('gives the reason of a node that its peers miss, because the network may not be the cause', () => {
+  const probe = { ...ready, reasons: ['waiting for n3: the data directory was copied'] };
+  expect(problems({ node: { state: 'down' }, probe })).toEqual([expect.stringContaining('directory was copied')]);
 });
 
 describe('nodes without data', () => {

@@ -10,8 +10,8 @@ import { emptyNodeFindings, emptyNodes } from './empty-nodes-check.ts';
 import { fail, orOk, warn, type Check, type Finding } from './finding.ts';
 import { unread } from './gaps.ts';
 import { linkFindings } from './links-check.ts';
-import type { Observation, Probe } from './observe.ts';
-import { otherClusterFindings, otherClusterNodes } from './other-cluster-check.ts';
+import type { Observation } from './observe.ts';
+import { otherClusterFindings, otherClusterNodes, stoppedDuplicates } from './other-cluster-check.ts';
 
 /** As in `config/deploy/prometheus-alerts.yaml`. */
 const lagEntriesMax = 10_000;
@@ -41,7 +41,7 @@ export const reachability: Check = (observed) => {
 
 /** The nodes that run, but without this cluster's data. Nothing is wrong with the links to them. */
 function outsideNodes(observed: Observation): string[] {
-  return [...emptyNodes(observed), ...otherClusterNodes(observed).keys()];
+  return [...emptyNodes(observed), ...otherClusterNodes(observed).keys(), ...stoppedDuplicates(observed).keys()];
 }
 
 /** The states `joining` and `draining` do not say whether a node is running. */
@@ -73,7 +73,8 @@ function nodeProblem(node: NodeStatus, probe: Probe, isSeenByPeers: boolean): Fi
   }
   if (state === 'down') {
     const advice = `Check that the other nodes can connect to ${peer}, and accept its certificate.`;
-    return fail(`${nodeId} is running, but its peers cannot reach it`, advice);
+    const own = probe.reasons.length === 0 ? '' : ` It says: ${probe.reasons[0] ?? ''}`;
+    return fail(`${nodeId} is running, but its peers cannot reach it`, advice + own);
   }
   if (probe.reasons.length === 0) return undefined;
   const more = probe.reasons.length > 1 ? ` (and ${probe.reasons.length - 1} more)` : '';

@@ -3,8 +3,9 @@ import { votersOf } from '../../base/status-layout.ts';
 import { FlotillaError, type PartitionStatus } from '../../client/connect.ts';
 import { describeGroups } from '../cluster/groups.ts';
 import { haveNoData } from '../cluster/status-lines.ts';
+import type { NoData, Probe } from '../session/readiness-probe.ts';
 import { fail, warn, type Finding } from './finding.ts';
-import type { NoData, Observation, Probe } from './observe.ts';
+import type { Observation } from './observe.ts';
 
 const manual = 'See docs/operations/recovery.md';
 

@@ -2,8 +2,9 @@
 import { brokenLinks, describeLink, type BrokenLink } from '../../base/broken-links.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { groupsOf } from '../cluster/groups.ts';
+import type { Probe } from '../session/readiness-probe.ts';
 import { warn, type Finding } from './finding.ts';
-import type { Observation, Probe } from './observe.ts';
+import type { Observation } from './observe.ts';
 import { otherClusterNodes } from './other-cluster-check.ts';
 
 /**

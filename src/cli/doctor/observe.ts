@@ -1,6 +1,4 @@
 /** Collects the data that `flotilla doctor` checks. It changes nothing. */
-import { request as httpRequest, type Agent, type IncomingMessage } from 'node:http';
-import { request as httpsRequest } from 'node:https';
 import type { CertificateTrust } from '../../base/certificate-trust.ts';
 import { removalAdvice } from '../../base/removal-notice.ts';
 import {
@@ -13,31 +11,11 @@ import {
   type UpgradeStatus,
 } from '../../client/connect.ts';
 import { ClusterCalls, type Progress } from '../../client/admin/cluster.ts';
-import { isRecord } from '../../client/arguments/option-checker.ts';
 import { usesTls, withTls } from '../../client/http/addresses.ts';
-import { createHttpAgent, createHttpsAgent } from '../../network/sockets/dial.ts';
 import { statusWithMetadata } from '../cluster/full-status.ts';
+import { probe, type Probe, type ProbeOptions } from '../session/readiness-probe.ts';
 import { nodesWithoutStats } from './gaps.ts';
 import { observeQueues, type QueueObservation } from './queue-check.ts';
-
-/** A node's response to `/readyz` at its advertised address, or why there was none. */
-export type Probe =
-  | {
-      readonly nodeId: string;
-      readonly reasons: readonly string[];
-      readonly warnings: readonly string[];
-      readonly diskStalledMs?: number;
-      readonly noData?: NoData;
-    }
-  /** `isUnreachable`: nothing responded, as opposed to a wrong certificate or another server. */
-  | { readonly error: string; readonly isUnreachable?: boolean };
-
-/** The node waits to join. */
-export interface NoData {
-  /** The URLs of the members that it asks. */
-  readonly members: readonly string[];
-  readonly quarantined: boolean;
-}
 
 export interface Observation {
   readonly status: StoreStatus;
@@ -60,25 +38,9 @@ export interface Observation {
   readonly directories?: ReadonlyMap<string, CertificateTrust>;
 }
 
-export interface ProbeOptions {
-  readonly ca: string[] | undefined;
-  readonly timeoutMs: number;
-  /** Reaches the node of an embedded store, which does not listen at its address. */
-  readonly agent?: Agent | undefined;
-}
-
 /** Only this call needs the metadata group, which may have no leader. */
 const partitioningTimeoutMs = 2000;
-const unreachableCodes = new Set([
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'ECONNREFUSED',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'ETIMEDOUT',
-]);
 const figureAttemptsMax = 3;
-const probeCharactersMax = 1024 * 1024;
 
 /** Throws a FlotillaError if no node reports the cluster's status. */
 export async function observe(store: Store, options: ProbeOptions): Promise<Observation> {
@@ -158,61 +120,4 @@ function orError<Result>(call: Promise<Result>): Promise<Result | FlotillaError>
     if (error instanceof FlotillaError) return error;
     throw error;
   });
-}
-
-/** Bypasses the client, which would fail over to another node. The route is public, so no token is sent. */
-async function probe(address: string, { ca, timeoutMs, agent: embedded }: ProbeOptions): Promise<Probe> {
-  const isTls = embedded === undefined && address.startsWith('https:');
-  const agent: Agent = embedded ?? (isTls ? createHttpsAgent(ca) : createHttpAgent());
-  const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
-  try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const request = isTls ? httpsRequest : httpRequest;
-      const headers = { 'accept-encoding': 'identity' };
-      request(new URL('/readyz', embedded ? 'http://localhost' : address), { agent, signal, headers }, resolve)
-        .on('error', reject)
-        .end();
-    });
-    let body = '';
-    for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
-      body += text;
-      if (body.length > probeCharactersMax) break;
-    }
-    return parseReadiness(body) ?? { error: `HTTP ${response.statusCode ?? 0}, not from Flotilla` };
-  } catch (error) {
-    const { message, code } = error as NodeJS.ErrnoException;
-    if (signal.aborted) return { error: `no response in ${timeoutMs} ms`, isUnreachable: true };
-    return { error: message || (code ?? 'connection failed'), isUnreachable: unreachableCodes.has(code ?? '') };
-  } finally {
-    agent.destroy();
-  }
-}
-
-function parseReadiness(body: string): Probe | undefined {
-  try {
-    const fields: unknown = JSON.parse(body);
-    if (!isRecord(fields)) return undefined;
-    const { nodeId, reasons, warnings = [], diskStalledMs } = fields;
-    if (typeof nodeId !== 'string' || !Array.isArray(reasons) || !Array.isArray(warnings)) return undefined;
-    const stall = typeof diskStalledMs === 'number' ? { diskStalledMs } : {};
-    const noData = parseNoData(fields['noData'], String(reasons[0]));
-    return {
-      nodeId,
-      reasons: reasons.map(String),
-      warnings: warnings.map(String),
-      ...stall,
-      ...(noData && { noData }),
-    };
-  } catch {
-    return undefined;
-  }
-}
-
-/** Released nodes lack the field, and show that state only in their reason. */
-function parseNoData(field: unknown, reason: string): NoData | undefined {
-  if (isRecord(field) && Array.isArray(field['members'])) {
-    return { members: field['members'].map(String), quarantined: field['quarantined'] === true };
-  }
-  if (!/^waiting to (re)?join/.test(reason)) return undefined;
-  return { members: [], quarantined: reason.includes('Its data is quarantined') };
 }

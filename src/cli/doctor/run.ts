@@ -3,6 +3,7 @@ import { parseServers } from '../../client/http/addresses.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { credentialsOf } from '../session/credentials.ts';
 import { exitCodes, line, print, printLines, withStore, type ClientFlags } from '../session/session.ts';
+import { explainUnformed } from '../session/unformed-cluster.ts';
 import { capacity } from './capacity-check.ts';
 import { changes } from './changes-check.ts';
 import { reachability, redundancy, versions } from './cluster-checks.ts';
@@ -75,9 +76,10 @@ async function examine(flags: DoctorFlags, { mayAskAnother }: { readonly mayAskA
         : undefined;
       if (found?.server !== undefined) return askAnother(found.server);
       if (found !== undefined) return report(flags, [{ check: 'reachability', ...noMemberWithData(found.empty) }]);
-      // `withStore` explains the error and sets the exit code. A script still expects JSON.
-      if (flags.json === true) await print(line(noStatus(error)));
-      throw error;
+      const explained = await explainUnformed(error, flags);
+      // `withStore` prints the error and sets the exit code. A script still expects JSON.
+      if (flags.json === true) await print(line(noStatus(explained)));
+      throw explained;
     }
     const server = mayAskAnother ? betterWitness(observed) : undefined;
     if (server !== undefined) return askAnother(server);
@@ -97,7 +99,11 @@ async function report(flags: DoctorFlags, findings: readonly NamedFinding[]): Pr
   await printLines(flags, { level, findings }, [...findings.flatMap(findingLines), summary]);
 }
 
-function noStatus({ detail }: FlotillaError): object {
-  const finding = fail(detail, 'Check that the nodes are running, and check --server, --ca and the token.');
+function noStatus({ code, detail }: FlotillaError): object {
+  const advice =
+    code === 'no_leader'
+      ? 'See docs/operations/recovery.md#a-node-is-down-or-not-ready.'
+      : 'Check that the nodes are running, and check --server, --ca and the token.';
+  const finding = fail(detail, advice);
   return { level: 'fail', findings: [{ check: 'reachability', ...finding }] };
 }

@@ -7,6 +7,7 @@ import { redactTokens } from '../../base/tokens.ts';
 import { connect, FlotillaError, type Store } from '../../client/connect.ts';
 import { credentialsOf, followTokenFile, type CredentialFlags } from './credentials.ts';
 import { chooseServer, otherDevServers } from './default-server.ts';
+import { explainUnformed } from './unformed-cluster.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField, escapeLines } from '../terminal/escape.ts';
 import { writeStdout } from '../terminal/write-failure.ts';
@@ -62,7 +63,7 @@ export async function withStore(
     await work(store);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
-    refuse(error, flags);
+    refuse(await explainUnformed(error, flags), flags);
   } finally {
     stopFollowing();
     await store?.close();

@@ -14,6 +14,9 @@ export type Identity =
   | NodeResponse
   | HttpFailure;
 
+/** Why a client does not use a node whose `clusterId` is empty. */
+export const unjoinedReason = 'has not joined a cluster yet';
+
 /** Never rejects. */
 export async function identify(exchanger: HttpExchanger, node: string, timeoutMs: number): Promise<Identity> {
   const { connectTimeoutMs, pooledSilenceMsMin: silenceMs } = clientLimits;

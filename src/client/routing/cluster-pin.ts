@@ -15,7 +15,7 @@ import { errorTable } from '../../api/errors.ts';
 import { hostNames } from '../../base/host-names.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../../base/real-timers.ts';
 import { hostOf } from '../http/addresses.ts';
-import { identify, plaintextRefused, type Identity } from './cluster-identity.ts';
+import { identify, plaintextRefused, unjoinedReason, type Identity } from './cluster-identity.ts';
 import { exceedsProxyLimit, foreignReason } from '../http/foreign-response.ts';
 import { failureOf, type NodeResponse, type HttpFailure, type HttpRequest } from '../http/exchange.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
@@ -275,7 +275,7 @@ export class ClusterPin {
       if (!this.#possibleProxies.has(node)) return notANode(identity.status);
     } else if (identity.clusterId === '') {
       const isUsable = this.#clusterId === undefined && !this.#guard.hasToken;
-      return isUsable ? undefined : failureOf('has not joined a cluster yet');
+      return isUsable ? undefined : failureOf(unjoinedReason);
     } else {
       this.#possibleProxies.delete(node);
       if (this.#clusterId === undefined) {

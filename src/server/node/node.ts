@@ -38,6 +38,7 @@ import {
   type QuarantineMarker,
 } from '../../storage/directory/quarantine-directory.ts';
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
+import { duplicateAdvice, isMarkedDuplicate, markDuplicate } from '../../storage/directory/duplicate-marker.ts';
 import { systemClock } from './clock.ts';
 import type { ComposedNode, NodeParts, NodeTransport, TransportBinding } from './composition.ts';
 import { ElectionLog } from './election-log.ts';
@@ -48,9 +49,8 @@ import {
   rebuildSources,
 } from './quarantine/quarantined-directory.ts';
 import { advertisedAddresses, withListeners, type Advertised } from './lifecycle/advertised.ts';
-import { duplicateAdvice, isMarkedDuplicate, markDuplicate } from './lifecycle/duplicate-marker.ts';
 import { createFailure } from './lifecycle/failure.ts';
-import { isRemoved } from './lifecycle/exclusions.ts';
+import { clusterIdOf, isRemoved } from './lifecycle/exclusions.ts';
 import type { OtherMember } from './lifecycle/other-clusters.ts';
 import { reviewLabels } from './lifecycle/own-labels.ts';
 import { canRebuild, findStaleCopy } from './lifecycle/stale-copy.ts';
@@ -233,7 +233,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     opened.storage = storage;
     // A standalone node has no port at which the original's clients could reach it.
     const stopsIfDuplicate = options.servesDuplicate !== true && options.isStandalone !== true;
-    if (stopsIfDuplicate && isMarkedDuplicate(config.dataDir, identity))
+    if (stopsIfDuplicate && isMarkedDuplicate(config.dataDir, clusterIdOf(identity)))
       return await stayStopped(options, storage, duplicateAdvice(config.dataDir));
     const stale = await checkStale(options, { identity, listen });
     if (stale !== undefined) throw quarantineError(stale);
@@ -363,7 +363,7 @@ function recordDuplicate({ config, logger }: NodeOptions, identity: OpenIdentity
   logger.error({ peer: original.nodeId, clusterId: original.clusterId }, 'this cluster duplicates an older one');
   try {
     identity.checkFilesSync();
-    markDuplicate(config.dataDir, identity, original);
+    markDuplicate(config.dataDir, clusterIdOf(identity), original);
     return new DuplicateCluster(duplicateAdvice(config.dataDir));
   } catch (error) {
     return asError(error);

@@ -5,6 +5,7 @@ import type { NodeIdentity } from '../../core/ports/identity.ts';
 import { hasPermit, removePermit, writePermit } from '../../storage/directory/bootstrap-permit.ts';
 import { readChecked } from '../../storage/directory/checked-file.ts';
 import { exists } from '../../storage/directory/data-directory.ts';
+import { duplicateAdvice, isMarkedDuplicate } from '../../storage/directory/duplicate-marker.ts';
 import { identityName } from '../../storage/directory/layout.ts';
 import { rebuildNote } from '../../storage/directory/quarantine-directory.ts';
 
@@ -27,7 +28,11 @@ export async function permitBootstrap(
   try {
     for (; ; await sleep(clock, pollMs)) {
       const identity = readIdentity(directory);
-      if (identity?.formation.phase === 'formed') return { type: 'formed', identity, isNew: hasPermitted };
+      if (identity?.formation.phase === 'formed') {
+        return isMarkedDuplicate(directory, identity.formation.clusterId)
+          ? { type: 'failed', reason: `${identity.nodeId} is ${duplicateAdvice(directory)}` }
+          : { type: 'formed', identity, isNew: hasPermitted };
+      }
       const reason = reasonToGiveUp(directory, identity, clock.monotonicMs() - startedAtMs);
       if (reason !== undefined) return { type: 'failed', reason };
       if (identity === undefined || hasPermit(directory, identity.nonce)) continue;

@@ -34,6 +34,8 @@ test.each([false, true])(
     await expect.poll(() => get('/readyz'), patience).toMatch(/^503 .*created a second cluster.*--serve-duplicate/);
     expect(await get('/v1/kv/hello')).toMatch(/^503 /);
     for (const node of others) await expect.poll(() => get('/v1/kv/hello', node), patience).toBe('200 original');
+    const doctor = await run(['doctor', '--server', others[0].url, ...access]);
+    expect(doctor.stdout.replaceAll(/\s+/g, ' ')).toMatch(/n1 is running, but .*created a second cluster/);
 
     // It needs no further proof after a restart.
     for (const node of others) node.pause();
@@ -46,7 +48,9 @@ test.each([false, true])(
     const exporting = start(['start', '--config', file('n1.json'), '--serve-duplicate']);
     onTestFinished(() => void exporting.child.kill('SIGKILL'));
     await vi.waitUntil(() => exporting.stderr().includes('two clusters use the same addresses'), patience);
-    expect((await flotilla('export')).stdout).toContain('duplicate');
+    const environment = { FLOTILLA_SERVER: [n1, ...others].map(({ url }) => url).join() };
+    const exported = await run(['export', '--server', n1.url, '--timeout', '60s', ...access], { environment });
+    expect(exported.stdout).toContain('duplicate');
     exporting.child.kill('SIGTERM');
     await exporting.finished;
 

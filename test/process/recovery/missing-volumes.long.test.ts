@@ -42,13 +42,15 @@ test.each([1, 3])(
 
     startAll();
     await expect.poll(() => send('GET', '/readyz'), patience).toMatch(waiting);
+    const access = ['--server', `https://127.0.0.1:${ports[0]}`, '--ca', 'c/ca.pem', '--token-file', 'c/admin.token'];
+    expect((await run(['status', ...access], { cwd })).stderr).toMatch(/n1 is not ready: .*flotilla bootstrap --data/);
     // The last member does not coordinate.
     const bootstrap = await run(['bootstrap', '--data', `v/n${count}`], { cwd });
     expect(bootstrap).toEqual({ code: 0, stdout: 'Cluster flotilla has formed.\n', stderr: '' });
     await expect.poll(() => send('PUT', '/v1/kv/hello', 'world'), patience).toMatch(/^20/);
+    expect((await send('GET', '/v1/cluster')).includes('"auto":true')).toBe(count === 1);
 
     await killAll();
-    expect((await send('GET', '/v1/cluster')).includes('"auto":true')).toBe(count === 1);
     renameSync(join(cwd, 'v'), join(cwd, 'unmounted'));
     startAll();
     await expect.poll(() => send('GET', '/readyz'), patience).toMatch(waiting);

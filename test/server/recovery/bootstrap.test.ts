@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { markDuplicate } from '../../../src/storage/directory/duplicate-marker.ts';
 import { permitBootstrap } from '../../../src/server/recovery/bootstrap.ts';
 import { hasPermit, writePermit } from '../../../src/storage/directory/bootstrap-permit.ts';
 import { openIdentity } from '../../../src/storage/directory/identity.ts';
@@ -61,5 +62,17 @@ test('it fails without a node, without the other members, and for a node that wa
   noteEmpty(directory, 0, ['http://n2:1']);
   expect(await permit(directory)).toEqual(failure(/waiting to join an existing cluster/));
   expect(hasPermit(directory, identity.identity().nonce)).toBe(false);
+  await identity.close();
+});
+
+test('it fails for a node of a duplicate cluster, with the reason of that node', async () => {
+  const directory = newDirectory();
+  const identity = await open(directory);
+  identity.saveFormation({ phase: 'formed', clusterId: 'c', founding: '' });
+  markDuplicate(directory, 'c', { nodeId: 'n2', clusterId: 'original' });
+  expect(await permit(directory)).toEqual({
+    type: 'failed',
+    reason: expect.stringMatching(/^n1 is not serving: .*created a second cluster/) as string,
+  });
   await identity.close();
 });

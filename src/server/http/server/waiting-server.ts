@@ -55,7 +55,7 @@ export async function startWaitingServer(options: {
       }
       if (path === '/livez') return send(200, { status: 'ok', nodeId });
       if (path === '/readyz') return send(503, { status: 'not_ready', nodeId, reasons: reasons(), noData: noData() });
-      const detail = `Node ${nodeId} ${stateOf(nodeId, reasons()[0])}. Use another node, or see GET /readyz for the cause.`;
+      const detail = refusalDetail(nodeId, reasons()[0]);
       const refusal = problem({ code: 'no_leader', detail, requestId: requestIds.next() });
       const cursor = eventSourceCursor(request);
       if (cursor === undefined) send(503, refusal, problemContentType);
@@ -85,8 +85,16 @@ export async function startWaitingServer(options: {
   };
 }
 
-function stateOf(nodeId: string, reason: string): string {
+/** A reason without a summary completes the sentence "Node n1 is", and includes its remedy. */
+function refusalDetail(nodeId: string, reason: string): string {
+  const summary = summaryOf(nodeId, reason);
+  if (summary === undefined) return `Node ${nodeId} is ${reason}.`;
+  return `Node ${nodeId} ${summary}. Use another node, or see GET /readyz for the cause.`;
+}
+
+function summaryOf(nodeId: string, reason: string): string | undefined {
   if (reason === removalAdvice(nodeId)) return 'was removed from its cluster';
   if (reason.startsWith('starting')) return 'is starting';
-  return reason.startsWith('waiting to join') ? 'is waiting to join a cluster' : 'is waiting to rejoin its cluster';
+  if (reason.startsWith('waiting to join')) return 'is waiting to join a cluster';
+  return reason.startsWith('waiting to rejoin') ? 'is waiting to rejoin its cluster' : undefined;
 }

@@ -1,6 +1,7 @@
 /** The health checks of a node that has not started yet. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../../src/base/logger.ts';
+import { duplicateAdvice } from '../../../../src/storage/directory/duplicate-marker.ts';
 import { freePorts } from '../../../../src/testing/ports.ts';
 import { send } from '../http-client.ts';
 import { frontConfig } from '../start-front.ts';
@@ -56,4 +57,13 @@ test('a node that joins serves them at once, and the advice to a former member i
     reasons: ['waiting to rejoin the cluster', 'waiting to join: no member responds'],
     noData: { members: ['http://n4:1'], quarantined: false },
   });
+});
+
+test.each([
+  [duplicateAdvice('/data'), / is not serving: .*created a second cluster.*--serve-duplicate/],
+  ['waiting for n2: the data directory was copied', / is waiting for n2: the data directory was copied/],
+])('a node that does not wait to rejoin refuses requests with its own reason', async (reason, expected) => {
+  const { waits, get } = await begin();
+  waits.onWaiting(reason);
+  expect(await get('/v1/kv/k')).toMatch(expected);
 });
