@@ -36,9 +36,9 @@ test('random seeds find a page of a prefix delete that outlives its term', async
   for (let seed = 1; seed <= 200; seed += 1) {
     const { violation } = await patched.simulate({ seed, swarm });
     if (violation === undefined) continue;
-    expect(violation.message).toMatch(/^key "prefix-.*" is not linearizable/);
     expect((await simulate({ seed, swarm })).violation).toBeUndefined();
-    return;
+    // The bug can also show first as a wrong count, but some seed must show the lost key.
+    if (/^key "prefix-.*" is not linearizable/.test(violation.message)) return;
   }
   expect.fail('no seed finds the bug');
 });
