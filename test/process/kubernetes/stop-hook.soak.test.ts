@@ -1,6 +1,6 @@
 /** When the hook lets a deleted pod stop, and when it does not. `test/deploy/stopping.long.test.ts` has DNS faults. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { ManualPage } from '../support/page-shell.ts';
 import { hasKubernetes } from './support/control-plane.ts';
 import { Site } from './support/site.ts';
@@ -19,6 +19,8 @@ describe.skipIf(!hasKubernetes)('the preStop hook', { timeout: 600_000 }, () => 
     await site.start();
     await run(page.block('Install'));
     await run(page.block('Connect'));
+    // The pods become ready together, and the Service learns of that a moment later.
+    await vi.waitFor(() => run('flotilla status'), patience);
   }, 300_000);
   afterAll(() => site.close());
 
