@@ -12,6 +12,7 @@ import { source } from './format.js';
 import { neighbours, neighboursHeadline } from './neighbours.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
 import { release } from './release.js';
+import { routing } from './routing.js';
 import { zones } from './zones.js';
 import { scale, traffic } from './scaling.js';
 
@@ -27,6 +28,7 @@ const sections = {
   distance,
   neighbours,
   release,
+  routing,
   scale,
   traffic,
 };
