@@ -87,11 +87,16 @@ function scanned(store: Store, prefixes: readonly string[]): RecordSource {
   return async (use) => {
     let leasedKeys = 0;
     await use(exportRecords(store, prefixes, () => (leasedKeys += 1))).catch(async (error: unknown) => {
-      const isCutAllowed = hasCode(error, 'forbidden') && (await store.auth.whoami()).roles.includes('backup');
-      throw isCutAllowed ? onlyByCut(error) : error;
+      throw hasCode(error, 'forbidden') && (await hasBackupRole(store)) ? onlyByCut(error) : error;
     });
     return leasedKeys;
   };
+}
+
+/** The answer only improves the message of another error, so a failure here must not replace that error. */
+async function hasBackupRole(store: Store): Promise<boolean> {
+  const identity = await store.auth.whoami().catch(() => undefined);
+  return identity?.roles.includes('backup') === true;
 }
 
 function onlyByCut(cause: unknown): FlotillaError {
