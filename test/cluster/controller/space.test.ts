@@ -335,8 +335,8 @@ describe('nodes that share a file system', () => {
 
   const forOneCopy = margin + 1.5 * GiB;
   const secondWaits = /disk_space: n\d needs \d+ MiB more free disk space on the file system that it shares with n\d$/;
-  /** Half a copy, the working space of two receivers in place of the margin, and two memtables. */
-  const missingMiB = 512 + (12 * memtableMiB - margin / MiB) + 2 * memtableMiB + 1;
+  /** Half a copy, the working space of two receivers in place of the margin, and two memtables for each. */
+  const missingMiB = 512 + (12 * memtableMiB - margin / MiB) + 4 * memtableMiB + 1;
 
   test('get only the copies that fit together, and the other repair says what it waits for', async () => {
     const world = await twoRepairs(forOneCopy);
@@ -374,6 +374,14 @@ describe('nodes that share a file system', () => {
     leaveFree(world, others[0]!, world.availableBytes(others[0]!) + missingMiB * MiB);
     await world.rest();
     expect([world.group(1).hosts().length, waiting(world)]).toEqual([3, []]);
+  });
+
+  test('are advised enough space, even if the memtables of each then take more', async () => {
+    const world = await twoRepairs(forOneCopy);
+    const [advisedMiB] = Object.values(missing(waiting(world)));
+    leaveFree(world, 'n2', world.availableBytes('n2') + (advisedMiB! - 2 * 2 * memtableMiB) * MiB);
+    await world.rest(10_000);
+    expect([world.state.moves.size, waiting(world)]).toEqual([2, []]);
   });
 
   test('split a partition only if the copies of both fit', async () => {

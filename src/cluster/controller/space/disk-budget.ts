@@ -74,12 +74,15 @@ export class DiskBudget {
   }
 
   /**
-   * The space that an operator should add to the node, or 0 if it has enough. It includes two more memtables, because
-   * the free space varies by that much while clients write, and the exact amount would never be enough.
+   * The space that an operator should add to the node, or 0 if it has enough. It includes two more memtables for
+   * each node on the file system. What a node takes varies by that much while clients write, so the exact amount would
+   * never be enough.
    */
   advisedBytes(nodeId: NodeId, demand: Demand): number {
     const bytes = this.#missingBytes(nodeId, demand);
-    return bytes > 0 ? bytes + 2 * (this.#survey.spaceOf(nodeId)?.memtableBytes ?? 0) : 0;
+    if (bytes <= 0) return 0;
+    const memtables = this.#survey.sharing(nodeId).map((sharer) => this.#survey.spaceOf(sharer)?.memtableBytes ?? 0);
+    return memtables.reduce((sum, memtableBytes) => sum + 2 * memtableBytes, bytes);
   }
 
   /** At most 0 if the node has enough, or has not reported its free space. */
