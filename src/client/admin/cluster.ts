@@ -542,6 +542,7 @@ export async function clusterStatus(caller: Caller, limits: CallLimits): Promise
     return Promise.all([read('/v1/cluster'), read('/v1/cluster/partitions')]);
   });
   const { clusterId, name, nodes, leaderZones } = cluster as ClusterBody;
+  caller.routing.avoidRemoved(nodes);
   // Older nodes omit these fields.
   const { replication, metadata, survival } = cluster as Partial<ClusterBody>;
   return {

@@ -276,7 +276,7 @@ export class Nodes {
     this.distances.suspectAlone(url);
   }
 
-  /** Avoids a node for `ms` at its own request. This does not count as a failure. */
+  /** Avoids a node that is about to stop, for `ms`. This does not count as a failure. */
   coolDownFor(url: string, ms: number): void {
     const health = this.#health.get(url);
     if (health !== undefined) health.coolUntilMs = Math.max(health.coolUntilMs, this.#nowMs() + ms);

@@ -9,12 +9,14 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { throughTag } from '../../base/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
+import { clientLimits } from '../limits.ts';
 import type { ClusterPin } from './cluster-pin.ts';
 import type { HttpExchanger } from '../http/exchanger.ts';
 import { Leaders } from './leaders.ts';
 import { MapLoader } from './map-loader.ts';
 import { MemberChecks } from './member-checks.ts';
 import type { Nodes } from './nodes.ts';
+import type { NodeStatus } from '../options.ts';
 import { Prober } from './prober.ts';
 import type { TokenGuard } from '../http/token-guard.ts';
 
@@ -189,6 +191,16 @@ export class Routing {
   /** The node `nodeId` has just served the partition, according to `via`. */
   servedBy(partition: number, nodeId: string, via: string): void {
     if (!this.leaders.learnById(partition, nodeId)) void this.loader.maybeLoad(via);
+  }
+
+  /** A removed node is about to stop, so it may apply a change and lose the response. */
+  avoidRemoved(members: readonly Pick<NodeStatus, 'http' | 'state'>[]): void {
+    const { nodes } = this.#parts;
+    // A member may have taken over the address of a removed node.
+    const inUse = new Set(members.filter(({ state }) => state !== 'removed').map(({ http }) => nodes.urlOf(http)));
+    for (const url of members.map(({ http }) => nodes.urlOf(http))) {
+      if (url !== undefined && !inUse.has(url)) nodes.coolDownFor(url, clientLimits.coolDownMsMax);
+    }
   }
 
   /** Whether `node` is known to work. If not, it is probed for a later call. */
