@@ -169,7 +169,9 @@ describe('the lists', () => {
       { ...silent, nodeId: 'n2', state: 'ok' },
       { ...silent, nodeId: 'n3', state: 'unreachable' },
     ];
-    const listed = await flotilla(['partition', 'ls'], () => ok([{ ...partitions[0], replicas: followers }]));
+    const listed = await flotilla(['partition', 'ls'], (request) =>
+      request.url.pathname === '/v1/cluster' ? cluster(request) : ok([{ ...partitions[0], replicas: followers }]),
+    );
     expect(listed.stdout).toContain('n2 (lag unknown), n3 (unreachable)\n');
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0, lag: 9 };
     const moving = await flotilla(['ops'], () => ok({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }));
