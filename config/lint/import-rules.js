@@ -159,6 +159,7 @@ const modules = {
       'preact',
       'uplot',
       'diff',
+      'filesize',
       'jsonc-parser',
       '@lezer/highlight',
       ...['commands', 'lang-json', 'language', 'state', 'view'].map((name) => `@codemirror/${name}`),
@@ -182,7 +183,7 @@ const modules = {
 
   storage: {
     values: ['core/raft/types', 'core/kv', ...shared],
-    packages: ['node:', 'classic-level', '@node-rs/crc32'],
+    packages: ['node:', 'classic-level', '@node-rs/crc32', 'snappyjs'],
   },
   'network/sockets': { values: shared, packages: ['node:'] },
   'network/transport': {
@@ -254,7 +255,7 @@ const modules = {
       'core/kv/changes',
       'core/kv/commands',
     ],
-    packages: ['node:', 'express', 'ajv'],
+    packages: ['node:', 'express', 'ajv', 'content-type'],
   },
   /** Other modules count through ports. Only this one knows the exposition format. */
   'server/metrics': {
@@ -298,7 +299,7 @@ const modules = {
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
       'testing/sim/coverage',
     ],
-    packages: ['node:', 'commander'],
+    packages: ['node:', 'commander', 'filesize', 'get-east-asian-width'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
   main: {

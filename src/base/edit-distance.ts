@@ -1,6 +1,8 @@
 /**
  * The Levenshtein distance: the fewest characters to insert, delete or replace (Wagner and Fischer 1974). With `swaps`,
  * exchanging two adjacent characters also counts as one edit (the optimal string alignment distance).
+ *
+ * It is no library's, because the client suggests the names of options with it, and has no dependencies.
  */
 export function editDistance(from: string, to: string, { swaps = false } = {}): number {
   let previous: number[] = [];

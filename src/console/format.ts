@@ -1,3 +1,5 @@
+import { filesize } from 'filesize';
+
 export const formatCount = (count: number): string => count.toLocaleString('en');
 
 export function plural(count: number, noun: string, nouns = `${noun}s`): string {
@@ -10,8 +12,7 @@ export function formatNumber(value: number): string {
 }
 
 export function formatBytes(bytes: number): string {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${formatNumber(bytes / 1024 ** power)} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power] ?? ''}`;
+  return filesize(bytes, { standard: 'iec', round: 1 });
 }
 
 /** `share` is from 0 to 1. */

@@ -7,7 +7,10 @@ export type ByteSource = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 const gzipFirstByte = 0x1f;
 
-/** Yields the uncompressed bytes. A file that was already decompressed, as some browsers do, passes through. */
+/**
+ * Yields the uncompressed bytes. A file that was already decompressed, as some browsers do, passes through. Node's
+ * `createUnzip` refuses such a file, and `client/`, which uses this, has no dependencies.
+ */
 export async function* decompress(source: ByteSource): AsyncGenerator<Buffer, void, undefined> {
   let sourceBytes = 0;
   const chunks = (async function* () {

@@ -1,4 +1,5 @@
 /** A one-line progress bar on stderr. It prints nothing unless stderr is a terminal. */
+import { filesize } from 'filesize';
 
 export interface ProgressOptions {
   /** For example "Restoring". Printed as it is, so it must not contain user input. */
@@ -71,7 +72,5 @@ export function formatCount(count: number): string {
 
 /** For example `512 B` or `1.5 MiB`. */
 export function formatBytes(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${(bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${units[power] ?? ''}`;
+  return filesize(bytes, { standard: 'iec', round: bytes < 1024 ? 0 : 1, pad: true });
 }

@@ -1,15 +1,13 @@
 /** Shortens text to a number of terminal columns. */
-
-/** Most characters that take two columns: East Asian scripts, their full-width forms, and emoji. */
-const wide =
-  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/u;
+import { eastAsianWidth } from 'get-east-asian-width';
 
 /** A narrower text has no space for a second ellipsis. */
 const twoCutsWidthMin = 12;
 
+/** East Asian scripts and emoji take two. `string-width` also joins graphemes, but adds 45 ms of CPU time to a command. */
 export function columnsOf(text: string): number {
   let columns = 0;
-  for (const character of text) columns += wide.test(character) ? 2 : 1;
+  for (const character of text) columns += eastAsianWidth(character.codePointAt(0) as number);
   return columns;
 }
 

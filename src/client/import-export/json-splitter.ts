@@ -8,6 +8,8 @@
  *
  * Safety: `JSON.parse` takes 30 times the size of a text such as `[{},{},…]`, and gzip shrinks that text to a thousandth.
  * So the size, the structure and the depth of an object are limited while it arrives, before anything parses it.
+ *
+ * `client/` has no dependencies. A streaming parser, `@streamparser/json`, also took 1.3 to 1.6 times the CPU time.
  */
 import { lineBytesMax } from '../../api/backup/format.ts';
 import { InputError, unknownFormat, type Place } from './input-error.ts';

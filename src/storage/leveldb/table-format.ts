@@ -2,8 +2,8 @@
  * The layout of a LevelDB table (doc/table_format.md): data blocks, filter block, meta index, index, footer. Every
  * function throws a RangeError for bytes that LevelDB cannot have written.
  */
+import { uncompress } from 'snappyjs';
 import { checksumOf, FieldReader, unmask } from './level-format.ts';
-import { uncompressSnappy } from './snappy.ts';
 
 /** Compression type u8, checksum u32. */
 export const blockTrailerBytes = 5;
@@ -54,7 +54,7 @@ export interface IndexEntry extends BlockHandle {
 /** Parses an index or meta index block. `block` includes the trailer. */
 export function parseIndex(block: Buffer): IndexEntry[] {
   const stored = block.subarray(0, -blockTrailerBytes);
-  const content = isCompressed(block) ? uncompressSnappy(stored) : stored;
+  const content = isCompressed(block) ? uncompressed(stored) : stored;
   const entries: IndexEntry[] = [];
   const reader = new FieldReader(content.subarray(0, entriesEnd(content)));
   for (let key = ''; !reader.atEnd();) {
@@ -66,6 +66,15 @@ export function parseIndex(block: Buffer): IndexEntry[] {
     if (reader.offset !== end) throw new RangeError('an index entry does not match its declared length');
   }
   return entries;
+}
+
+function uncompressed(stored: Buffer): Buffer {
+  try {
+    // A byte of input yields at most 64 bytes of output. The limit keeps a corrupt length from exhausting memory.
+    return uncompress(stored, 64 * stored.length);
+  } catch (cause) {
+    throw new RangeError('a compressed block is invalid', { cause });
+  }
 }
 
 /**

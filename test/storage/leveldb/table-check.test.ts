@@ -6,24 +6,16 @@ import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
 import { expect, test } from 'vitest';
 import { StorageCorruption } from '../../../src/storage/corruption.ts';
-import { uncompressSnappy } from '../../../src/storage/leveldb/snappy.ts';
 import { checkTables } from '../../../src/storage/leveldb/table-check.ts';
+import { parseIndex } from '../../../src/storage/leveldb/table-format.ts';
 import { present } from '../building.ts';
 import { temporaryDirectory } from '../directories.ts';
 
-test('Snappy: literals, copies with one and two byte distances, copies into themselves', () => {
-  const block = (hex: string): string => uncompressSnappy(Buffer.from(hex.replaceAll(' ', ''), 'hex')).toString();
-  expect(block('05 10 68656c6c6f')).toBe('hello');
-  // "ab", then eight bytes from two back; "x", then nine from one back with a two-byte distance.
-  expect(block('0a 04 6162 11 02')).toBe('ababababab');
-  expect(block('0a 00 78 22 0100')).toBe('xxxxxxxxxx');
-  // A literal whose length is in a separate byte.
-  expect(block(`46 f0 45 ${'7a'.repeat(70)}`)).toBe('z'.repeat(70));
-});
-
-test('Snappy: invalid input is rejected', () => {
+test('an index block with invalid Snappy data is corrupt', () => {
   for (const hex of ['', '05', '0510686c', '02 00 78', '0a 04 6162 11 03', 'ffffffff7f 00 78', '0a 00 78 22 0000']) {
-    expect(() => uncompressSnappy(Buffer.from(hex.replaceAll(' ', ''), 'hex')), hex).toThrow(RangeError);
+    // The trailer has the type, which is 1 for Snappy, and a checksum.
+    const block = Buffer.from(`${hex} 01 00000000`.replaceAll(' ', ''), 'hex');
+    expect(() => parseIndex(block), hex).toThrow(RangeError);
   }
 });
 

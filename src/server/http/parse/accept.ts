@@ -1,4 +1,8 @@
-/** Content negotiation by the weights in `Accept` and `Accept-Encoding` (RFC 9110, section 12). */
+/**
+ * Content negotiation by the weights in `Accept` and `Accept-Encoding` (RFC 9110, section 12). The parser is Express's.
+ * Its `accepts` is not used, because it breaks a tie by the order of the header and lets a wildcard choose any type.
+ */
+import { parse } from 'content-type';
 
 /**
  * Chooses the media type of a response. An alternative is chosen only if the client names it, with a weight above 0 and
@@ -22,10 +26,11 @@ export function isAccepted(header: string | undefined, name: string): boolean {
 /** By name in lower case. A missing or malformed weight counts as 1. */
 function weightsOf(header: string): Map<string, number> {
   const weights = new Map<string, number>();
-  for (const item of header.toLowerCase().split(',')) {
-    const [name = ''] = item.split(';', 1);
-    const weight = /;\s*q\s*=\s*(\d*\.?\d+)/.exec(item)?.[1];
-    weights.set(name.trim(), Number(weight ?? 1));
+  for (let start = 0; start < header.length;) {
+    const { type, parameters, index } = parse(header, { comma: true, start });
+    const weight = Number.parseFloat(parameters['q'] ?? '');
+    weights.set(type, weight >= 0 ? weight : 1);
+    start = index + 1;
   }
   return weights;
 }
