@@ -1,6 +1,7 @@
 /** The commands that inspect and repair work queues. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
 import { parseWait } from '../../api/ttl.ts';
+import { parseIsoTime } from '../../base/iso-time.ts';
 import { clientCommand, countNumber, literalOption } from '../keys/commands.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { AddFlags, ClearFlags, RetryFlags } from './change-run.ts';
@@ -106,9 +107,7 @@ function stateOption(description: string, states: readonly string[]): Option {
 /** A time needs its zone, because the workers may run in another. */
 function delayOf(text: string): string | Date {
   if (!text.includes(':') && parseWait(text) !== undefined) return text;
-  const [, day] = /^(\d{4}-\d\d-\d\d)T[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
-  // A `Date` would turn the 31st of February into a day in March.
-  const isDay = day !== undefined && Number.isFinite(Date.parse(day)) && new Date(day).toJSON().startsWith(day);
-  if (isDay && Number.isFinite(Date.parse(text))) return new Date(text);
+  const ms = parseIsoTime(text);
+  if (ms !== undefined) return new Date(ms);
   throw new InvalidArgumentError('Expected a duration such as 30s or 5m, or a time such as 2030-01-01T09:00Z.');
 }

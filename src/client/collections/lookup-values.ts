@@ -3,6 +3,7 @@
  * would match nothing in an index of numbers, and "Ada" nothing in a field that the schema turns to lower case.
  */
 import { isDate } from 'node:util/types';
+import { parseIsoTime } from '../../base/iso-time.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import type { Deadline } from '../library/deadline.ts';
 import { isoDate } from '../library/parse.ts';
@@ -21,8 +22,6 @@ interface LookupField extends FieldProbe {
 type BoundName = (typeof boundNames)[number];
 
 const boundNames = ['gt', 'gte', 'lt', 'lte', 'startsWith'] as const;
-/** A year, month or day, which begins at midnight UTC, or a time with its zone. */
-const isoTime = /^(\d{4}(?:-\d\d){0,2})$|^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** `index.select` must have accepted the query. */
 export async function convertedQuery(
@@ -89,11 +88,11 @@ async function hasEntry({ definition: { store }, deadline }: LookupField, prefix
   return (await store.outsideTransaction(() => collect(store.scan(range)))).length > 0;
 }
 
+/** Takes a time with its zone, or a year, month or day, which begins at midnight UTC. */
 function maybeDateOf(text: string): Date | undefined {
-  const [, period, day = period] = isoTime.exec(text) ?? [];
-  if (day === undefined || Number.isNaN(Date.parse(text))) return undefined;
-  // The engine would take 30 February for a day in March.
-  return new Date(day).toISOString().startsWith(day) ? new Date(text) : undefined;
+  const [, year, month = '01', day = '01'] = /^(\d{4})(?:-(\d\d)(?:-(\d\d))?)?$/.exec(text) ?? [];
+  const ms = parseIsoTime(year === undefined ? text : `${year}-${month}-${day}T00:00Z`);
+  return ms === undefined ? undefined : new Date(ms);
 }
 
 function typeOf(value: unknown): string {

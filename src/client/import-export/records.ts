@@ -1,5 +1,6 @@
 /** Decodes one record of each format. A field that is unknown is an error, because ignoring it could lose data. */
 import { explainDuration, parseTtl, ttlMsMax } from '../../api/ttl.ts';
+import { parseIsoTime } from '../../base/iso-time.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { InputError, quoted } from './input-error.ts';
 
@@ -133,12 +134,12 @@ function durationOf(ttl: unknown): number {
   return ms;
 }
 
-/** A time without a zone would depend on the machine. */
 function timeOf(time: unknown): number | undefined {
   if (time === undefined) return undefined;
-  const isIso = typeof time === 'string' && /^\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:?\d\d)$/.test(time);
-  const ms = isIso ? Date.parse(time) : NaN;
-  if (Number.isNaN(ms)) throw new InputError('"expiresAt" must be a time with a zone, like "2030-01-31T12:00:00Z".');
+  const ms = typeof time === 'string' ? parseIsoTime(time) : undefined;
+  if (ms === undefined) {
+    throw new InputError('"expiresAt" must be a valid time with a zone, like "2030-01-31T12:00:00Z".');
+  }
   if (ms - Date.now() > ttlMsMax) throw new InputError('"expiresAt" must be within 10 years.');
   return ms;
 }

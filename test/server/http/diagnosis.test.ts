@@ -102,6 +102,7 @@ test.each([
   ...['top?last=2m', 'top?limit=101', 'top?limit=0', 'top?sort=size', 'sizes?delimiter=', 'sizes?cursor=x'],
   ...['sizes?prefix=b&cursor=0.0.YQ', 'changes', 'changes?key=', 'changes?key=a&prefix=a', 'changes?key=a&revision=x'],
   ...['changes?key=a&until=2030-01-31T12:00:00', 'changes?key=a&until=2030-13-31T12:00:00Z'],
+  'changes?key=a&until=2030-02-30T12:00:00Z',
 ])('%s is refused', async (target) => {
   const { request } = await start();
   expectProblem(await request(`GET /v1/cluster/${target}`), 'invalid_request');

@@ -1,5 +1,6 @@
 /** The routes that say who causes the load, what takes the space, and who changed a key. */
 import { reportRows, topLimits, topSorts } from '../../../api/limits.ts';
+import { parseIsoTime } from '../../../base/iso-time.ts';
 import { changeInJson, sizeInJson, topInJson } from '../diagnosis-json.ts';
 import { isRefusal } from '../../service/refusal.ts';
 import { failure, type Failure } from '../failure.ts';
@@ -91,7 +92,7 @@ function parseSort(sent = 'cost'): (typeof topSorts)[number] | Failure {
 /** An unescaped `+` arrives as a space. */
 function parseUntil(sent: string | undefined): number | undefined | Failure {
   if (sent === undefined) return undefined;
-  const time = sent.toUpperCase().replace(/ (?=\d\d:\d\d$)/, '+');
-  const ms = /^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(time) ? Date.parse(time) : NaN;
-  return ms >= 0 ? ms : failure('invalid_request', 'until must be a time with a zone, such as 2030-01-31T12:00:00Z.');
+  const ms = parseIsoTime(sent.replace(/ (?=\d\d:\d\d$)/, '+'));
+  if (ms !== undefined && ms >= 0) return ms;
+  return failure('invalid_request', 'until must be a valid time with a zone, such as 2030-01-31T12:00:00Z.');
 }
