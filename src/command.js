@@ -23,9 +23,9 @@ function needsRestart() {
   if (process.argv[2] !== 'start' || process.platform === 'win32') return false;
   // A caller that passes flags has chosen the settings. A restart would lose a parent's channel.
   if (process.execArgv.length > 0 || process.connected) return false;
-  // It would also lose inherited descriptors, and the bytes that are not UTF-8, which the program must see to refuse.
+  // It would also lose inherited descriptors.
   const settings = Object.entries(process.env).flatMap(([name, value]) => (name.startsWith('FLOTILLA_') ? value : []));
-  return ![...process.argv, ...settings].some((word) => /\/(dev|self)\/fd\/|\uFFFD/.test(word));
+  return ![...process.argv, ...settings].some((word) => /\/(dev|self)\/fd\//.test(word));
 }
 
 /**

@@ -44,13 +44,10 @@ test('its first line names a program that Windows has, in a way that BusyBox und
   expect(readFileSync(realCommand, 'utf8')).toMatch(/^#!\/usr\/bin\/env node\n/);
 });
 
-test.each([[['get', 'start']], [['start', '--config', '/dev/fd/3']], [['start', '--data', '\uFFFD']]])(
-  '%j runs without a restart',
-  (words) => {
-    const { pid, seen } = run(words);
-    expect(seen).toMatchObject({ pid, execArgv: [], words: [command, ...words] });
-  },
-);
+test.each([[['get', 'start']], [['start', '--config', '/dev/fd/3']]])('%j runs without a restart', (words) => {
+  const { pid, seen } = run(words);
+  expect(seen).toMatchObject({ pid, execArgv: [], words: [command, ...words] });
+});
 
 test.runIf('execve' in process)('a node gets its variables, but keeps its own thread pool size', () => {
   expect(run(['start']).seen.env).toMatchObject(nodeEnvironment);

@@ -1,5 +1,5 @@
 /** A command stores what was typed, or says that it does not. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { queue } from '../../src/client/queue/queue.ts';
@@ -26,9 +26,10 @@ describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
   it.each([
     `flotilla put k ${latin1}`,
     `flotilla put ${latin1} v`,
-    `flotilla put caf\ufffd ${latin1}`,
     `flotilla del --prefix=${latin1}`,
     `flotilla lock l -- echo ${latin1}`,
+    `flotilla config --data ${latin1}`,
+    `export FLOTILLA_DATA_DIR=${latin1}; flotilla config`,
     `printf '"%s"' ${latin1} | flotilla queue add q -`,
     `printf '{"then":[{"op":"put","key":"t","value":"%s"}]}' ${latin1} | flotilla txn`,
     `printf '{"key":"i","value":"%s"}' ${latin1} | flotilla import -`,
@@ -39,26 +40,21 @@ describe.runIf(process.platform === 'linux')('bytes that are not UTF-8', () => {
     expect((await shell.store.get('bytes'))?.value).toEqual(Buffer.from('café', 'latin1'));
   });
 
-  it('are told from a U+FFFD that was typed', async () => {
-    expect(await shell.run('flotilla put \ufffd a\ufffd')).toMatchObject({ code: 0, stderr: '' });
-    expect(await stored('\ufffd')).toBe('a\ufffd');
+  it('get a warning in a variable that lock passes on', async () => {
+    const { code, stderr } = await shell.run(`export OTHER=${latin1}; flotilla lock l -- true`);
+    expect([code, stderr]).toEqual([0, expect.stringContaining('warning: the variable OTHER contains U+FFFD')]);
   });
+});
 
-  it('are refused through npx, which has already replaced them', async () => {
-    const bin = join(shell.directory, 'node_modules', '.bin');
-    mkdirSync(bin, { recursive: true });
-    writeFileSync(join(bin, 'flotilla'), '#!/bin/sh\nexec "$NODE" "$PROGRAM" "$@"', { mode: 0o755 });
-    await expectRefusal(() => shell.run(`npx --offline --no-update-notifier flotilla put npx ${latin1}`), 'U+FFFD');
-  });
+it('refuses a key with U+FFFD, and stores it from the base64 form that it names', async () => {
+  await expectRefusal(() => shell.run('flotilla put \ufffd v'), 'keyBase64');
+  await shell.run(`echo '{"then":[{"op":"put","keyBase64":"77+9","value":"v"}]}' | flotilla txn`);
+  expect(await stored('\ufffd')).toBe('v');
+});
 
-  it.each([
-    [`export FLOTILLA_DATA_DIR=${latin1}; flotilla config`, 'the variable FLOTILLA_DATA_DIR'],
-    [`flotilla config --data ${latin1}`, 'the argument "caf\ufffd"'],
-    [`export OTHER=${latin1}; flotilla lock l -- true`, 'the variable OTHER'],
-  ])('get a warning: %s', async (script, subject) => {
-    const { code, stderr } = await shell.run(script);
-    expect([code, stderr]).toEqual([0, expect.stringContaining(`warning: ${subject} contains U+FFFD`)]);
-  });
+it('runs within a watch whose event has such a key', async () => {
+  const script = 'export FLOTILLA_EVENT_KEY=\ufffd; flotilla put seen yes';
+  expect(await shell.run(script)).toMatchObject({ code: 0, stderr: '' });
 });
 
 it('stores no empty value for a directory on standard input', () =>

@@ -1,63 +1,33 @@
 /**
  * Node.js reads arguments and variables as UTF-8, and replaces other bytes with U+FFFD, so two different keys could
- * become one. Only the original bytes tell that from a U+FFFD that was typed.
+ * become one. A U+FFFD that was typed looks the same, and is refused too.
  */
-import { isUtf8 } from 'node:buffer';
-import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { escapeField } from './escape.ts';
 import { printWarning } from './report.ts';
 
 const replacement = '\ufffd';
+const problem =
+  'contains U+FFFD, which may have replaced bytes that are not UTF-8. Convert it, for example with iconv.';
 
-/** These only warn, as for a configuration file: a node whose data is under a replaced name must still start. */
 const nodeCommands = ['start', 'dev', 'config'];
+const settingAdvice = 'If a setting really has that character, write it as \\ufffd in a configuration file.';
+const keyAdvice = 'To use such bytes, give "txn" a keyBase64 or valueBase64, or pipe a value to "put KEY -".';
 
-/** Refuses an argument that may have changed, and warns of such a variable. */
+/** Refuses an argument or a `FLOTILLA_` variable that may have changed. */
 export function checkEncoding(command: Command, words: readonly string[]): void {
-  for (const word of words.filter((each) => each.includes(replacement))) {
-    const originals = originalsOf(word, 'cmdline');
-    if (isExact(originals)) continue;
-    if (nodeCommands.includes(command.name())) warn(`the argument "${word}"`);
-    else refuse(command, word, originals);
+  const refuse = (subject: string): never =>
+    command.error(
+      `flotilla: ${subject} ${problem} ${nodeCommands.includes(command.name()) ? settingAdvice : keyAdvice}`,
+    );
+  const word = words.find((one) => one.includes(replacement));
+  if (word !== undefined) refuse(`the argument "${escapeField(word)}"`);
+  for (const [name, value] of Object.entries(process.env)) {
+    if (value?.includes(replacement) !== true) continue;
+    // `watch` describes an event to its command in these, and that command may be Flotilla again.
+    if (name.startsWith('FLOTILLA_EVENT_')) continue;
+    if (name.startsWith('FLOTILLA_')) refuse(`the variable ${name}`);
+    // `lock` passes all variables on, but its command may never read this one.
+    if (command.name() === 'lock') printWarning(`the variable ${name} ${problem}`);
   }
-  for (const [name, value = ''] of Object.entries(process.env)) {
-    // `lock` passes all variables on to its command.
-    const isUsed = name.startsWith('FLOTILLA_') || command.name() === 'lock';
-    if (!isUsed || !value.includes(replacement)) continue;
-    if (!isExact(originalsOf(`${name}=${value}`, 'environ'))) warn(`the variable ${name}`);
-  }
-}
-
-/** npm, pnpm and Yarn run on Node.js too, so the bytes that they pass on are already replaced. */
-function isExact(originals: readonly Buffer[]): boolean {
-  const isFromPackageManager = process.env['npm_execpath'] !== undefined;
-  return !isFromPackageManager && originals.length > 0 && originals.every((bytes) => isUtf8(bytes));
-}
-
-/** The entries of the file that are read as `text`. Only Linux has these files. */
-function originalsOf(text: string, file: 'cmdline' | 'environ'): Buffer[] {
-  try {
-    const entries = readFileSync(`/proc/self/${file}`, 'latin1').split('\0');
-    return entries.map((entry) => Buffer.from(entry, 'latin1')).filter((bytes) => bytes.toString() === text);
-  } catch {
-    return [];
-  }
-}
-
-function refuse(command: Command, word: string, originals: readonly Buffer[]): never {
-  const invalid = originals.find((bytes) => !isUtf8(bytes));
-  const problem =
-    invalid === undefined ? 'contains U+FFFD, which may have replaced bytes that are not UTF-8' : 'is not UTF-8';
-  command.error(
-    `flotilla: the argument "${escapeField(invalid ?? word)}" ${problem}. Convert it, for example with iconv. ` +
-      'To store other bytes, pipe a value to "put KEY -", or give "txn" a keyBase64.',
-  );
-}
-
-function warn(subject: string): void {
-  printWarning(
-    `${subject} contains U+FFFD. Unless you typed that character, it has replaced bytes that are not UTF-8: ` +
-      'convert them, and repeat the command.',
-  );
 }
