@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { getNodeValue, parseTree, printParseErrorCode, visit, type JSONVisitor } from 'jsonc-parser';
 import { errorMessage } from '../base/errors.ts';
 import type { Problem } from './checks.ts';
-import { decodeText } from '../base/text-encoding.ts';
+import { decodeText, EncodingError } from '../base/text-encoding.ts';
 
 export type ConfigFile =
   | { readonly type: 'ok'; readonly content: Readonly<Record<string, unknown>> }
@@ -14,6 +14,7 @@ const syntax = { allowTrailingComma: true };
 const depthMax = 32;
 /** A parsed file takes many times its size in memory. The largest valid one is far smaller. */
 const fileMiBMax = 1;
+const encodings = 'text in UTF-8, or in UTF-16 with a byte order mark (save the file as UTF-8)';
 
 const expectations: Readonly<Record<ReturnType<typeof printParseErrorCode>, string>> = {
   InvalidSymbol: 'JSON (names and strings in double quotes, comments after //)',
@@ -52,6 +53,7 @@ export function readConfigFile(file: string): ConfigFile {
     return { type: 'ok', content: content as Record<string, unknown> };
   } catch (error) {
     if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
+    if (error instanceof EncodingError) return bad(encodings, 'other bytes');
     return bad('a readable JSON file', errorMessage(error));
   }
 }
@@ -98,10 +100,6 @@ function checkSyntax(text: string): void {
       const names = namesByLevel.at(-1);
       if (names?.has(name)) fail('each name once (merge its values, or delete one)', offset, length, line, column);
       names?.add(name);
-    },
-    onLiteralValue: (_value: unknown, offset, length, line, column) => {
-      if (!text.slice(offset, offset + length).includes('\ufffd')) return;
-      fail('text in UTF-8 (save the file in that encoding)', offset, length, line, column);
     },
     onError: (code, ...token) => fail(expectations[printParseErrorCode(code)], ...token),
   };

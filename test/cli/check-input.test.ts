@@ -18,7 +18,7 @@ function check(content: Uint8Array): Promise<Finished> {
   return run(['check', 'history.jsonl'], { cwd: directory });
 }
 
-it.each(encodings.slice(0, 2))('reads %s and CRLF', async (_, encode) => {
+it.each(encodings)('reads %s and CRLF', async (_, encode) => {
   const { code, stdout } = await check(encode(wrongRead.replaceAll('\n', '\r\n')));
   expect(code).toBe(1);
   expect(stdout).toContain('get -> "è"');
@@ -27,5 +27,5 @@ it.each(encodings.slice(0, 2))('reads %s and CRLF', async (_, encode) => {
 it('rejects invalid UTF-8, which would make different values look equal', async () => {
   const { code, stderr } = await check(Buffer.from(wrongRead, 'latin1'));
   expect(code).toBe(2);
-  expect(stderr).toContain('save it as UTF-8');
+  expect(stderr).toContain('Save it as UTF-8');
 });

@@ -48,8 +48,6 @@ describe('credential files', () => {
     ['a byte order mark', (text) => `\uFEFF${text}`],
     ['UTF-16LE', (text) => utf16(`\uFEFF${text}`)],
     ['UTF-16BE', (text) => utf16(`\uFEFF${text}`).swap16()],
-    ['UTF-16LE without a mark', utf16],
-    ['UTF-16BE without a mark', (text) => utf16(text).swap16()],
   ])('may have %s', async (_, encode) => {
     expect(await readTokenFile(fileOf(encode(`${token}\n`)), '--token-file')).toBe(token);
     expect(await readCaFile(fileOf(encode(ca.cert)), '--ca')).toEqual([new X509Certificate(ca.cert).toString()]);
@@ -60,12 +58,19 @@ describe('credential files', () => {
     ['it is a directory', directory],
     ['it is empty', fileOf('\n')],
     ['one token and nothing else', fileOf(`${token}\n${token}\n`)],
+    ['byte order mark', fileOf(utf16(token))],
     ['larger than', fileOf(Buffer.alloc(5 * 1024 * 1024, 'x'))],
     ['not the token itself', token],
   ])('are refused without showing the token: %s', async (reason, path) => {
     const message = await readTokenFile(path, '--token-file').catch(String);
     expect(message).toContain(reason);
     expect(message).not.toContain(token);
+  });
+
+  it('may have a CA in DER, but not in UTF-16 without a byte order mark', async () => {
+    const certificate = new X509Certificate(ca.cert);
+    expect(await readCaFile(fileOf(certificate.raw), '--ca')).toEqual([certificate.toString()]);
+    await expect(readCaFile(fileOf(utf16(ca.cert)), '--ca')).rejects.toThrow('byte order mark');
   });
 
   it('do not take a private key for a CA', async () => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { loadConfiguration, type ConfigurationInput } from '../../src/config/configuration.ts';
+import { refusedEncodings } from '../cli/encodings.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-config-mistakes-'));
 const file = join(directory, 'node.json');
@@ -99,13 +100,11 @@ describe('the file', () => {
     },
   );
 
-  it('is refused with a value that is not UTF-8, but not with such a comment', () => {
-    const latin1 = (text: string) => Buffer.from(text, 'latin1');
-    expect(problems({ content: latin1(fileWith({ dataDir: 'données' })) })).toContain('expected text in UTF-8');
-    expect(load({ content: latin1(`// données\n${fileWith({})}`) }).type).toBe('ok');
+  it.each(refusedEncodings)('is refused in %s', (_, encode) => {
+    expect(problems({ content: encode(`// données\n${fileWith({})}`) })).toContain('expected text in UTF-8');
   });
 
-  it('can still name a directory that was created from such a value', () => {
+  it('can name a directory that has U+FFFD in place of bytes that were not UTF-8', () => {
     const content = fileWith({ dataDir: 'donn?es' }).replace('?', '\\ufffd');
     expect(load({ content })).toMatchObject({ config: { dataDir: 'donn\ufffdes' } });
   });

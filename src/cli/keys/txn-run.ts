@@ -2,6 +2,7 @@
 import { createReadStream } from 'node:fs';
 import { getSystemErrorMap } from 'node:util';
 import { putOptionNames } from '../../api/put-options.ts';
+import { EncodingError } from '../../base/text-encoding.ts';
 import type { Key, Transaction, TxnResult } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
@@ -34,8 +35,8 @@ async function readText(path: string): Promise<string> {
   } catch (error) {
     if (error instanceof OversizedJson)
       throw invalidArgument(`Cannot read the transaction: ${error.message}. Split it.`);
-    const { code, errno = 0 } = error as NodeJS.ErrnoException;
-    const reason = code === 'ERR_ENCODING_INVALID_ENCODED_DATA' ? 'not UTF-8' : getSystemErrorMap().get(errno)?.[1];
+    const { errno = 0 } = error as NodeJS.ErrnoException;
+    const reason = error instanceof EncodingError ? error.message : getSystemErrorMap().get(errno)?.[1];
     throw reason === undefined ? error : invalidArgument(`Cannot read the transaction from ${path}: ${reason}.`);
   }
 }

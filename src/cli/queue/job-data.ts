@@ -1,5 +1,6 @@
 /** Reads the JSON of `flotilla queue add`, and prints that of a stored job. Neither rounds a number. */
 import { errorMessage } from '../../base/errors.ts';
+import { EncodingError } from '../../base/text-encoding.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { OversizedJson, readJsonText } from '../terminal/json-input.ts';
 
@@ -37,9 +38,7 @@ async function readJson(source: string): Promise<{ json: string; data: unknown }
     if (error instanceof OversizedJson) {
       throw invalidArgument(`Cannot read the job's data: ${error.message}. Store it elsewhere, and pass its name.`);
     }
-    if ((error as NodeJS.ErrnoException).code === 'ERR_ENCODING_INVALID_ENCODED_DATA') {
-      throw invalidArgument("The job's data is not UTF-8. Convert it, for example with iconv.");
-    }
+    if (error instanceof EncodingError) throw invalidArgument(`Cannot read the job's data: ${error.message}.`);
     throw invalidArgument(`The job's data must be JSON, as in '{"to":"ada"}'. ${errorMessage(error)}`);
   }
 }

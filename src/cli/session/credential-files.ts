@@ -1,5 +1,6 @@
 /** Reads token and CA files as editors, shells and secret stores write them. No error quotes their contents. */
 import { createReadStream } from 'node:fs';
+import { decodeText, EncodingError } from '../../base/text-encoding.ts';
 import { redactTokens } from '../../base/tokens.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { certificatesIn } from '../../client/http/tls.ts';
@@ -15,7 +16,7 @@ const reasons: Readonly<Record<string, string>> = {
 
 /** `source` names the flag, variable or setting that gave the path. Throws a FlotillaError (`invalid_argument`). */
 export async function readTokenFile(path: string, source: string): Promise<string> {
-  const token = decodeText(await readSmallFile(path, source)).trim();
+  const token = textOf(await readSmallFile(path, source), path, source).trim();
   if (token === '') throw unusable(path, source, 'it is empty');
   if (!/^[\x21-\x7e]+$/.test(token)) throw unusable(path, source, 'it must contain one token and nothing else');
   return token;
@@ -24,8 +25,9 @@ export async function readTokenFile(path: string, source: string): Promise<strin
 /** The certificates in a PEM or DER file, each as PEM. Throws like `readTokenFile`. */
 export async function readCaFile(path: string, source: string): Promise<string[]> {
   const bytes = await readSmallFile(path, source);
-  const text = decodeText(bytes);
-  const certificates = certificatesIn(text.includes('-----BEGIN') ? text : bytes);
+  // A certificate in DER starts with a SEQUENCE of more than 127 bytes, and no text starts that way.
+  const isDer = bytes[0] === 0x30 && (bytes[1] ?? 0) > 0x80;
+  const certificates = certificatesIn(isDer ? bytes : textOf(bytes, path, source));
   if (certificates.length > 0) return certificates;
   throw unusable(path, source, "it is not a valid certificate file, such as the cluster's ca.pem");
 }
@@ -44,14 +46,12 @@ async function readSmallFile(path: string, source: string): Promise<Buffer> {
   return bytes;
 }
 
-/** Windows PowerShell writes UTF-16. Without a byte order mark, it shows in the zero bytes of ASCII text. */
-function decodeText(bytes: Buffer): string {
-  const [first, second] = bytes;
-  if (bytes.length % 2 === 0) {
-    if ((first === 0xff && second === 0xfe) || second === 0) return bytes.toString('utf16le');
-    if ((first === 0xfe && second === 0xff) || first === 0) return Buffer.from(bytes).swap16().toString('utf16le');
+function textOf(bytes: Buffer, path: string, source: string): string {
+  try {
+    return decodeText(bytes);
+  } catch (error) {
+    throw error instanceof EncodingError ? unusable(path, source, error.message) : error;
   }
-  return bytes.toString();
 }
 
 function unusable(path: string, source: string, reason: string): Error {

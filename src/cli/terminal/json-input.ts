@@ -22,7 +22,7 @@ export class OversizedJson extends Error {
   }
 }
 
-/** Throws an `OversizedJson`, or an error of `decodeStream`. */
+/** Throws an `OversizedJson`, or an `EncodingError`. */
 export async function readJsonText(source: AsyncIterable<Uint8Array>): Promise<string> {
   const measure = startMeasuring();
   const parts: Buffer[] = [];

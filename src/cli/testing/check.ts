@@ -1,6 +1,7 @@
 /** `flotilla check`: whether a recorded history is linearizable. */
 import { createReadStream } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { EncodingError } from '../../base/text-encoding.ts';
 import { checkHistory, type CheckResult } from '../../testing/history/check.ts';
 import { describeViolation } from '../../testing/history/describe.ts';
 import { readHistory } from '../../testing/history/jsonl.ts';
@@ -44,10 +45,9 @@ async function operationsOf(file: string, name: string): ReturnType<typeof readO
     if (error instanceof OversizedJson) {
       return refuse(`${name}, line ${error.line}: ${error.message}; expected one operation per line`);
     }
+    if (error instanceof EncodingError) return refuse(`${name}: ${error.message}`);
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
-    // Replacing invalid bytes would make different values equal, and could hide a violation.
-    if (code === 'ERR_ENCODING_INVALID_ENCODED_DATA') return refuse(`${name}: invalid text encoding; save it as UTF-8`);
     return refuse(code === 'ENOENT' ? `${name}: no such file` : `${name}: ${message}`);
   }
 }

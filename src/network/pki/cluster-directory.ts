@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { lstatSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
-import { decodeText } from '../../base/text-encoding.ts';
+import { decodeText, EncodingError } from '../../base/text-encoding.ts';
 import { newToken, tokenHash } from '../../base/tokens.ts';
 import { readConfigFile } from '../../config/file.ts';
 import { directoryTrust, issuedTrust, parseAuthority, type Authority } from './authority.ts';
@@ -249,7 +249,11 @@ function readCa(directory: string): Authority {
 function read(directory: string, name: string): string {
   const path = join(directory, name);
   requireFile(path);
-  return decodeText(readFileSync(path));
+  try {
+    return decodeText(readFileSync(path));
+  } catch (error) {
+    throw error instanceof EncodingError ? new SetupError(`cannot read ${path}: ${error.message}.`) : error;
+  }
 }
 
 function requireFile(path: string): void {

@@ -1,7 +1,7 @@
 /** Reads certificates and private keys from PEM files. No error quotes a file's content, which may be a key. */
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { readFile, stat } from 'node:fs/promises';
-import { decodeText } from '../../base/text-encoding.ts';
+import { decodeText, EncodingError } from '../../base/text-encoding.ts';
 
 export interface PemFile {
   /** The setting that names the file. */
@@ -37,7 +37,13 @@ export async function readPemFile(setting: string, path: string): Promise<PemFil
   const stats = await stat(path).catch(failed);
   if (!stats.isFile()) refuse('expected a regular file');
   if (stats.size > fileBytesMax) refuse(`expected a PEM file of at most ${fileBytesMax} bytes`);
-  return { setting, path, text: decodeText(await readFile(path).catch(failed)) };
+  const bytes = await readFile(path).catch(failed);
+  try {
+    return { setting, path, text: decodeText(bytes) };
+  } catch (error) {
+    if (!(error instanceof EncodingError)) throw error;
+    return refuse('expected PEM text in UTF-8, or in UTF-16 with a byte order mark. Convert the file');
+  }
 }
 
 /** Returns at least one certificate. Other blocks are skipped, so one file may hold both the chain and its key. */

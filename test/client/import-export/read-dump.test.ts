@@ -8,7 +8,7 @@ import { ExportWriter, type ExportRecord } from '../../../src/client/import-expo
 import { InputError } from '../../../src/client/import-export/input-error.ts';
 import { JsonSplitter } from '../../../src/client/import-export/json-splitter.ts';
 import { readDump } from '../../../src/client/import-export/read-dump.ts';
-import { encodings } from '../../cli/encodings.ts';
+import { encodings, refusedEncodings } from '../../cli/encodings.ts';
 
 const fixture = (name: string): string => readFileSync(new URL(`fixtures/${name}`, import.meta.url), 'utf8');
 const runs = { numRuns: 200 };
@@ -216,12 +216,12 @@ describe('a bad record', () => {
     ['{"key":"k","value":"v","ttl":"soon"}', 'Invalid ttl "soon"'],
     ['{"key":"k","value":"v","ttl":1,"ttlMs":1}', 'only one of'],
     ['{"key":"k","value":"v","expiresAt":"2030-01-01T00:00:00"}', 'with a zone'],
+    ['{"key":"k","value":"v","expiresAt":"2030-02-30T00:00:00Z"}', 'a valid time'],
     ['{"key":"k","value":"v","expiresAt":"2999-01-01T00:00:00Z"}', 'within 10 years'],
     ['{"key":"k","value":secret}', 'Invalid JSON'],
     ['{"key":"k","value":"v"', 'no closing brace'],
     ['{"key":"k","value":"v}', 'ends inside a string'],
     ['key=value', 'cannot start with "k"'],
-    ['{"key":"k","value":"caf\xe9"}', 'not valid UTF-8'],
   ])('%s is named by its line', async (line, message) => {
     const good = '{"key":"a","value":"b"}\r\n';
     const { problems } = await read(Buffer.from(`${good}\r\n${line}\r\n${good}`, 'latin1'));
@@ -243,7 +243,15 @@ describe('a bad record', () => {
   });
 });
 
-it.each(['/app/name\nvalue\n', '{"name":"package"}', '[1]', Buffer.of(0xed, 0xda, 0x0c, 0xed, 0xff)])(
+it.each(refusedEncodings)('a dump in %s is refused with the remedy', async (_, encode) => {
+  expect(await problemsOf(encode('{"key":"k","value":"café"}\n'))).toMatch(/byte order mark\. Save it as UTF-8/);
+});
+
+it('a snapshot of etcd is refused as such', async () => {
+  expect(await problemsOf(Buffer.of(0xed, 0xda, 0x0c, 0xed, 0xff))).toContain('no etcd or Consul snapshots');
+});
+
+it.each(['/app/name\nvalue\n', '{"name":"package"}', '[1]'])(
   'another kind of file is refused with the list of formats: %j',
   async (input) => expect(await problemsOf(input)).toMatch(/^\d? Unknown format.*-w json/),
 );

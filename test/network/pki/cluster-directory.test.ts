@@ -200,6 +200,15 @@ test('a CA that is replaced in one step is refused, unless that is meant', async
   expect(read('n1/ca.pem')).toBe(ca.cert);
 });
 
+test('a CA in UTF-16 needs its byte order mark', async () => {
+  await init();
+  const pem = read('ca.pem');
+  writeFileSync(join(directory, 'ca.pem'), pem, 'utf16le');
+  await expect(renewNodes(target(), [])).rejects.toThrow(/ca.pem: it is not UTF-8, or UTF-16 with a byte order mark/);
+  writeFileSync(join(directory, 'ca.pem'), `\ufeff${pem}`, 'utf16le');
+  await expect(renewNodes(target(), [])).resolves.toBeDefined();
+});
+
 test('an unusable CA or inventory is named', async () => {
   await expect(renewNodes(target(), [])).rejects.toThrow(/inventory.json does not exist/);
   await init();

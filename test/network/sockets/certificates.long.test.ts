@@ -92,7 +92,8 @@ it.each<[string, Pem, RegExp]>([
   ['an encrypted PKCS #8 key', { ...good, key: exported(good.key, 'pkcs8', passphrase) }, /has a passphrase/],
   ['an encrypted SEC 1 key', { ...good, key: exported(good.key, 'sec1', passphrase) }, /has a passphrase/],
   ['swapped files', { ...good, cert: good.key, key: good.cert }, /^tls.certFile \S+: found no certificate/],
-  ['DER', { ...good, cert: new X509Certificate(good.cert).raw }, /found no certificate. Expected PEM/],
+  ['DER', { ...good, cert: new X509Certificate(good.cert).raw }, /expected PEM text/],
+  ['UTF-16 without a byte order mark', eachFile((text) => Buffer.from(text, 'utf16le')), /byte order mark/],
   ['an empty key file', { ...good, key: '' }, /^tls.keyFile \S+: found no private key/],
   ['an empty CA file', { ...good, ca: '' }, /^tls.caFile \S+: found no certificate/],
   [
