@@ -102,8 +102,6 @@ export function runPause(path: string, flags: ClientFlags): Promise<void> {
   return withQueue(path, flags, async (queue) => {
     await queue.pause();
     await printLines(flags, { queue: path, paused: true }, ['paused']);
-    const old = (await queue.workers()).filter(({ concurrency }) => concurrency === undefined);
-    if (old.length > 0) printNotice(`workers of version 0.3 ignore a pause, and this queue has ${old.length}`);
   });
 }
 

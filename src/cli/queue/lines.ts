@@ -31,7 +31,7 @@ export function queueLines(summaries: readonly QueueSummary[]): string[] {
 }
 
 export function workerLines(workers: readonly WorkerInfo[]): string[] {
-  const rows = workers.map(({ id, host, pid, concurrency = '-' }) => [id, host, pid, concurrency].map(asText));
+  const rows = workers.map(({ id, host, pid, concurrency }) => [id, host, pid, concurrency].map(asText));
   return rows.length === 0 ? [] : ['', ...table([['WORKER', 'HOST', 'PID', 'CONCURRENCY'], ...rows])];
 }
 

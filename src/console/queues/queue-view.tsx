@@ -83,9 +83,6 @@ export function QueueView({ queue, state }: QueueViewProps) {
               ? 'Workers finish their running jobs and start no more. Jobs can still be added.'
               : 'Workers start the waiting jobs.'}
           </p>
-          {dialog === 'Pause' && summary?.workers.some(({ concurrency }) => concurrency === undefined) && (
-            <Note tone="warn">Workers of version 0.3 ignore a pause.</Note>
-          )}
         </FormDialog>
       )}
     </>
@@ -103,7 +100,7 @@ function WorkersPanel({ workers }: { readonly workers: readonly WorkerInfo[] | u
                 <bdi>{asText(host)}</bdi>
               </th>
               <td class="number">{asText(pid)}</td>
-              <td class="number">{asText(concurrency ?? 'unknown')}</td>
+              <td class="number">{asText(concurrency)}</td>
             </tr>
           ))}
         </Table>

@@ -102,7 +102,7 @@ export class QueueAdmin<Data> {
     const workers = new Map<string, WorkerInfo>();
     for await (const page of pagesOf(this.#store, { prefix: this.#keys.prefix('workers') })) {
       for (const { keyText, text } of page) {
-        const { host = 'unknown', pid = 0, concurrency } = Object(maybeJson(text())) as Partial<WorkerInfo>;
+        const { host = 'unknown', pid = 0, concurrency = 0 } = Object(maybeJson(text())) as Partial<WorkerInfo>;
         const id = idOfKey(keyText);
         workers.set(id, { id, host, pid, concurrency });
       }

@@ -1,4 +1,4 @@
-/** Finds the queues of a store by the shape of their keys. There is no register, which older versions would not keep. */
+/** Finds the queues of a store by the shape of their keys, because there is no register of them. */
 import { folders } from './layout.ts';
 import type { KeyRange, QueueStore } from './port.ts';
 

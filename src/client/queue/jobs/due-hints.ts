@@ -2,8 +2,8 @@
  * Lets a waiting key be found by the job's id, although it starts with the due time. A generated id holds the job's
  * first due time, which costs no write. Any other due time is stored in a pointer.
  *
- * Both are only hints: producers and workers of version 0.3, and of other languages, neither write nor delete pointers.
- * So a pointer expires, and `locate` falls back to a scan.
+ * Both are only hints. A pointer expires, and a job has none if it was stored by version 0.3 or by a producer in another
+ * language. `locate` then falls back to a scan.
  */
 import { put, remove, type ShardKeys, type StoredState, type Write } from './layout.ts';
 

@@ -3,9 +3,8 @@
  * one for its state: blocked, waiting, active or dead. Both have the tag of the job's shard, so most transitions are
  * one log entry.
  *
- * A job is chained if its end must start another: the next of its key, or of its schedule. Version 0.3 would not do
- * that, so the state keys of such a job have `chained/` before the id. Its workers skip such a waiting key as malformed,
- * and its other transitions compare a key that does not exist.
+ * A job is chained if its end must start another: the next of its key, or of its schedule. The waiting, active or dead
+ * key of such a job has `chained/` before the id.
  */
 import { sha256 } from '@noble/hashes/sha2.js';
 import { ttlMsMax } from '../../../api/ttl.ts';
@@ -31,7 +30,7 @@ export interface StoredState {
   readonly errorDetails?: ErrorDetails | undefined;
   /** Only while blocked. The due time of a waiting job is in its key. */
   readonly dueAtMs?: number | undefined;
-  /** The job was due when it began to wait, by the writer's clock. Versions before 0.5 omit and ignore it. */
+  /** The job was due when it began to wait, by the writer's clock. Other producers may omit it. */
   readonly wasDue?: true | undefined;
   /** Only while active: the id of the worker's lease, and a random token that identifies the claim. */
   readonly worker?: string | undefined;

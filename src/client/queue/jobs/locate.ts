@@ -32,8 +32,6 @@ export interface StoredJob {
 }
 
 const keysPerPage = 10_000;
-/** A worker of version 0.3 may claim a job and put it back while a scan passes, and leave no trace of that. */
-const scansMax = 2;
 
 /**
  * Undefined if there is no such job. Fails with `txn_conflict` if the job changes its state meanwhile. If `reader` is a
@@ -61,10 +59,10 @@ export async function locate(
   const [data, pointer] = await Promise.all([read(shard.key('jobs', id)), read(shard.key('due', id))]);
   if (data === undefined) return undefined;
   let located = await firstOf(likelyKeys(shard, id, [Number(pointer?.text()), dueAtOfId(id)]));
-  for (let scans = 0; located === undefined; scans += 1) {
+  if (located === undefined) {
     await checkUnchanged(store, id, seen);
-    if (scans === scansMax) break;
     located = await firstOf(await scanFor(store, shard, id));
+    if (located === undefined) await checkUnchanged(store, id, seen);
   }
   return { text: data.text(), located };
 }

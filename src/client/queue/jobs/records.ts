@@ -61,8 +61,7 @@ export interface WorkerInfo {
   readonly id: string;
   readonly host: string;
   readonly pid: number;
-  /** Undefined for a worker of version 0.3, which ignores `pause`, and runs no job of a key or schedule. */
-  readonly concurrency: number | undefined;
+  readonly concurrency: number;
 }
 
 export interface ScheduleInfo<Data = unknown> {
