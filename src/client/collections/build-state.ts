@@ -22,17 +22,12 @@ export interface BuildState {
   readonly built: boolean;
   /** Version 0.3 does not write it. Its builds left wrong entries in place, and did not look into nested fields. */
   readonly version?: typeof buildVersion;
-  /**
-   * Only for an index with an ambiguous path: whether a build that reads it as `fieldValues` does has begun or finished.
-   * Versions 0.4 and 0.5 ignore this field, whereas a new `version` would fail their lookups. Their repairs drop it.
-   */
+  /** Only for an index with an ambiguous path: whether a build that reads it as `fieldValues` does has begun or finished. */
   readonly arraySizes?: 'building' | 'built' | undefined;
-  /** The same for version 0.5. Without it, that version would build the index again, and delete entries of sizes. */
+  /** The same for a build of version 0.5. It matters only until `arraySizes` is `built`. */
   readonly ownFields?: 'building' | 'built' | undefined;
   /** Absent once the build has finished. */
   readonly position?: BuildPosition | undefined;
-  /** The progress of a build of version 0.3. It is passed on, so that such a build finishes beside a new one. */
-  readonly after?: string | undefined;
 }
 
 export interface StoredBuild {

@@ -123,8 +123,7 @@ class IndexBuild {
   async #firstState(state: BuildState): Promise<BuildState> {
     const built = await isUsable(this.#definition, this.#index, state, this.#call);
     const arraySizes = isOutdated(this.#index, state) ? 'building' : state.arraySizes;
-    const ownFields = state.ownFields ?? arraySizes;
-    return { built, version: buildVersion, ownFields, arraySizes, position: { pass: 'records' }, after: state.after };
+    return { built, version: buildVersion, ownFields: state.ownFields, arraySizes, position: { pass: 'records' } };
   }
 
   async #step(state: BuildState, { pass, after }: BuildPosition, etag: string): Promise<BuildState> {
@@ -142,8 +141,7 @@ class IndexBuild {
     const { deleted, last } = await sweepEntries(step, this.#entryPace, after);
     this.#findings.repaired += deleted;
     if (last !== undefined) return { ...state, position: { pass, after: last } };
-    const mark = state.arraySizes === undefined ? undefined : 'built';
-    return { built: true, version: buildVersion, ownFields: mark, arraySizes: mark };
+    return { built: true, version: buildVersion, arraySizes: state.arraySizes === undefined ? undefined : 'built' };
   }
 
   async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {

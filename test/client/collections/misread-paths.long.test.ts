@@ -93,7 +93,7 @@ describe.each([{}, { ownFields: 'built' }])('a released index of sizes with the 
     await expect(albums.by('size').get(1)).rejects.toMatchObject({ code: 'index_not_built' });
     await albums.buildIndexes();
     expect(await albums.by('size').count({ equals: 1 })).toBe(2);
-    expect(await store.getJson(buildKey)).toEqual({ built: true, ownFields: 'built', arraySizes: 'built' });
+    expect(await store.getJson(buildKey)).toEqual({ built: true, arraySizes: 'built' });
   });
 
   it('is not refused because a record changes during the check', async () => {
