@@ -1,7 +1,7 @@
 /** Where the Keyv adapter stores a key. Both versions of Keyv use `keyv/NAMESPACE/NAMESPACE:KEY`. */
 import type { SetOptions } from '../connect.ts';
-import { FlotillaError } from '../flotilla-error.ts';
 import { BareKeys } from './keyv-bare-keys.ts';
+import { LegacyKeys, legacyPrefix } from './keyv-legacy-keys.ts';
 import type { KeyvRecords } from './keyv-records.ts';
 
 export interface Place {
@@ -34,17 +34,11 @@ export const keyv5Layout: Layout = {
 const separator = '::';
 /** Keyv 5's default. Keyv 6 has none. */
 const defaultNamespace = 'keyv';
-/** Version 0.2 of the adapter stored the keys of Keyv 6 unchanged, after this prefix. */
-const legacyPrefix = prefixOf('');
 
-/**
- * Keyv 6 passes keys of the form `namespace::key`, or only `key`. A legacy key takes precedence and stays in its place
- * until it is deleted or expires, so that processes of version 0.2 go on sharing it.
- */
+/** Keyv 6 passes keys of the form `namespace::key`, or only `key`. */
 export class Keyv6Layout implements Layout {
   readonly bareKeys = new BareKeys();
-  /** False once a read was forbidden: a role needs a grant only for its namespace. */
-  #mayReadLegacy = true;
+  readonly #legacyKeys = new LegacyKeys();
 
   placeOf(key: string): Place {
     const end = key.indexOf(separator);
@@ -73,11 +67,8 @@ export class Keyv6Layout implements Layout {
   }
 
   async delete(records: KeyvRecords, place: Place): Promise<boolean> {
-    const [[legacy], [current]] = await Promise.all([
-      this.#readLegacy(records, [place]),
-      records.getMany([place.stored]),
-    ]);
-    if (current !== undefined) await records.delete(place.stored);
+    // The legacy key goes last, so that a crash does not uncover an older value.
+    const [[legacy], current] = await Promise.all([this.#readLegacy(records, [place]), records.take(place.stored)]);
     if (legacy !== undefined) await records.delete(legacyPrefix + place.given);
     if (looksNamespaced(place.given)) await this.bareKeys.remove(records, place.given);
     const text = legacy ?? current;
@@ -115,30 +106,18 @@ export class Keyv6Layout implements Layout {
     }
   }
 
-  async #readLegacy(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
-    try {
-      if (this.#mayReadLegacy) return await records.getMany(places.map(({ given }) => legacyPrefix + given));
-    } catch (error) {
-      this.#allowForbidden(error);
-    }
-    return [];
+  #readLegacy(records: KeyvRecords, places: readonly Place[]): Promise<(string | undefined)[]> {
+    const keys = places.map(({ given }) => given);
+    const [first = ''] = keys;
+    const start = looksNamespaced(first) ? first.slice(0, first.indexOf(separator)) + separator : '';
+    return this.#legacyKeys.read(records, keys, start);
   }
 
   /** Safety: without a namespace, it omits the keys of all namespaces, which have the same prefix. */
   async *#listLegacy(records: KeyvRecords, start: string): AsyncGenerator<[string, string]> {
-    if (!this.#mayReadLegacy) return;
-    try {
-      for await (const [rest, text] of records.list(legacyPrefix + start)) {
-        if (start !== '' || !looksNamespaced(rest)) yield [start + rest, text];
-      }
-    } catch (error) {
-      this.#allowForbidden(error);
+    for await (const [rest, text] of this.#legacyKeys.list(records, start)) {
+      if (start !== '' || !looksNamespaced(rest)) yield [start + rest, text];
     }
-  }
-
-  #allowForbidden(error: unknown): void {
-    if (!(error instanceof FlotillaError) || error.code !== 'forbidden') throw error;
-    this.#mayReadLegacy = false;
   }
 }
 

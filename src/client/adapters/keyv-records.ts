@@ -65,6 +65,28 @@ export class KeyvRecords {
     return entry === undefined ? deleted : (await this.#store.delete(key)).deleted;
   }
 
+  /** Like `delete`, but returns the text that the key had. */
+  async take(key: string): Promise<string | undefined> {
+    if (!this.#isOrdinary(key)) {
+      const [text] = await this.getMany([key]);
+      if (text !== undefined) await this.delete(key);
+      return text;
+    }
+    const { results } = await this.#store.txn({
+      then: [
+        { op: 'get', key },
+        { op: 'delete', key },
+      ],
+    });
+    return results[0].entry?.text();
+  }
+
+  async hasPrefix(prefix: string): Promise<boolean> {
+    this.#checkPrefix(prefix);
+    for await (const _ of this.#store.scan({ prefix, limit: 1, keysOnly: true })) return true;
+    return false;
+  }
+
   async deletePrefix(prefix: string): Promise<void> {
     this.#checkPrefix(prefix);
     await this.#store.deletePrefix(prefix);

@@ -10,7 +10,7 @@
  *
  * A session that was saved before version 0.9 has no end in its content type, and ends with its cookie. The exception is
  * one of version 0.2, which renewed the TTL without the cookie, so that the TTL is its true deadline. It is recognized by
- * having no `expiry` key.
+ * having no `expiry` key. Version 0.8 applies that rule to every session, so a save must still write the key.
  */
 import type { SessionData } from 'express-session';
 import { ttlMsMax } from '../../api/ttl.ts';

@@ -1,4 +1,4 @@
-/** The adapters with slow calls, outages and downtime, and next to processes of version 0.2, in simulated time. */
+/** The adapters with slow calls, outages and downtime, and on the keys of earlier versions, in simulated time. */
 import { performance } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import type { SessionData } from 'express-session';
@@ -268,12 +268,9 @@ describe('rate limits', () => {
     expect(await timed(limiter.increment('a'))).toMatchObject({ value: { totalHits: 1 } });
   });
 
-  it('share a window with version 0.2, whichever starts it', async () => {
-    const limiter = newLimiter();
-    const hit = async (key: string) => (await simulated.client.increment(`rate-limit/${key}`, { ttl: 60 })).value;
-    const resetTime = new Date(Date.now() + 60_000);
-    expect([await hit('a'), await limiter.increment('a')]).toEqual(['1', { totalHits: 2, resetTime }]);
-    expect([await limiter.increment('b'), await hit('b')]).toEqual([{ totalHits: 1, resetTime }, '2']);
+  it('continue a window that version 0.2 stored with only a TTL', async () => {
+    await simulated.client.increment('rate-limit/a', { ttl: 60 });
+    expect(await newLimiter().increment('a')).toEqual({ totalHits: 2, resetTime: new Date(Date.now() + 60_000) });
   });
 
   it('keep a long window while a short one with the same prefix restarts', async () => {
@@ -382,6 +379,13 @@ describe.each(packageNames.keyv)('%s', (name) => {
     const methods: string[] = [];
     simulated.before = (method) => methods.push(method);
     expect((await keyv.iterator!(undefined).next()).done).toBe(true);
-    expect(methods).not.toContain('delete');
+    expect(methods.filter((method) => method === 'delete' || method === 'txn')).toEqual([]);
+  });
+
+  it('deletes an entry that expired during downtime, which for Keyv 6 did not exist', async () => {
+    const keyv = newKeyv();
+    await keyv.set('k', 1, 1000);
+    simulated.pass(2000, { down: true });
+    expect([await keyv.delete('k'), simulated.keys()]).toEqual([name !== 'keyv-6', []]);
   });
 });
