@@ -35,7 +35,7 @@ export function plainBytesOf({ keys, bytes }: StateTotals): number {
   return bytes + keys * storedRowBytes;
 }
 
-/** `size` is undefined if the sender runs an earlier release. */
+/** `size` is undefined if the state could not be measured. */
 export function copyBytesOf(totals: StateTotals, size: DiskSize | undefined, receiverCompresses: boolean): number {
   const isComparable = size !== undefined && (receiverCompresses || !size.isCompressed);
   return Math.min(plainBytesOf(totals), isComparable ? size.bytes : Infinity);

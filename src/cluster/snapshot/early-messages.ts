@@ -1,4 +1,4 @@
-/** The messages of one pipelined transfer that wait at the receiver for those before them. */
+/** The messages of one transfer that wait at the receiver for those before them. */
 
 export class EarlyMessages {
   readonly #bytesMax: number;

@@ -43,9 +43,9 @@ export class SnapshotTransfer {
     if (go.type !== 'go') return go;
     if (this.#link.isCancelled()) return cancelled;
     // The receiver knows where to resume: it may have restarted, or staged chunks whose responses were lost.
-    const isFromStart = go.after === null && (go.offset ?? 0) === 0;
+    const isFromStart = go.after === null && go.offset === 0;
     this.#held.stagedAt = isFromStart ? undefined : this.#ports.clock.monotonicMs();
-    this.#held.bytesSent = go.stagedBytes ?? (isFromStart ? 0 : this.#held.bytesSent);
+    this.#held.bytesSent = go.stagedBytes;
     this.#stream = new ChunkStream(this.#ports, { link: this.#link, held: this.#held }, go);
     const sent = await this.#stream.run();
     return sent.type === 'delivered' ? this.#end(sent) : sent;
@@ -63,7 +63,6 @@ export class SnapshotTransfer {
       configuration: configuration?.body ?? this.#ports.bootstrapConfiguration(id.partition),
       machineState,
       ...(diskSize && { diskSize }),
-      pipelined: true,
     };
     for (let request = begin; ;) {
       const response = await this.#link.call(snapshotBeginRpc, request);

@@ -9,7 +9,7 @@ test.each([
   ['only the sender compresses', { bytes: 3000, isCompressed: true }, false, 10_000],
   ['only shared key prefixes save space', { bytes: 8000, isCompressed: false }, false, 8000],
   ['the tables hold overwritten values', { bytes: 50_000, isCompressed: false }, false, 10_000],
-  ['the sender runs an earlier release', undefined, true, 10_000],
+  ['the sender could not measure its state', undefined, true, 10_000],
 ])('the size of a copy if %s', (_, size, receiverCompresses, bytes) => {
   expect(copyBytesOf(totals, size, receiverCompresses)).toBe(bytes);
 });

@@ -20,8 +20,6 @@ export class Link {
   isFrozen = false;
   /** Requests with this name take effect, and their responses are lost. */
   losesResponseTo: string | undefined;
-  /** Neither end announces or reads what earlier versions do not know. */
-  isToEarlierVersion = false;
   bytesSent = 0;
   bytesInFlight = 0;
   bytesInFlightMax = 0;
@@ -136,7 +134,6 @@ export class LinkWorld {
   #request(call: { from: string; to: string; kind: string }, payload: unknown, timeoutMs: number): Promise<unknown> {
     const { clock } = this;
     const link = this.link(call.to, call.from);
-    const fields = { ...(payload as object), ...(link.isToEarlierVersion && { pipelined: undefined }) };
     const bytes = (payload as { records?: Uint8Array }).records?.length ?? 0;
     return new Promise((resolve, reject) => {
       const cancelTimeout = clock.after(timeoutMs, () => reject(new Error('no response')));
@@ -146,7 +143,7 @@ export class LinkWorld {
       link.bytesInFlightMax = Math.max(link.bytesInFlightMax, link.bytesInFlight);
       link.freeAt = Math.max(link.freeAt, clock.monotonicMs()) + (1000 * bytes) / link.bytesPerSecond;
       const deliver = async (): Promise<void> => {
-        const response = await serve(this.host(call.to), call.kind, fields, call.from);
+        const response = await serve(this.host(call.to), call.kind, payload, call.from);
         if (call.kind === link.losesResponseTo) return;
         clock.after(link.roundTripMs / 2, () => {
           link.bytesInFlight -= bytes;

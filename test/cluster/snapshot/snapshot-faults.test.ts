@@ -84,50 +84,43 @@ const moments = fc.array(
 describe('under any faults in any order', () => {
   it('the installed state is complete, nothing leaks, and the transfer succeeds once the network heals', async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.array(fates, { maxLength: 60 }),
-        moments,
-        fc.boolean(),
-        async (script, events, isPipelined) => {
-          const world = new World();
-          world.isPipelined = isPipelined;
-          world.source(p1, 50);
-          const states = new Map([[100, stateOf(50)]]);
-          const node = world.node();
-          let term = 5;
-          world.fate = () => {
-            const number = world.sent.length;
-            for (const { what } of events.filter(({ at }) => at === number)) {
-              if (what === 'restart') node.restart();
-              if (what === 'cancel') world.sender.cancelPartition(p1);
-              if (what === 'term') term += 1;
-              if (what === 'advance') {
-                const source = world.source();
-                source.index += 1;
-                source.state = new Map([...source.state].slice(1)).set(`new-${source.index}`, 'x');
-                states.set(source.index, source.state);
-              }
+      fc.asyncProperty(fc.array(fates, { maxLength: 60 }), moments, async (script, events) => {
+        const world = new World();
+        world.source(p1, 50);
+        const states = new Map([[100, stateOf(50)]]);
+        const node = world.node();
+        let term = 5;
+        world.fate = () => {
+          const number = world.sent.length;
+          for (const { what } of events.filter(({ at }) => at === number)) {
+            if (what === 'restart') node.restart();
+            if (what === 'cancel') world.sender.cancelPartition(p1);
+            if (what === 'term') term += 1;
+            if (what === 'advance') {
+              const source = world.source();
+              source.index += 1;
+              source.state = new Map([...source.state].slice(1)).set(`new-${source.index}`, 'x');
+              states.set(source.index, source.state);
             }
-            return script[number - 1] ?? 'arrives';
-          };
-          for (let step = 0; step < 300 && node.installed.length === 0; step++) {
-            world.send({ term });
-            await world.clock.advance(40);
-            expect(world.openSnapshots()).toBeLessThanOrEqual(1);
           }
-          await world.sender.stop();
-          await world.clock.advance(2 * limits.resumeMs);
-          expect(node.installed.length).toBeGreaterThanOrEqual(1);
-          for (const { request, state, machineState: state2 } of node.installed) {
-            expect(state).toEqual(states.get(request.index));
-            expect(state2).toEqual(machineState(request.index, state));
-          }
-          expect(node.staging.overlaps).toEqual([]);
-          expect(world.openSnapshots()).toBe(0);
-          expect(node.receiver.status()).toEqual([]);
-          if (!isPipelined) expect(world.chunksUnderWayMax).toBeLessThanOrEqual(1 + events.length);
-        },
-      ),
+          return script[number - 1] ?? 'arrives';
+        };
+        for (let step = 0; step < 300 && node.installed.length === 0; step++) {
+          world.send({ term });
+          await world.clock.advance(40);
+          expect(world.openSnapshots()).toBeLessThanOrEqual(1);
+        }
+        await world.sender.stop();
+        await world.clock.advance(2 * limits.resumeMs);
+        expect(node.installed.length).toBeGreaterThanOrEqual(1);
+        for (const { request, state, machineState: state2 } of node.installed) {
+          expect(state).toEqual(states.get(request.index));
+          expect(state2).toEqual(machineState(request.index, state));
+        }
+        expect(node.staging.overlaps).toEqual([]);
+        expect(world.openSnapshots()).toBe(0);
+        expect(node.receiver.status()).toEqual([]);
+      }),
       { numRuns: 200 },
     );
   });

@@ -72,26 +72,6 @@ describe('a transfer', () => {
     expect(world.installedAt.has(1)).toBe(true);
     expect(world.link().bytesSent).toBeLessThan(1.1 * MiB);
   });
-
-  it.each([20_000, 100 * MiB])('sends an earlier version one chunk at a time, at %i B/s', async (bytesPerSecond) => {
-    const world = new LinkWorld();
-    Object.assign(world.link(), { bytesPerSecond, roundTripMs: 50, isToEarlierVersion: true });
-    world.send({ bytes: 2 * MiB });
-    await world.clock.advance(400_000);
-    expect(world.host().readings().ended).toMatchObject({ installed: 1, failed: 0, refused: 0 });
-    expect(world.link().bytesInFlightMax).toBeLessThanOrEqual(Math.min(256 * 1024, 3 * bytesPerSecond));
-  });
-
-  it.each([
-    [5 * MiB, 5 * MiB],
-    [9 * MiB, 256 * 1024],
-  ])('sends an earlier version a record of %i bytes whole if it fits a frame', async (bytes, messageBytes) => {
-    const world = new LinkWorld();
-    world.link().isToEarlierVersion = true;
-    world.send({ bytes, recordBytes: bytes });
-    await world.clock.advance(2000);
-    expect([world.installedAt.size, world.link().bytesInFlightMax]).toEqual([1, messageBytes]);
-  });
 });
 
 describe('a transfer between healthy nodes', () => {

@@ -19,8 +19,8 @@ const begin = {
 };
 const key = (name: string) => new Uint8Array(Buffer.from(name));
 const records = (...keys: string[]) => new Uint8Array(Buffer.from(JSON.stringify(keys.map((name) => [name, 'v']))));
-const first = { ...id, sequence: 0, after: null, last: key('b'), records: records('a', 'b') };
-const second = { ...id, sequence: 1, after: key('b'), last: key('d'), records: records('c', 'd') };
+const first = { ...id, sequence: 0, after: null, last: key('b'), offset: 0, records: records('a', 'b') };
+const second = { ...id, sequence: 1, after: key('b'), last: key('d'), offset: 0, records: records('c', 'd') };
 const end = { ...id, last: key('d'), keys: state.keys, bytes: state.bytes };
 
 class Scene {
@@ -38,8 +38,9 @@ class Scene {
   }
 }
 
-const go = (after: Uint8Array | null, sequence: number) => ({ type: 'go', after, sequence });
-const staged = { type: 'staged' };
+const go = (after: Uint8Array | null, sequence: number) =>
+  expect.objectContaining({ type: 'go', after, sequence }) as unknown;
+const staged = expect.objectContaining({ type: 'staged' }) as unknown;
 const refusal = { type: 'refused', reason: expect.any(String) as string };
 
 describe('a receiver', () => {
@@ -139,41 +140,39 @@ describe('a receiver', () => {
     });
   });
 
-  it('refuses chunks that are out of order, conflicting or early', async () => {
+  it('refuses chunks that conflict with those before them', async () => {
     const scene = new Scene();
     expect(await scene.ask('chunk', first)).toEqual(refusal);
-    const beginning = scene.start('begin', begin);
-    expect(await scene.start('chunk', first)).toEqual(refusal);
-    await scene.clock.advance(5);
-    expect(await beginning).toEqual(go(null, 0));
-    expect(await scene.ask('chunk', second)).toEqual(refusal);
-    expect(await scene.ask('chunk', { ...first, sequence: 1 })).toEqual(refusal);
+    await scene.ask('begin', begin);
     expect(await scene.ask('chunk', { ...first, after: key('a') })).toEqual(refusal);
     const staging = scene.start('chunk', first);
-    expect(await scene.start('chunk', { ...first, last: key('c') })).toEqual(refusal);
-    expect(await scene.start('chunk', second)).toEqual(refusal);
+    const conflicting = scene.start('chunk', { ...first, last: key('c') });
     expect(await scene.start('end', end)).toEqual(refusal);
     await scene.clock.advance(5);
-    expect(await staging).toEqual(staged);
-    expect(await scene.ask('chunk', { ...first, last: key('c') })).toEqual(refusal);
+    expect([await staging, await conflicting]).toEqual([staged, refusal]);
     expect(await scene.ask('chunk', { ...second, after: null })).toEqual(refusal);
     expect(await scene.ask('chunk', second)).toEqual(staged);
     expect(scene.node.staging.chunks).toBe(2);
     expect(scene.node.staging.overlaps).toEqual([]);
   });
 
-  it('holds the early chunks of a pipelined transfer within its window, until the next attempt', async () => {
+  it('holds the early chunks of a transfer within its window, until the next attempt', async () => {
     const scene = new Scene();
-    const pipelined = { ...begin, pipelined: true };
-    expect(await scene.ask('begin', pipelined)).toMatchObject({ windowBytes: limits.windowBytesMax });
+    expect(await scene.ask('begin', begin)).toMatchObject({ windowBytes: limits.windowBytesMax });
     const early = scene.start('chunk', second);
-    const excess = { ...id, sequence: 2, offset: 0, records: new Uint8Array(limits.windowBytesMax) };
+    const excess = {
+      ...id,
+      sequence: 2,
+      after: second.last,
+      offset: 0,
+      records: new Uint8Array(limits.windowBytesMax),
+    };
     expect(await scene.ask('fragment', excess)).toEqual(refusal);
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     expect(await early).toEqual(refusal);
     const again = scene.start('chunk', second);
-    expect(await scene.ask('chunk', first)).toMatchObject(staged);
-    expect((await scene.clock.until(again, 100)).outcome).toMatchObject(staged);
+    expect(await scene.ask('chunk', first)).toEqual(staged);
+    expect((await scene.clock.until(again, 100)).outcome).toEqual(staged);
     const abandoned = scene.start('chunk', { ...second, sequence: 5 });
     scene.node.receiver.stop();
     expect(await abandoned).toEqual(refusal);
@@ -181,51 +180,48 @@ describe('a receiver', () => {
 
   it('accepts nothing after a restart until the records that it found are compared', async () => {
     const scene = new Scene();
-    const pipelined = { ...begin, pipelined: true };
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     await scene.ask('chunk', first);
     scene.node.restart();
-    expect(await scene.ask('begin', pipelined)).toEqual({ type: 'compare', last: Buffer.from('b') });
+    expect(await scene.ask('begin', begin)).toEqual({ type: 'compare', last: Buffer.from('b') });
     expect(await scene.ask('chunk', first)).toEqual(refusal);
     expect(await scene.ask('chunk', { ...second, sequence: 0 })).toEqual(refusal);
     expect(await scene.ask('end', { ...end, last: null })).toEqual(refusal);
     const prefix = { last: key('b'), digest: first.records };
-    expect(await scene.ask('begin', { ...pipelined, prefix })).toMatchObject(go(Buffer.from('b'), 0));
-    expect(await scene.ask('chunk', { ...second, sequence: 0 })).toMatchObject(staged);
+    expect(await scene.ask('begin', { ...begin, prefix })).toEqual(go(Buffer.from('b'), 0));
+    expect(await scene.ask('chunk', { ...second, sequence: 0 })).toEqual(staged);
   });
 
   it('starts over after a restart if the digest is of the records up to another key', async () => {
     const scene = new Scene();
-    const pipelined = { ...begin, pipelined: true };
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     await scene.ask('chunk', first);
     scene.node.restart();
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     const prefix = { last: key('c'), digest: first.records };
-    expect(await scene.ask('begin', { ...pipelined, prefix })).toMatchObject(go(null, 0));
+    expect(await scene.ask('begin', { ...begin, prefix })).toEqual(go(null, 0));
   });
 
   it('keeps a fragment although the transport reuses its buffer after the response', async () => {
     const scene = new Scene();
-    await scene.ask('begin', { ...begin, pipelined: true });
+    await scene.ask('begin', begin);
     const lent = first.records.slice(0, 4);
     await scene.ask('fragment', { ...first, offset: 0, records: lent });
     lent.fill(0);
-    expect(await scene.ask('chunk', { ...first, offset: 4, records: first.records.subarray(4) })).toMatchObject(staged);
+    expect(await scene.ask('chunk', { ...first, offset: 4, records: first.records.subarray(4) })).toEqual(staged);
     expect([...scene.node.staging.staged.get(p1)!.keys()]).toEqual(['a', 'b']);
   });
 
   it('joins overlapping fragments of two attempts', async () => {
     const scene = new Scene();
-    const pipelined = { ...begin, pipelined: true };
     const part = (offset: number, to?: number) => ({ ...first, offset, records: first.records.subarray(offset, to) });
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     await scene.ask('fragment', part(0, 4));
-    expect(await scene.ask('begin', pipelined)).toMatchObject({ after: null, sequence: 0, offset: 4 });
+    expect(await scene.ask('begin', begin)).toMatchObject({ after: null, sequence: 0, offset: 4 });
     expect(await scene.ask('fragment', { ...part(4, 9), after: key('a') })).toEqual(refusal);
     await scene.ask('fragment', part(4, 6));
     await scene.ask('fragment', part(4, 9));
-    expect(await scene.ask('chunk', part(7))).toMatchObject(staged);
+    expect(await scene.ask('chunk', part(7))).toEqual(staged);
     expect([...scene.node.staging.staged.get(p1)!.keys()]).toEqual(['a', 'b']);
   });
 
@@ -260,10 +256,9 @@ describe('a receiver', () => {
 
   it('does not stage a chunk whose transfer was replaced while it waited for its turn', async () => {
     const scene = new Scene();
-    const pipelined = { ...begin, pipelined: true };
-    await scene.ask('begin', pipelined);
+    await scene.ask('begin', begin);
     const staging = scene.start('chunk', first);
-    const replacing = scene.start('begin', { ...pipelined, term: 6, from: 3 }, n3);
+    const replacing = scene.start('begin', { ...begin, term: 6, from: 3 }, n3);
     const waiting = scene.start('chunk', second);
     await scene.clock.advance(10);
     expect(await Promise.all([staging, replacing, waiting])).toMatchObject([staged, go(null, 0), refusal]);
@@ -272,7 +267,7 @@ describe('a receiver', () => {
 
   it('does not stage a chunk whose replica has ended while it waited for its turn', async () => {
     const scene = new Scene();
-    const preparing = scene.start('begin', { ...begin, pipelined: true });
+    const preparing = scene.start('begin', begin);
     const waiting = scene.start('chunk', first);
     const ended = scene.node.receiver.end(p1);
     await scene.clock.advance(10);

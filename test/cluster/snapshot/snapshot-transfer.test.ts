@@ -7,38 +7,42 @@ import { founding, limits, p1, target, World, type Fate } from './snapshot-world
 const installed = { type: 'installed', index: 100 };
 
 describe('a snapshot transfer', () => {
-  it.each([true, false])(
-    'carries the whole state, its machine state and its configuration, pipelined: %s',
-    async (isPipelined) => {
-      const world = new World();
-      world.isPipelined = isPipelined;
-      world.source();
-      expect(world.send()).toBe(true);
-      await world.clock.advance(500);
-      expect(world.outcomes).toEqual([installed]);
-      const [received] = world.node().installed;
-      expect(received).toEqual({
-        partition: p1,
-        state: stateOf(40),
-        machineState: machineState(100, stateOf(40)),
-        request: {
-          type: 'InstallSnapshot',
-          from: 1,
-          to: 2,
-          term: 5,
-          index: 100,
-          snapshotTerm: 2,
-          configuration: { index: 0, configuration: decodeConfiguration(founding) },
-        },
-      });
-      expect(world.kinds()).toEqual(['begin', ...Array<string>(5).fill('chunk'), 'end']);
-      expect(world.chunksUnderWayMax).toBe(isPipelined ? 5 : 1);
-      expect(world.openSnapshots()).toBe(0);
-      expect(world.sender.status().transfers).toEqual([]);
-      expect(world.node().receiver.status()).toEqual([]);
-      expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
-    },
-  );
+  it('carries the whole state, its machine state and its configuration', async () => {
+    const world = new World();
+    world.source();
+    expect(world.send()).toBe(true);
+    await world.clock.advance(500);
+    expect(world.outcomes).toEqual([installed]);
+    const [received] = world.node().installed;
+    expect(received).toEqual({
+      partition: p1,
+      state: stateOf(40),
+      machineState: machineState(100, stateOf(40)),
+      request: {
+        type: 'InstallSnapshot',
+        from: 1,
+        to: 2,
+        term: 5,
+        index: 100,
+        snapshotTerm: 2,
+        configuration: { index: 0, configuration: decodeConfiguration(founding) },
+      },
+    });
+    expect(world.kinds()).toEqual(['begin', ...Array<string>(5).fill('chunk'), 'end']);
+    expect(world.chunksUnderWayMax).toBe(5);
+    expect(world.openSnapshots()).toBe(0);
+    expect(world.sender.status().transfers).toEqual([]);
+    expect(world.node().receiver.status()).toEqual([]);
+    expect(world.clock.pendingTimers()).toBeLessThanOrEqual(world.sent.length); // of the requests alone
+  });
+
+  it('asks a receiver of 0.8 for a window', async () => {
+    const world = new World();
+    world.source();
+    world.send();
+    await world.clock.advance(500);
+    expect(world.sent[0]?.payload).toMatchObject({ pipelined: true });
+  });
 
   it('pauses between chunks, in proportion to the time of the busier node', async () => {
     const spacingAt = async (readMs: number, stagingMs: number): Promise<number> => {
@@ -61,26 +65,6 @@ describe('a snapshot transfer', () => {
     await world.clock.advance(500);
     expect(world.outcomes).toEqual([installed]);
     expect([...world.node().installed[0]!.state]).toEqual([...stateOf(40)]);
-  });
-
-  it('pauses for an earlier version in proportion to the time that a chunk took', async () => {
-    const pausesAt = async (messageMs: number, roundTripMs?: number): Promise<number[]> => {
-      const world = new World({ pauseFactor: 2, bytesPerSecondMax: 1e9 });
-      world.source();
-      world.isPipelined = false;
-      world.roundTripMs = roundTripMs;
-      world.fate = () => ({ lateMs: messageMs });
-      world.send();
-      await world.clock.advance(2000);
-      expect(world.outcomes).toEqual([installed]);
-      const chunks = world.sent.filter(({ kind }) => kind === 'snapshot.chunk').map(({ at }) => at);
-      return chunks.slice(1).map((at, before) => at - (chunks[before] ?? 0));
-    };
-    const [quick, slow] = [await pausesAt(1), await pausesAt(41)];
-    // With its pause, each chunk takes three times its own duration, which is 40 ms longer on the slow link.
-    for (const [chunk, ms] of slow.entries()) expect(ms - (quick[chunk] ?? 0)).toBe(3 * 40);
-    // A link that is slow by its distance adds no pause.
-    expect(await pausesAt(41, 40)).toEqual(quick.map((ms) => ms / 3 + 40));
   });
 
   it('carries an empty state', async () => {
@@ -234,7 +218,6 @@ describe('an interrupted transfer', () => {
   it.each<[string, (world: World) => unknown]>([
     ['has lost a record', (world) => world.node().staging.staged.get(p1)!.delete('key-000003')],
     ['has another value', (world) => world.node().staging.staged.get(p1)!.set('key-000003', 'w'.repeat(100))],
-    ['meets a sender of an earlier version', (world) => (world.isPipelined = false)],
   ])('starts over if the receiver has restarted and %s', async (_, change) => {
     const world = await broken();
     world.node().restart();

@@ -110,8 +110,6 @@ export class World {
   readonly sources = new Map<PartitionId, Source>();
   readonly sent: Sent[] = [];
   fate: (sent: Sent) => Fate = () => 'arrives';
-  /** If false, the sender does not offer a window, or the receivers ignore it, like nodes of an earlier version. */
-  isPipelined = true;
   /** What the sender's transport has measured. */
   roundTripMs: number | undefined;
   /** What the sender's state takes on its disk. */
@@ -179,7 +177,7 @@ export class World {
         if (fate === 'lost') return;
         const deliver = async () => {
           // As on the bulk lane, the bytes are read from the sender's memory and only lent to the receiver.
-          const lent = structuredClone(this.isPipelined ? payload : { ...payload, pipelined: undefined });
+          const lent = structuredClone(payload);
           const answer = await serve(this.node(to).receiver, kind, lent, from);
           for (const part of Object.values(lent)) if (part instanceof Uint8Array) part.fill(0xdb);
           if (fate !== 'answer_lost') this.clock.after(1, () => resolve(answer));

@@ -125,7 +125,6 @@ export const samples: readonly Sample[] = [
   samplesOf(
     snapshot.snapshotBeginRpc,
     { ...id, snapshotTerm: 3, configurationIndex: 0, configuration: key, machineState },
-    { type: 'go', after: key, sequence: 1 },
     { type: 'go', after: key, sequence: 1, windowBytes: 9, offset: 2, stagedBytes: 5 },
     { type: 'preparing' },
     { type: 'compare', last: key },
@@ -136,10 +135,14 @@ export const samples: readonly Sample[] = [
   samplesOf(
     snapshot.snapshotChunkRpc,
     { ...id, sequence: 1, after: key, last: key, offset: 0, records: key },
-    { type: 'staged' },
+    { type: 'staged', heldMs: 2, stagingMs: 1 },
     refused,
   ),
-  samplesOf(snapshot.snapshotFragmentRpc, { ...id, sequence: 1, offset: 0, records: key }, { type: 'staged' }),
+  samplesOf(
+    snapshot.snapshotFragmentRpc,
+    { ...id, sequence: 1, after: key, offset: 0, records: key },
+    { type: 'staged', heldMs: 2, stagingMs: 1 },
+  ),
   samplesOf(
     snapshot.snapshotEndRpc,
     { ...id, last: key, ...totals, total: 3 },
