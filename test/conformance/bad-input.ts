@@ -69,7 +69,6 @@ export function badInputCases(way: Way): void {
     ['Flotilla-Timeout-Ms', '-1', 'invalid_request'],
     ['Flotilla-Timeout-Ms', '1e3', 'invalid_request'],
     ['Flotilla-Timeout-Ms', '', 'invalid_request'],
-    ['Flotilla-Hops', 'many', 'invalid_request'],
     ['Flotilla-Route', 'sideways', 'invalid_request'],
     ['Content-Encoding', 'gzip', 'unsupported_media_type'],
     ['Content-Type', `text/plain; x=${'x'.repeat(300)}`, 'invalid_request'],

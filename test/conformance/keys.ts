@@ -236,7 +236,7 @@ export function keyCases(way: Way): void {
     expect((await ask(way, { method: 'PUT', path: `${path}?route=forward`, body: 'x' })).status).toBe(201);
     expect((await get(`${path}?consistency=linearizable&route=forward`)).status).toBe(200);
     expect((await get(`${path}?`)).status).toBe(200);
-    const headers = { 'Flotilla-Timeout-Ms': '60000', 'Flotilla-Hops': '0' };
+    const headers = { 'Flotilla-Timeout-Ms': '60000' };
     expect((await ask(way, { path, headers })).status).toBe(200);
   });
 

@@ -14,7 +14,6 @@ function requestQueue() {
     clock,
     pace: new Pace({ clock, schedule: () => undefined }),
     limits: defaults.limits,
-    lag: undefined,
     waitingReads: () => 0,
     wake: () => undefined,
   });

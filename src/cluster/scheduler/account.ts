@@ -19,7 +19,6 @@ export function encodeAccount({ owner, client, connection }: Account): readonly 
   return [owner, client, connection];
 }
 
-/** A peer of an older version sends none. */
 export function decodeAccount(encoded: unknown): Account | undefined {
   if (!Array.isArray(encoded)) return undefined;
   const [owner, client, connection] = encoded as unknown[];

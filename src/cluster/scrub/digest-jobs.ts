@@ -124,7 +124,7 @@ export class DigestJobs {
     const job = isRepeated ? undefined : this.take(replica, { index: id.index, slice: id.slice });
     if (job === 'busy' || job === 'passed') return { type: job };
     this.#keepAlive(id.partition);
-    return { type: 'begun', knowsSlices: true };
+    return { type: 'begun' };
   }
 
   #result(id: DigestId): DigestResultResponse {

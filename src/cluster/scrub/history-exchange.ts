@@ -107,7 +107,6 @@ export class HistoryExchange {
     await Promise.all([...byPeer].map(([peer, asked]) => this.#ask(peer, asked)));
   }
 
-  /** An older node fails the call. */
   async #ask(peer: NodeId, partitions: readonly PartitionId[]): Promise<void> {
     const { clock, limits, history } = this.#options;
     for (let at = 0; at < partitions.length && !this.#stopped; at += partitionsPerCallMax) {

@@ -36,10 +36,10 @@ export function firstPosition({ keys, bytes, remembered }: MachineState): ScrubP
  */
 export function sliceAt(
   { from, bytesLeft }: ScrubPosition,
-  { bytesPerSecondMax, timeoutMs }: Pick<ScrubConfig, 'bytesPerSecondMax' | 'timeoutMs'>,
+  { bytesPerSecondMax }: Pick<ScrubConfig, 'bytesPerSecondMax'>,
   failures: number,
 ): StateSlice | undefined {
-  const fullBytes = Math.min(sliceBytesMax, (bytesPerSecondMax * Math.min(sliceMs, timeoutMs)) / 1000);
+  const fullBytes = Math.min(sliceBytesMax, (bytesPerSecondMax * sliceMs) / 1000);
   const bytesMax = Math.ceil(fullBytes / 2 ** Math.min(halvingsMax, failures));
   if (bytesLeft > bytesMax) return { from, bytesMax };
   return from.length === 0 ? undefined : { from, bytesMax: Number.MAX_SAFE_INTEGER };

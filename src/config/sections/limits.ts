@@ -182,11 +182,6 @@ export const limits = section(description, {
     range: [0, GiB],
     description: 'Memory for those writes. Further ones get 429.',
   }),
-  loopLagMsMax: milliseconds({
-    default: 250,
-    range: [1, minuteMs],
-    description: 'If changed, heavy callers get 429 after a second of higher event loop lag.',
-  }),
   drainTimeoutMs: milliseconds({
     default: 5000,
     range: [0, 10 * minuteMs],

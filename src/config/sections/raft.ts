@@ -70,11 +70,6 @@ export const raft = section(description, {
     range: [0, 16 * MiB],
     description: 'Size of a log entry that batches small concurrent writes. 0 disables batching.',
   }),
-  rangeReadsMax: integer({
-    default: 64,
-    range: [1, 65_536],
-    description: 'If changed, the range reads that a node runs at once. By default, the scheduler decides.',
-  }),
   readiesPerTurnMax: integer({
     default: 8,
     range: [1, 1024],

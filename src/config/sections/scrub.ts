@@ -26,11 +26,6 @@ export const scrub = section(description, {
     range: [10, 10 * minuteMs],
     description: "Time without progress towards the scrub's log index before a replica is skipped.",
   }),
-  timeoutMs: milliseconds({
-    default: hourMs,
-    range: [100, 7 * dayMs],
-    description: 'Reading time of one slice of a scrub, if below a minute. A scrub has no time limit.',
-  }),
   askEveryMs: milliseconds({
     default: 1000,
     range: [1, minuteMs],

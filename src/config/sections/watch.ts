@@ -9,11 +9,6 @@ export const watch = section(description, {
     public: true,
     description: 'Open watches. Further ones get 429. Capped at 3/8 of the open file limit minus 48.',
   }),
-  sharedQuestionMs: milliseconds({
-    default: 100,
-    range: [0, minuteMs],
-    description: 'Has no effect. A new watch asks the leaders for their positions at once.',
-  }),
   bookmarkMs: milliseconds({
     // The defaults give a bookmark at least every five seconds.
     default: 2500,

@@ -16,7 +16,6 @@ const ranges: { readonly [Name in Section]: { readonly [Setting in keyof Config[
     mailboxMessagesMax: [16, 64],
     pendingRequestsMax: [2, 32],
     joinedBytesMax: [1, 512],
-    rangeReadsMax: [1, 4],
     readiesPerTurnMax: [1, 2],
     promotionLagMax: [1, 16],
   },

@@ -96,7 +96,6 @@ function baseConfig(swarm: Swarm): SimConfig {
       bytesPerSecondMax: swarm.scrubBytesPerSecondMax,
       pieceBytes: swarm.scrubPieceBytes,
       trapTimeoutMs: 2000,
-      timeoutMs: 20_000,
       askEveryMs: 100,
       askTimeoutMs: 1000,
       silenceMs: 3000,
@@ -105,7 +104,6 @@ function baseConfig(swarm: Swarm): SimConfig {
     // Small enough for runs to reach the limits.
     watch: {
       watchersMax: 100,
-      sharedQuestionMs: 20,
       bookmarkMs: 1000,
       confirmMs: 500,
       contactMs: 5000,

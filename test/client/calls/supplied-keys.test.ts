@@ -98,7 +98,7 @@ test.each([
   { seed: 3, fastPath: true, hasToken: true },
   { seed: 4, fastPath: false, hasToken: true },
 ])('both ways give the same commands, records, results and errors: %o', async ({ seed, fastPath, hasToken }) => {
-  const front = await startFront({ limits: { fastPath, loopLagMsMax: Infinity } });
+  const front = await startFront({ limits: { fastPath } });
   onTestFinished(() => front.close());
   const options = { discovery: false, timeoutMs: 60_000, ...(hasToken && (await requireTokens(front.baseUrl))) };
   const sharing = connect(front.baseUrl, options);

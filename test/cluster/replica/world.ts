@@ -14,7 +14,7 @@ import type { TermStampService } from '../../../src/cluster/stamps/term-stamps.t
 import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { Pace } from '../../../src/cluster/scheduler/pace.ts';
-import { RangeQueue } from '../../../src/cluster/scheduler/range-queue.ts';
+import { RangeQueue, type RangeSlot } from '../../../src/cluster/scheduler/range-queue.ts';
 import type { TakeTurn } from '../../../src/cluster/scheduler/request-queue.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
@@ -66,6 +66,7 @@ export class World {
   isChild = false;
   takeTurn: TakeTurn = () => undefined;
   readonly #limits: Partial<Limits>;
+  readonly #rangeSlots = new Map<NodeId, RangeQueue>();
   readonly #snapshotLimits: SnapshotLimits;
   readonly #timers = new Set<{ readonly at: number; readonly callback: () => void }>();
   #incarnation = 1;
@@ -114,6 +115,15 @@ export class World {
     },
   };
 
+  /** Occupies all of a node's slots for range reads, until the returned function is called. */
+  takeRangeSlots(nodeId: string): () => void {
+    const queue = this.#rangeSlots.get(nodeId as NodeId)!;
+    const read = { account: { owner: '', client: 'other', connection: '' }, keys: 1, giveUpAt: Infinity };
+    const slots: RangeSlot[] = [];
+    for (let slot = queue.maybeTake(read); slot !== undefined; slot = queue.maybeTake(read)) slots.push(slot);
+    return () => slots.forEach((slot) => slot.release(read.keys));
+  }
+
   /** `replicaId` replaces the initial member's id, as after a rejoin. */
   host(nodeId: NodeId, limits: Partial<Limits> = this.#limits, replicaId?: number): Replica {
     const founder = this.members.find((member) => member.nodeId === nodeId) as ReplicaDescriptor;
@@ -124,10 +134,10 @@ export class World {
       clock: this.clock,
       pace: new Pace({ clock: this.clock, schedule: queueMicrotask }),
       threads: 8,
-      readsMax: limits.rangeReadsMax,
       wake,
       onProgress: () => undefined,
     });
+    this.#rangeSlots.set(nodeId, rangeSlots);
     const replica = new Replica({
       rangeSlots,
       takeTurn: (cost, request) => this.takeTurn(cost, request),
@@ -362,4 +372,4 @@ interface WorldOptions {
   readonly snapshots?: Partial<SnapshotLimits>;
 }
 
-type Limits = ConstructorParameters<typeof Replica>[0]['limits'] & { rangeReadsMax?: number };
+type Limits = ConstructorParameters<typeof Replica>[0]['limits'];

@@ -280,14 +280,6 @@ describe('range reads', () => {
     expect(slots.length).toBe(1);
   });
 
-  test('follow `raft.rangeReadsMax` if it was changed', async () => {
-    const { read, turn, slots } = node({ raft: { rangeReadsMax: 20 } });
-    read(heavy, 30, 10);
-    turn();
-    await settle();
-    expect(slots.length).toBe(20);
-  });
-
   test('that wait hold back new scans, but not all of them and not a short listing', async () => {
     const { send, read, turn, started, slots, clock } = node();
     read(heavy, 100, 100);

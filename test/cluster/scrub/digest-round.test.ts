@@ -15,7 +15,7 @@ import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { StateDigest } from '../../../src/core/ports/storage.ts';
 import { VirtualClock } from '../virtual-clock.ts';
 
-const limits = { timeoutMs: 10_000, askEveryMs: 100, askTimeoutMs: 50, silenceMs: 1000 };
+const limits = { askEveryMs: 100, askTimeoutMs: 50, silenceMs: 1000 };
 const ids = (...numbers: readonly number[]): ReplicaId[] => numbers as ReplicaId[];
 
 function digestOf(text: string, version = 1): StateDigest {
@@ -50,7 +50,7 @@ class World {
 
   constructor() {
     for (const node of ['n2', 'n3', 'n4']) {
-      this.begins.set(node, { type: 'begun', knowsSlices: true });
+      this.begins.set(node, { type: 'begun' });
       this.takes(node, 'same');
     }
   }
@@ -225,14 +225,13 @@ test('the round ends on a local read failure or cancellation', async () => {
   expect([voided(outcome), tookMs]).toEqual(['cancelled', 500]);
 });
 
-test.each([true, false])('the round has no time limit (members know slices: %s)', async (knowsSlices) => {
+test('the round has no time limit', async () => {
   world.own = { type: 'reading' };
   for (const node of ['n2', 'n3']) {
-    world.begins.set(node, { type: 'begun', knowsSlices });
     world.results.set(node, { type: 'reading' });
-    world.clock.after(3 * limits.timeoutMs, () => world.takes(node, 'same'));
+    world.clock.after(30_000, () => world.takes(node, 'same'));
   }
-  world.clock.after(2 * limits.timeoutMs, () => (world.own = { type: 'taken', digest: digestOf('same') }));
+  world.clock.after(20_000, () => (world.own = { type: 'taken', digest: digestOf('same') }));
   const { outcome } = await world.run();
   expect([voided(outcome), leftOut(outcome)]).toEqual(['agree', {}]);
 });
@@ -242,15 +241,8 @@ test('a member that is far slower than a majority is omitted, unless it decides 
   expect(leftOut((await world.run()).outcome)).toEqual({ 3: 'it reads far slower than the others' });
   expect(world.ended[1]).toMatchObject({ node: 'n3', compared: true, problem: 'it reads far slower than the others' });
   world.takes('n2', 'other');
-  world.clock.after(6 * limits.timeoutMs, () => world.takes('n3', 'same'));
+  world.clock.after(60_000, () => world.takes('n3', 'same'));
   expect((await world.run()).outcome).toMatchObject({ verdict: { type: 'differ', odd: [2] } });
-});
-
-test('an older member that reads for ever does not keep the round from ending', async () => {
-  world.begins.set('n3', { type: 'begun' });
-  world.results.set('n3', { type: 'reading' });
-  world.begins.delete('n2');
-  expect(voided((await world.run()).outcome)).toContain('n3: it reads far slower than the others');
 });
 
 test('an urgent round omits a member that stays busy', async () => {
@@ -276,15 +268,5 @@ describe('a round for one slice', () => {
   test('is repeated if the leader differs, because it may have read too far', async () => {
     world.own = { type: 'taken', digest: digestOf('other'), resumeAt };
     expect((await world.run(world.round({ part }))).outcome).toMatchObject({ type: 'compared', reached: undefined });
-  });
-
-  test('never takes the digest of an older member, which covers the whole state', async () => {
-    world.begins.set('n3', { type: 'begun' });
-    world.takes('n3', 'whole');
-    const round = world.round({ part });
-    expect([voided((await world.run(round)).outcome), round.hasOlderMember]).toEqual([
-      'a member cannot read slices',
-      true,
-    ]);
   });
 });

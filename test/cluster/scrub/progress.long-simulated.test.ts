@@ -7,18 +7,18 @@ import { Clients } from '../../server/node/clients.ts';
 import { goodDisk } from '../../server/node/quality.ts';
 import { Nodes, p1 } from '../../server/node/world.ts';
 
-/** Reading the partition's 100 keys takes about seven times `timeoutMs`. */
 const scrub = {
   everyMs: 20_000,
   bytesPerSecondMax: 2048,
   pieceBytes: 256,
-  timeoutMs: 1000,
   retryMs: 200,
   askEveryMs: 100,
   trapTimeoutMs: 500,
   askTimeoutMs: 300,
   silenceMs: 1000,
 };
+/** Reading the partition's 100 keys takes several slices of a minute each. */
+const slow = { bytesPerSecondMax: 64, askEveryMs: 1000, silenceMs: 15_000 };
 /** The last of the keys. */
 const lastKey = 'key-99';
 
@@ -31,40 +31,40 @@ async function start(settings: Partial<ScrubConfig> = {}): Promise<Nodes> {
   return nodes;
 }
 
-/** Runs `disturb` every two seconds, until the condition holds. */
+/** Runs `disturb` every 90 seconds, until the condition holds. */
 async function until(nodes: Nodes, isSo: () => boolean, disturb?: (step: number) => Promise<unknown>): Promise<void> {
-  for (let step = 0; step < 60 && !isSo(); step += 1) {
+  for (let step = 0; step < 10 && !isSo(); step += 1) {
     await disturb?.(step);
-    await nodes.untilEvent(isSo, 2000);
+    await nodes.untilEvent(isSo, 90_000);
   }
   expect(isSo()).toBe(true);
 }
 
 const isFound = (nodes: Nodes) => (): boolean => nodes.differing.length > 0;
 const isScrubbed = (nodes: Nodes, name: string) => (): boolean => nodes.node(name).readings()?.scrubs.unscrubbed === 0;
-const overdue = (nodes: Nodes, name: string): unknown =>
+const overdue = (nodes: Nodes, name: string) =>
   nodes
     .node(name)
     .readings()
     ?.scrubs.overdue.find(({ partition }) => partition === p1);
 const inTurn = (step: number): string => `n${(step % 3) + 1}`;
 
-describe('a scrub that takes far longer than timeoutMs', () => {
+describe('a scrub of several slices', () => {
   test.each(['n1', 'n3'])('finds a value that %s has lost', async (name) => {
-    const nodes = await start();
+    const nodes = await start(slow);
     nodes.rot(name, lastKey, () => undefined);
     await until(nodes, isFound(nodes));
     expect(nodes.differing.map(({ nodeId }) => nodeId)).toEqual([name]);
   });
 
   test('ends although the leader changes all the time', async () => {
-    const nodes = await start();
+    const nodes = await start(slow);
     nodes.rot('n3', lastKey, () => undefined);
     await until(nodes, isFound(nodes), (step) => nodes.lead(inTurn(step)));
   });
 
   test('ends although the nodes restart in turn all the time', async () => {
-    const nodes = await start();
+    const nodes = await start(slow);
     await until(nodes, isScrubbed(nodes, 'n1'), (step) => nodes.restart(inTurn(step)));
   });
 });
@@ -104,9 +104,8 @@ describe('a scrub is overdue', () => {
   });
 
   test('if it is too slow, and a rolling restart does not hide that', async () => {
-    const nodes = await start({ everyMs, bytesPerSecondMax: 300 });
-    await nodes.run(allowedMs);
-    expect(overdue(nodes, 'n2')).toMatchObject({ cause: 'slow' });
+    const nodes = await start({ ...slow, everyMs });
+    await until(nodes, () => overdue(nodes, 'n2')?.cause === 'slow');
     for (const { nodeId } of nodes.all) {
       await nodes.restart(nodeId);
       await nodes.until(() => overdue(nodes, nodeId) !== undefined, 1000);

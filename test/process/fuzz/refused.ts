@@ -44,7 +44,6 @@ const badHeaders: readonly (readonly [string, string, ErrorCode])[] = [
   ['Flotilla-Timeout-Ms', '60001', 'invalid_request'],
   ['Flotilla-Timeout-Ms', '1e3', 'invalid_request'],
   ['Flotilla-Timeout-Ms', '999999999999', 'invalid_request'],
-  ['Flotilla-Hops', '-1', 'invalid_request'],
   ['Flotilla-Route', 'sideways', 'invalid_request'],
   ['If-Match', 'unquoted', 'invalid_request'],
   ['If-Match', '', 'invalid_request'],

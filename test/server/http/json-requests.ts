@@ -15,7 +15,7 @@ export function resultsOf(answer: Answer): JsonResult[] {
 
 /** Starts a server that is closed when the current test ends. */
 export async function startServer(limits: Partial<LimitsConfig> = {}) {
-  const front = await startFront({ limits: { loopLagMsMax: Infinity, ...limits } });
+  const front = await startFront({ limits });
   onTestFinished(() => front.close());
   const request = (call: Call) => send(front.baseUrl, call);
   const post = (path: string, body: string | object, headers: Call['headers'] = {}) =>

@@ -182,24 +182,22 @@ describe.each([
     expect(front.node.seen[0]?.options).toMatchObject({ route, hops: 0 });
   });
 
-  it('passes on the hop count and the requested timeout', async () => {
+  it('passes on the requested timeout', async () => {
     freezeClock(front.node);
-    const ask = async (headers: Record<string, string>): Promise<{ hops: number; timeoutMs: number }> => {
+    const ask = async (headers: Record<string, string>): Promise<number> => {
       front.node.seen.length = 0;
       await send(front.baseUrl, { path: '/v1/kv/a', headers });
       const [seen] = front.node.seen;
       assert(seen !== undefined, 'the request reached the store');
       const { options, at } = seen;
-      return { hops: options.hops, timeoutMs: options.deadlineAt - at };
+      return options.deadlineAt - at;
     };
     const plain = await ask({});
-    expect(plain.hops).toBe(0);
-    expect(plain.timeoutMs).toBeGreaterThan(4500);
-    expect(plain.timeoutMs).toBeLessThanOrEqual(5000);
-    const asked = await ask({ 'Flotilla-Hops': '1', 'Flotilla-Timeout-Ms': '60000' });
-    expect(asked.hops).toBe(1);
-    expect(asked.timeoutMs).toBeGreaterThan(59_000);
-    expect(asked.timeoutMs).toBeLessThanOrEqual(60_000);
+    expect(plain).toBeGreaterThan(4500);
+    expect(plain).toBeLessThanOrEqual(5000);
+    const asked = await ask({ 'Flotilla-Timeout-Ms': '60000' });
+    expect(asked).toBeGreaterThan(59_000);
+    expect(asked).toBeLessThanOrEqual(60_000);
   });
 
   it('passes on the encoded command with its routing key', async () => {

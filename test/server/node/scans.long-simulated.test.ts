@@ -9,6 +9,7 @@ import type { PageOutcome } from '../../../src/server/service/scan/delivery.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';
+import { poolThreads } from '../../../src/testing/sim/world/machine/processor.ts';
 import { Nodes, type NodesOptions } from './world.ts';
 
 async function start(settings: NodesOptions['settings'] = {}) {
@@ -109,15 +110,15 @@ describe('a stalled lock', () => {
   });
 
   test('makes its scans hold neither read slots nor memory', async () => {
-    const { nodes, kv, begin, done, page, write, lock } = await start({ raft: { rangeReadsMax: 2 } });
+    const { nodes, kv, begin, done, page, write, lock } = await start();
     await write([put('other', 'v'), ...[1, 2, 3, 4, 5, 6].map((n) => put(`k/${n}`, 'v'.repeat(100_000)))]);
     await lock('k/4');
     const { availableBytes } = kv.memory;
-    const waiting = [1, 2, 3].map(() => begin(page(queryOf('k/'))));
+    const waiting = Array.from({ length: poolThreads }, () => begin(page(queryOf('k/'))));
     await nodes.run(2000);
     expect(kv.memory.availableBytes).toBe(availableBytes);
     expect(shown(await done(page(queryOf('other'))))).toBe('other');
-    expect((await done(Promise.all(waiting))).map(shown)).toEqual(['conflict', 'conflict', 'conflict']);
+    expect((await done(Promise.all(waiting))).map(shown)).toEqual(Array(poolThreads).fill('conflict'));
   });
 
   test('delays a page and a stream until it is released, and they list each key once', async () => {
@@ -139,7 +140,7 @@ describe('a stalled lock', () => {
 });
 
 test('a burst of scans completes, however few may read at once', async () => {
-  const { done, page, write } = await start({ raft: { rangeReadsMax: 2 } });
+  const { done, page, write } = await start();
   await write([put('k/1', 'v')]);
   const pages = await done(Promise.all(Array.from({ length: 100 }, () => page(queryOf('k/')))));
   expect(new Set(pages.map(shown))).toEqual(new Set(['k/1']));

@@ -20,6 +20,6 @@ test('every shrunken limit is a setting, within its range and below its default'
 });
 
 test('the other settings of a section stay', () => {
-  const { raft, limits } = withLimits(defaults, { raft: { rangeReadsMax: 1 } });
-  expect([raft, limits]).toEqual([{ ...defaults.raft, rangeReadsMax: 1 }, defaults.limits]);
+  const { raft, limits } = withLimits(defaults, { raft: { readiesPerTurnMax: 1 } });
+  expect([raft, limits]).toEqual([{ ...defaults.raft, readiesPerTurnMax: 1 }, defaults.limits]);
 });

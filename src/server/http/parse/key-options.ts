@@ -24,7 +24,6 @@ import { percentDecode, splitTarget } from './target.ts';
 export interface KeyOptions extends RequestContext {
   readonly type: 'options';
   readonly route: 'redirect' | 'forward';
-  readonly hops: number;
   readonly conditions: Conditions;
   /** 0 for no expiry. */
   readonly ttlMs: number;
@@ -78,8 +77,6 @@ export function parseKeyOptions(
   if (typeof route !== 'string') return route;
   const timeoutMs = parseClientTimeout(exchange, settings.limits);
   if (typeof timeoutMs === 'object') return timeoutMs;
-  const hops = wholeNumber(headers['flotilla-hops'], 0);
-  if (hops < 0) return failure('invalid_request', 'Flotilla-Hops must be a whole number.');
   const { conditions } = parsed;
   return {
     type: 'options',
@@ -87,7 +84,6 @@ export function parseKeyOptions(
     account: exchange.account,
     route,
     timeoutMs,
-    hops,
     conditions,
     ttlMs,
     putOptions: ofPut,
@@ -139,7 +135,7 @@ export function parseClientTimeout(
 ): number | undefined | Failure {
   const sent = request.headers['flotilla-timeout-ms'];
   if (sent === undefined) return undefined;
-  const timeoutMs = wholeNumber(sent, 0);
+  const timeoutMs = typeof sent === 'string' && /^[0-9]{1,9}$/.test(sent) ? Number(sent) : 0;
   if (timeoutMs >= 1 && timeoutMs <= requestTimeoutMsMax) return timeoutMs - waitedMs;
   return failure('invalid_request', `Flotilla-Timeout-Ms must be a whole number from 1 to ${requestTimeoutMsMax}.`);
 }
@@ -258,12 +254,6 @@ export function parseSwitch(values: ReadonlyMap<string, string>, name: string): 
   if (/^(?:true|1|yes|on)$/i.test(text)) return true;
   if (/^(?:false|0|no|off)$/i.test(text)) return false;
   return failure('invalid_request', `${name} must be true or false.`);
-}
-
-/** Returns -1 unless the header is a whole number of at most nine digits. */
-function wholeNumber(header: string | string[] | undefined, otherwise: number): number {
-  if (header === undefined) return otherwise;
-  return typeof header === 'string' && /^[0-9]{1,9}$/.test(header) ? Number(header) : -1;
 }
 
 function decodeComponent(text: string): string | undefined {

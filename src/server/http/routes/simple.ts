@@ -159,7 +159,6 @@ function callFor(request: Request, key: Buffer): KeyCall | Failure {
     route: 'forward',
     timeoutMs,
     consistency: linearizable,
-    hops: 0,
     ttlMs: 0,
     conditions: parsed.conditions,
   } as const;

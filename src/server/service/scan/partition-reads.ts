@@ -29,7 +29,7 @@ export function scanPorts(
   page?: PageTime,
 ): Omit<ScanPorts, 'partitions'> {
   const { backend, limits, frameBytesMax } = ports;
-  const { failOnStall, account, hops = 0 } = context;
+  const { failOnStall, account } = context;
   const responded = new Set<PartitionId>();
   const unserved = new Map<PartitionId, Start>();
   const begin = (): Start => ({
@@ -62,7 +62,7 @@ export function scanPorts(
       return take(partition, await backend.execute(request, forwarded(context, start.deadlineAt)), start);
     },
     async readShared(reads, bytesEach) {
-      if (hops >= limits.hopsMax) return [];
+      if (limits.hopsMax === 0) return [];
       const start = begin();
       const requests = reads.map(requestOf);
       const outcomes = await backend.readShared(requests, { deadlineAt: start.deadlineAt, bytesEach, account });

@@ -19,6 +19,7 @@ import { linearizable } from '../../../server/service/stale-reads.ts';
 import type { WatchTarget } from '../../../server/service/watch/cursor.ts';
 import { leaderStatus } from '../checkers/settled-check.ts';
 import type { Random } from '../random.ts';
+import { poolThreads } from '../world/machine/processor.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import type { World } from '../world/world.ts';
 import { call, outcomeOf, pickReady, prefixQuery, sleep } from './client.ts';
@@ -42,7 +43,7 @@ const timeoutMs = 5000;
 const waiterTimeoutMs = 60_000;
 const retryMs = 100;
 const dayMs = 86_400_000;
-/** The number of waiters of each kind. Scans get this many more than the partition has slots for range reads. */
+/** The number of waiters of each kind. Scans get this many more than a node has threads for range reads. */
 const waiters = 8;
 
 export class ProgressProbe {
@@ -139,7 +140,7 @@ export class ProgressProbe {
     };
     const query = prefixQuery(this.#key(''));
     const scan: Request = (kv, memory) => kv.scanPage({ query, limit: undefined }, context, memory);
-    start(world.config.raft.rangeReadsMax + waiters, scan);
+    start(poolThreads + waiters, scan);
     start(waiters, (kv) => outcomeOf((caller) => kv.get(locked, linearizable, context, caller)));
     start(waiters, (kv) => outcomeOf((caller) => kv.write(putOf(locked), context, caller)));
     start(waiters, (_kv, _memory, node) => startWatch(node, { type: 'key', bytes: locked }, waiterTimeoutMs));

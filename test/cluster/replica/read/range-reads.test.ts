@@ -194,10 +194,13 @@ describe('a range read', () => {
   });
 
   test('waits when too many are being read', async () => {
-    const world = await ledByN1({ rangeReadsMax: 2 });
+    const world = await ledByN1();
     world.put('n1', 'a', 'x');
     await world.settle();
+    const release = world.takeRangeSlots('n1');
     const asked = [world.range('n1'), world.range('n1'), world.range('n1')];
+    expect(shown(await settled(world, asked[0]!))).toBe('nothing yet');
+    release();
     for (const one of asked) await settled(world, one);
     expect(asked.map(shown).sort()).toEqual(['a=x', 'a=x', 'a=x']);
     expect(await rangeOf(world)).toBe('a=x');
@@ -207,13 +210,12 @@ describe('a range read', () => {
 describe('a page', () => {
   const empty = { values: [], expired: [], moreAfter: undefined };
 
-  /** A read of the whole range waits for the only slot, until `release` is called. */
+  /** A read of the whole range waits for a slot, until `release` is called. */
   async function waitingForSlot() {
-    const world = await ledByN1({ rangeReadsMax: 1 });
+    const world = await ledByN1();
     world.put('n1', keyThat('moves'), 'old');
     await world.settle();
-    const release = hold(world, 'values', empty);
-    world.range('n1');
+    const release = world.takeRangeSlots('n1');
     return { world, release, waiting: await settled(world, world.range('n1')) };
   }
 
@@ -300,9 +302,8 @@ describe('a page', () => {
 
 describe('a replica whose state may have been replaced', () => {
   test('does not start a range read that was waiting for a slot', async () => {
-    const world = await ledByN1({ rangeReadsMax: 1 });
-    const release = hold(world, 'values', { values: [], expired: [], moreAfter: undefined });
-    world.range('n1');
+    const world = await ledByN1();
+    const release = world.takeRangeSlots('n1');
     const waiting = await settled(world, world.range('n1'));
     world.node('n1').stop();
     release();
