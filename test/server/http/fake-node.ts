@@ -103,7 +103,6 @@ export class FakeNode implements KvBackend, Admin {
   clusterId: () => string | undefined = () => 'c'.repeat(32);
   readiness: (scope?: ReadinessScope) => Readiness = () => ({ ready: true, reasons: [] });
   membersDigest: () => string = () => 'd1';
-  checksBodyLength: (peer: NodeId) => boolean | undefined = () => false;
   readonly #partition = new Partition();
   readonly #answers: Answer[] = [];
   readonly #transferAnswers: (() => TransferOutcome | Promise<TransferOutcome>)[] = [];
@@ -155,7 +154,6 @@ export class FakeNode implements KvBackend, Admin {
       clusterId: () => this.clusterId(),
       limits,
       frameBytesMax: transport.frameBytesMax,
-      checksBodyLength: (peer) => this.checksBodyLength(peer),
     };
   }
 

@@ -1,5 +1,5 @@
 /** A body that a client empties or shortens while it follows a redirect is never stored. */
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { expectProblem } from './expect-response.ts';
@@ -21,7 +21,6 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
   let front: Front;
   beforeAll(async () => {
     front = await startFront({ limits: { fastPath }, config: { routing: 'redirect' } });
-    front.node.checksBodyLength = (peer) => (peer === 'unconnected' ? undefined : peer === 'upgraded');
   });
   beforeEach(() => {
     front.node.seen.length = 0;
@@ -29,13 +28,13 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
   afterAll(() => front.close());
 
   const ask = (call: Call) => send(front.baseUrl, call);
-  const notLeader = (leader: string): KvOutcome => {
-    const hint = { nodeId: leader as NodeId, term: oneTerm };
+  const notLeader = (): KvOutcome => {
+    const hint = { nodeId: 'leader' as NodeId, term: oneTerm };
     return { type: 'not_leader', partition: onePartition, hint, http: leaderUrl };
   };
   /** The path and query of the redirect that `call` gets. */
-  const redirect = async (call: Call, leader = 'upgraded'): Promise<string> => {
-    front.node.answerNext(() => notLeader(leader));
+  const redirect = async (call: Call): Promise<string> => {
+    front.node.answerNext(notLeader);
     const answer = await ask(call);
     expectProblem(answer, 'not_leader');
     front.node.seen.length = 0;
@@ -77,38 +76,8 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
       expect(expectProblem(await connection.answer(), 'invalid_request').detail).toContain('has 0 bytes');
     });
 
-    it('names its length once in a later redirect, and never to a leader of an earlier release', async () => {
+    it('names its length once in a later redirect', async () => {
       expect(await redirect({ ...call, path: named })).toBe(named);
-      expect(await redirect(call, 'released')).toBe(call.path);
-      expect(await redirect({ ...call, path: named }, 'released')).toBe(call.path);
-    });
-
-    it('is forwarded within its deadline if the release of the leader is unknown', async () => {
-      let nowMs = 0;
-      const clock = vi.spyOn(front.node, 'nowMs').mockImplementation(() => nowMs);
-      onTestFinished(() => clock.mockRestore());
-      front.node.answerNext(() => {
-        nowMs += 1500;
-        return notLeader('unconnected');
-      });
-      expect((await ask({ ...call, path: `${call.path}?route=redirect` })).status).toBeLessThan(300);
-      expect(front.node.seen.map(({ options }) => options)).toMatchObject([
-        { route: 'redirect', deadlineAt: 5000 },
-        { route: 'forward', deadlineAt: 5000 },
-      ]);
-    });
-
-    it('is not sent again if its outcome is unknown', async () => {
-      front.node.answerNext(() => ({ type: 'unknown', partition: onePartition, detail: 'the leader changed' }));
-      expectProblem(await ask({ ...call, path: `${call.path}?route=redirect` }), 'outcome_unknown');
-      expect(front.node.seen).toHaveLength(1);
-    });
-
-    it('fails if the release of the leader is unknown and it cannot be forwarded', async () => {
-      for (const _attempt of ['redirect', 'forward']) front.node.answerNext(() => notLeader('unconnected'));
-      const answer = await ask(call);
-      expect(expectProblem(answer, 'no_leader').detail).toContain('no connection to the leader, unconnected');
-      expect(answer.headers.location).toBeUndefined();
     });
   });
 
@@ -122,10 +91,8 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
     expect(await redirect({ method: 'PUT', path, body: 'v' })).toBe(target);
   });
 
-  it.each(['GET', 'DELETE', 'PUT'])('redirects a %s without a body to any leader unchanged', async (method) => {
-    for (const leader of ['upgraded', 'released', 'unconnected']) {
-      expect(await redirect({ method, path: '/v1/kv/k' }, leader)).toBe('/v1/kv/k');
-    }
+  it.each(['GET', 'DELETE', 'PUT'])('redirects a %s without a body unchanged', async (method) => {
+    expect(await redirect({ method, path: '/v1/kv/k' })).toBe('/v1/kv/k');
   });
 
   it.each(['', '-1', '1.0', '0x1', '1&body_length=1'])('refuses body_length=%s', async (length) => {
