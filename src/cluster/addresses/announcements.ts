@@ -52,7 +52,7 @@ export const announceRpc: Rpc<Announcement, boolean> = {
   malformedReply: false,
 };
 
-/** The timeout of an announcement, and the pause before a retry. Older versions reject every announcement. */
+/** The timeout of an announcement, and the pause before a retry. */
 const retryMs = 2000;
 
 export class Announcements {
@@ -88,7 +88,7 @@ export class Announcements {
     void this.#announce(peer);
   }
 
-  /** Call when a peer has restarted. Its new start may have returned to the recorded address with an older version. */
+  /** Call when a peer has restarted. Its earlier start's announcement no longer holds. */
   dropOutdated(): void {
     for (const [nodeId, announcement] of this.#received) {
       if (this.#isCurrent(nodeId, announcement)) continue;

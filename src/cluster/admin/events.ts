@@ -24,8 +24,8 @@ export interface Observation extends ClusterEvent {
 }
 
 interface ReportedObservation extends Observation {
-  /** The observer's wall clock when it responded. Nodes below feature level 3 omit it. */
-  readonly reportedAtMs?: number | undefined;
+  /** The observer's wall clock when it responded. */
+  readonly reportedAtMs: number;
 }
 
 export const eventsRpc: Rpc<{ readonly limit: number }, readonly ReportedObservation[]> = {
@@ -44,7 +44,7 @@ function decodeObservation(payload: unknown): ReportedObservation[] {
   if (type === undefined || !isWallMs(atMs) || typeof detail !== 'string') return [];
   if (id !== undefined && typeof id !== 'string') return [];
   if ((partition !== undefined && !isPartitionId(partition)) || (node !== undefined && !isNodeId(node))) return [];
-  if (reportedAtMs !== undefined && !isWallMs(reportedAtMs)) return [];
+  if (!isWallMs(reportedAtMs)) return [];
   return [{ id, atMs, type, partition, node, detail, reportedAtMs }];
 }
 
@@ -56,7 +56,7 @@ export function onLocalClock(
   observations: readonly ReportedObservation[],
   { sentAtMs, receivedAtMs }: { readonly sentAtMs: number; readonly receivedAtMs: number },
 ): Observation[] {
-  return observations.flatMap(({ reportedAtMs = sentAtMs, ...observation }) => {
+  return observations.flatMap(({ reportedAtMs, ...observation }) => {
     const aheadMs = reportedAtMs - Math.min(Math.max(reportedAtMs, sentAtMs), receivedAtMs);
     const atMs = observation.atMs - 1000 * Math.round(aheadMs / 1000);
     return isWallMs(atMs) ? [{ ...observation, atMs }] : [];

@@ -42,7 +42,7 @@ function isInSync(report: ReplicaStatus, leader: ReplicaStatus): boolean {
   return leader.unconfirmed?.includes(report.nodeId) !== true || report.commitIndex >= leader.commitIndex;
 }
 
-/** One end's word is enough, so that a link to a node of an earlier release is judged too. */
+/** One end's word is enough, because the other may not have noticed yet. */
 function areLinked(one: ReplicaStatus, other: ReplicaStatus): boolean {
   return one.unlinked?.includes(other.nodeId) !== true && other.unlinked?.includes(one.nodeId) !== true;
 }

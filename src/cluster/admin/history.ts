@@ -26,7 +26,7 @@ export interface NodeHistory {
   readonly partitions: readonly PartitionLoad[];
 }
 
-/** A node that measures nothing responds with null, which the caller treats like an unknown call. */
+/** A node that measures nothing responds with null. */
 export const historyRpc: Rpc<{ readonly lastMs: number }, NodeHistory | null> = {
   name: 'monitor.history',
   decodeRequest(payload) {

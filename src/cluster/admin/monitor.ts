@@ -91,7 +91,7 @@ export class ClusterMonitor {
     const deadlineAt = clock.monotonicMs() + statusTimeoutMs;
     const figures = await tryCall(transport, id, statsRpc, null, statusTimeoutMs);
     if (figures) return { id, reachable: true, figures };
-    // Every release serves `join.state`, which distinguishes an old node from an unreachable one.
+    // A node that is joining or starting serves `join.state`, which distinguishes it from an unreachable one.
     const remainingMs = Math.floor(deadlineAt - clock.monotonicMs());
     const state = remainingMs > 0 ? await tryCall(transport, id, joinStateRpc, null, remainingMs) : undefined;
     return {

@@ -62,11 +62,11 @@ export interface NodeStats {
   readonly reachable: boolean;
   /** The node has no data, and waits to join. */
   readonly noData?: true;
-  /** Undefined for a node that is unreachable, is still joining, or runs a release without this call. */
+  /** Undefined for a node that is unreachable or is still joining. */
   readonly figures: NodeMeasurements | undefined;
 }
 
-/** A node without figures responds with null, which the caller treats like an unknown call. */
+/** A node without figures responds with null. */
 export const statsRpc: Rpc<null, NodeMeasurements | null> = {
   name: 'monitor.stats',
   decodeRequest: () => null,

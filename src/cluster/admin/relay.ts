@@ -27,7 +27,7 @@ const relayedKinds: ReadonlySet<string> = new Set([
   'monitor.events',
   'stop.intent',
 ]);
-/** A node of an earlier release declines, so more than one is asked. */
+/** A relay may not reach the peer either, so more than one is asked. */
 const relaysMax = 3;
 const relayTimeoutMsMax = 60_000;
 

@@ -18,7 +18,7 @@ export interface ReplicaStatus {
   /** The replica is closed to clients for a restore. */
   readonly restoring?: true;
   readonly followers: readonly FollowerStatus[];
-  /** A leader's configuration. Earlier releases report none of the fields from here on. */
+  /** A leader's configuration. */
   readonly voters?: readonly NodeId[];
   readonly outgoingVoters?: readonly NodeId[];
   /** The voters that do not keep up with this leader, or are shutting down. */

@@ -128,7 +128,7 @@ interface BlockedSplit {
   readonly cancel: string | undefined;
 }
 
-/** A split reports why it is blocked only as text, also if a leader of an earlier release runs it. */
+/** A split reports why it is blocked only as text. */
 function splitBlockReason({ isUp }: Cluster, { detail, nodes, cancel }: BlockedSplit): BlockReason {
   const choice = cancel === undefined ? '' : ` To give it up, run "${cancel}".`;
   const down = nodes.filter((nodeId) => !isUp(nodeId));

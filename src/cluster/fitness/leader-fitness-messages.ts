@@ -1,4 +1,4 @@
-/** The peer calls of `leader-fitness.ts`. An older release refuses them, and so takes no part. */
+/** The peer calls of `leader-fitness.ts`. */
 import { fieldsOf, isCount } from '../../base/shapes.ts';
 import { notification } from '../../network/rpc/rpc.ts';
 import { isNodeId } from '../../network/rpc/shapes.ts';

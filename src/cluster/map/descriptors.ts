@@ -30,7 +30,7 @@ export interface NodeAddresses {
 
 /** The location that a running member announces. */
 export interface Announced extends NodeAddresses {
-  /** See `addresses/label-edits.ts`. Earlier versions neither send nor read this field. */
+  /** See `addresses/label-edits.ts`. */
   readonly labelEdits?: NodeDescriptor['labels'];
 }
 

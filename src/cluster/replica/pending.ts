@@ -123,13 +123,13 @@ export type ReadQuery =
  * it precedes all entries of later terms, so none of those was committed before the call.
  */
 export interface Tentative {
-  /** Older leaders ignore it, and it is not forwarded with a range. Such a read is linearizable. */
+  /** It is not forwarded with a range. Such a read is linearizable. */
   readonly isTentative?: boolean;
 }
 
 /**
  * Asks for a log position. By default it waits for all existing intents, so the position includes the writes of every
- * transaction that was acknowledged before. Nodes of 0.1 ignore `keys` and `reportsLocks`, and wait for all intents.
+ * transaction that was acknowledged before.
  */
 export interface PointQuery {
   readonly type: 'point';

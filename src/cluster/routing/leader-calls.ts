@@ -198,7 +198,7 @@ interface LeaderRequest<Payload> {
   readonly partition: PartitionId;
   readonly payload: Payload;
   readonly remainingMs: number;
-  /** The caller cannot reach this node, which may be the leader. Older versions ignore it. */
+  /** The caller cannot reach this node, which may be the leader. */
   readonly passTo?: NodeId;
 }
 

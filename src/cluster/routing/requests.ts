@@ -25,13 +25,13 @@ export type KvRequest =
   | (PointQuery & { readonly partition: PartitionId })
   /** Compares key ranges with their state at earlier positions. The outcome is a `point` with a verdict. */
   | (UnchangedQuery & { readonly partition: PartitionId } & WholeRange)
-  /** Evaluates a share of a read-only transaction. The outcome is `done`. Nodes below feature level 3 reject it. */
+  /** Evaluates a share of a read-only transaction. The outcome is `done`. */
   | (CollectQuery & { readonly partition: PartitionId } & LockWait)
   /** Reads lease records. The outcome is `done`. */
   | ({ readonly type: 'leases'; readonly partition: PartitionId; readonly query: LeaseQuery } & WholeRange & Tentative)
   /** `key` selects the partition. `body` is the encoded command, which is encoded only once. */
   | ({ readonly type: 'write'; readonly key: Uint8Array; readonly body: Buffer } & LockWait & InTerm)
-  /** A command that need not name a key. Nodes below feature level 2 reject it. */
+  /** A command that need not name a key. */
   | ({ readonly type: 'write'; readonly partition: PartitionId; readonly body: Buffer } & LockWait &
       InTerm &
       Conditional);
@@ -47,7 +47,7 @@ interface Conditional {
 }
 
 interface LockWait {
-  /** Fails with a `stalled` conflict instead of waiting for a stalled transaction. Nodes of 0.1 ignore it. */
+  /** Fails with a `stalled` conflict instead of waiting for a stalled transaction. */
   readonly failOnStall?: boolean | undefined;
 }
 
@@ -141,7 +141,7 @@ export type KvOutcome =
   | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
   | Restoring
-  /** A transaction has locked `key`, and the request cannot get it in time. Nodes of 0.1 omit the key. */
+  /** A transaction has locked `key`, and the request cannot get it in time. */
   | {
       readonly type: 'conflict';
       readonly partition: PartitionId;
@@ -189,7 +189,7 @@ export interface StaleValue {
   readonly stalenessMs: number;
   /** The replica has not caught up with a leader since it started, so the age comes from wall clocks and is no bound. */
   readonly estimated: boolean;
-  /** The replica is catching up, so another one may be much fresher. Older versions neither send nor read it. */
+  /** The replica is catching up, so another one may be much fresher. */
   readonly catchingUp?: true;
 }
 

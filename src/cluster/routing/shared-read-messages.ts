@@ -20,7 +20,7 @@ export interface SharedRequest {
   readonly remainingMs: number;
   /** Limits the keys and values of all outcomes together. */
   readonly bytesMax: number;
-  /** The caller that pays for the reads. Older versions ignore it. */
+  /** The caller that pays for the reads. */
   readonly account?: Account | undefined;
 }
 

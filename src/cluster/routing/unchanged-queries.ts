@@ -1,4 +1,4 @@
-/** The wire form of the `unchanged` read, which nodes below feature level 3 reject, and of a write's ranges. */
+/** The wire form of the `unchanged` read and of a write's ranges. */
 import { decodeAll, fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
 import {
   verdicts,

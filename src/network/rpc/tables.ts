@@ -1,6 +1,6 @@
 /**
  * Sends a response that is a list of records as a table, which names each field once. It suits calls whose request is
- * null. The caller sends `{ table: true }` instead, and an older peer ignores that and responds with the list.
+ * null. The caller sends `{ table: true }` instead, without which a peer of 0.8 responds with the list.
  */
 import { fieldsOf, isFields, isListOf, type Fields } from '../../base/shapes.ts';
 import type { Caller, Rpc } from './rpc.ts';
@@ -9,14 +9,14 @@ import type { RpcRegistry } from './server.ts';
 /** Like `server.register`. In a table, a field that only some records have is null in the others. */
 export function registerTable<Response>(server: RpcRegistry, rpc: Rpc<null, Response>, handler: () => Response): void {
   const { name, encodeResponse = (response): unknown => response } = rpc;
-  const tableRpc: Rpc<Fields, unknown> = { name, decodeRequest: fieldsOf, decodeResponse: fromTable };
-  server.register(tableRpc, ({ table }) => {
+  const tableRpc: Rpc<null, unknown> = { name, decodeRequest: () => null, decodeResponse: fromTable };
+  server.register(tableRpc, () => {
     const records = encodeResponse(handler());
-    return table === true && isListOf(records, isFields) ? toTable(records) : records;
+    return isListOf(records, isFields) ? toTable(records) : records;
   });
 }
 
-/** A transport for such calls. It returns lists, whichever form the peer has sent. */
+/** A transport for such calls. It turns the tables back into lists. */
 export function requestingTables(transport: Caller): Caller {
   return {
     request: (to, kind, _null, ...rest) => transport.request(to, kind, { table: true }, ...rest).then(fromTable),

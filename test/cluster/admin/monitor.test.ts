@@ -1,4 +1,4 @@
-/** Cluster events and reachability on simulated nodes, which have no statistics, like those of an earlier release. */
+/** Cluster events and reachability on simulated nodes, which have no statistics. */
 import { describe, expect, test } from 'vitest';
 import { eventsMax } from '../../../src/api/limits.ts';
 import { EventLog } from '../../../src/cluster/admin/event-log.ts';
@@ -172,17 +172,17 @@ test('merging keeps separate outages apart', () => {
 });
 
 test('the times of a peer are corrected by whole seconds if its clock differs, and not for a slow response', () => {
-  const timeOf = (reportedAtMs: number | undefined) =>
+  const timeOf = (reportedAtMs: number) =>
     onLocalClock([{ atMs: 500_000, type: 'move', detail: '', reportedAtMs }], {
       sentAtMs: 600_000,
       receivedAtMs: 603_000,
     })[0]?.atMs;
-  expect([undefined, 599_800, 602_900].map(timeOf)).toEqual([500_000, 500_000, 500_000]);
+  expect([599_800, 602_900].map(timeOf)).toEqual([500_000, 500_000]);
   expect([540_100, 663_100].map(timeOf)).toEqual([560_000, 440_000]);
 });
 
 test('an event of an unknown type or with a bad time is skipped', () => {
-  const good = { atMs: 1, type: 'move', detail: '' };
+  const good = { atMs: 1, type: 'move', detail: '', reportedAtMs: 2 };
   const sent = [{ ...good, type: 'merge' }, { ...good, atMs: 2 ** 53 - 1 }, null, good];
   expect(eventsRpc.decodeResponse(sent, { limit: 10 })).toEqual([good]);
 });

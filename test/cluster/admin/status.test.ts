@@ -193,7 +193,7 @@ describe('the nodes that may fail', () => {
   }
 
   test.each<[string, number, Changes]>([
-    ['nodes of an earlier release report no findings', 1, {}],
+    ['no node reports a finding', 1, {}],
     ['the leader says that a follower lags', 0, { n1: { lagging: [n3] } }],
     ['only the follower has noticed that its link to the leader is down', 0, { n3: { unlinked: [n1] } }],
     ['two followers cannot reach each other', 0, { n2: { unlinked: [n3] } }],

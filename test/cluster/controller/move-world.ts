@@ -68,7 +68,7 @@ export class FakeGroup {
   /** Keeps the learner on a node from catching up, by returning what the leader knows of it. */
   hinder: (host: string) => Partial<MemberProgress> | undefined = () => undefined;
   /** Overrides parts of the view. */
-  viewed: Partial<GroupView> = { reportsSnapshots: true };
+  viewed: Partial<GroupView> = {};
   fewestVoters: number;
   #idMax = 0;
 

@@ -74,7 +74,7 @@ describe('the repair of a lost node', () => {
     const world = await loaded(3, 1);
     world.sizes.set(1, copyMiB * MiB);
     world.sizes.set(0, bytes);
-    // Like an earlier release, the node reports no sizes on disk.
+    // The node reports no sizes on disk.
     const space = { marginBytes: 0 };
     world.spaces.set('n3', { ...space, availableBytes: (copyMiB + workingMiB) * MiB - slack });
     await dropReplicas(world, 'n3', [1]);

@@ -79,17 +79,6 @@ describe('the slot of a move', () => {
     await world.rest(70_000);
     expect([moving(world), world.group(3).voters.size]).toEqual([[1, 2], 2]);
   });
-
-  test('is kept for as long as the snapshot should take, if the leader’s release reports no bytes', async () => {
-    const world = await repairing((world, partition) => {
-      world.group(partition).hinder = () => receiving(undefined);
-      world.group(partition).viewed = { bytes: 10 * world.placement.moveBytesPerSecondMax };
-    });
-    await world.rest(60_000);
-    expect(world.group(3).voters.size).toBe(2);
-    await world.rest(20_000);
-    expect(world.group(3).voters.size).toBe(3);
-  });
 });
 
 describe('beside a stalled repair', () => {

@@ -1,10 +1,11 @@
 /** A full queue between two nodes is reported as overload, not as a missing leader. */
 import { expect, test } from 'vitest';
+import { congestionReasons } from '../../../src/core/ports/failure-reasons.ts';
 import { remoteFailure, requestFailure } from '../../../src/network/transport/requests.ts';
 import { read, World, write } from './router-world.ts';
 
-/** The reason that an older node gives for dropping a response. */
-const dropped = remoteFailure('too many answers wait for this node already');
+/** The reason that a peer gives for dropping a response. */
+const dropped = remoteFailure(congestionReasons.responses);
 
 function congestedWorld(failure: typeof dropped, attempts = Infinity): World {
   const world = new World();

@@ -157,17 +157,6 @@ describe('reads that are left to the caller', () => {
     expect((await world.read(100)).served).toBe('n1 - n2 - n3 -');
   });
 
-  test('an older node is asked once per connection', async () => {
-    const world = new World();
-    const upgraded = world.servers.get('n2')!;
-    world.servers.set('n2', new RpcServer());
-    for (let call = 0; call < 2; call += 1) expect((await world.read()).served).toBe('n1 n1 - - n3 n3');
-    expect(world.asked).toEqual(['n2', 'n3', 'n3']);
-    world.servers.set('n2', upgraded);
-    world.caller.peerUp('n2' as NodeId);
-    expect((await world.read()).served).toBe('n1 n1 n2 n2 n3 n3');
-  });
-
   test('a node that is starting or shutting down serves nothing, and is asked again', async () => {
     const world = new World();
     world.servers.set('n2', new RpcServer('the node is starting'));

@@ -133,11 +133,8 @@ describe('a replica that is catching up', () => {
     expect(world.clock.monotonicMs() - startedAt).toBeLessThan(350);
   });
 
-  test.each([
-    ['says so', behind('n1', 60_000)],
-    ['runs an older release and estimates its age', has('n1', 60_000, true)],
-  ])('is the last resort of a node without a replica, if it %s', async (_, state) => {
-    const world = worldOf(state, has('n2', 100));
+  test('is the last resort of a node without a replica', async () => {
+    const world = worldOf(behind('n1', 60_000), has('n2', 100));
     const servedBy = async () => ((await world.run('n4', asks())).outcome as StaleValue).origin.nodeId;
     expect([await servedBy(), world.asked]).toEqual(['n2', ['n4>n1', 'n4>n2']]);
     world.down.add('n2');

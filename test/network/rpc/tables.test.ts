@@ -15,19 +15,14 @@ const reports = [
   { ...common, partition: 2 as PartitionId, role: 'leader', leader: peer, followers, restoring: true },
 ] as const;
 
-test.each([
-  { requests: true, serves: true },
-  { requests: true, serves: false },
-  { requests: false, serves: true },
-])('reports arrive whole (requests tables: $requests, serves them: $serves)', async ({ requests, serves }) => {
+test('reports arrive whole', async () => {
   for (const sent of [reports, []]) {
     const server = new RpcServer();
-    if (serves) registerTable(server, statusRpc, () => sent);
-    else server.register(statusRpc, () => sent);
+    registerTable(server, statusRpc, () => sent);
     const transport: Caller = {
       request: async (to, kind, payload) => decode(encode(await server.onRequest(to, kind, payload, 'main'))),
     };
-    expect(await call(requests ? requestingTables(transport) : transport, peer, statusRpc, null, 1)).toEqual(sent);
+    expect(await call(requestingTables(transport), peer, statusRpc, null, 1)).toEqual(sent);
   }
 });
 

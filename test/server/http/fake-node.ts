@@ -337,7 +337,9 @@ export class FakeNode implements KvBackend, Admin {
       return { type: 'stale_value', origin: otherOrigin, record, logTime, stalenessMs: 120, estimated: false };
     }
     if (request.type === 'range') {
-      return { type: 'values', origin: localOrigin, page: this.#page(request.range), logTime };
+      const listed = this.#page(request.range);
+      const page = request.range.countOnly ? { ...listed, values: [], counted: listed.values.length } : listed;
+      return { type: 'values', origin: localOrigin, page, logTime };
     }
     if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
     if (request.type === 'unchanged') throw new Error('there is no log: answer this read with answerNext');

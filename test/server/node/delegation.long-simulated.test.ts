@@ -1,64 +1,16 @@
 /** Revocations, prefix deletes and free locks whose short paths fail, on whole nodes in virtual time. */
 import { expect, test, vi } from 'vitest';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
-import { RpcServer } from '../../../src/network/rpc/server.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import { olderDeletePageTask } from '../../../src/server/service/prefix-delete/page-messages.ts';
 import { put } from '../../core/kv/partition.ts';
 import { twoLeaders, write } from './backup-world.ts';
 import { backendOf, deletePrefix, serviceWith } from './deposed-world.ts';
-import { Client, context, p2 } from './lease-world.ts';
+import { Client, context } from './lease-world.ts';
 import { start } from './lock-world.ts';
 import { list } from './read-world.ts';
 import { Nodes, p1 } from './world.ts';
 
 const isTask = (name: string): boolean => /(lease\.end|prefix\.delete(_in_term)?)$/.test(name);
-
-test('leaders of an older version are asked once, and then get the steps one by one', async () => {
-  // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver.
-  const { register } = RpcServer.prototype;
-  const older = vi.spyOn(RpcServer.prototype, 'register').mockImplementation(function (this: RpcServer, rpc, handler) {
-    if (!isTask(rpc.name)) register.call(this, rpc, handler);
-  });
-  const nodes = await twoLeaders().finally(() => older.mockRestore());
-  const client = new Client(nodes, 'n3');
-  for (let round = 0; round < 2; round += 1) {
-    for (const key of 'abcdef') await write(nodes, 'n3', put(`p/${key}`, 'v'));
-    expect((await nodes.done(deletePrefix(nodes, 'n3'))).outcome).toEqual({ type: 'deleted', deleted: 6 });
-    const lease = await client.grant();
-    for (const partition of [p1, p2]) await client.done(client.put(partition, lease));
-    expect(await client.done(client.kv.leases.revoke(lease, context))).toEqual({ type: 'revoked' });
-    expect([await client.contents(p1), await client.contents(p2)].flat()).toEqual([0, 0, 0, 0, 0, 0]);
-  }
-  expect(nodes.asked.filter(isTask)).toEqual(['n3>n1 prefix.delete_in_term', 'n3>n2 prefix.delete_in_term']);
-});
-
-test('a leader that might delete in a later term is given no page', async () => {
-  // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver.
-  const { register } = RpcServer.prototype;
-  const older = vi.spyOn(RpcServer.prototype, 'register').mockImplementation(function (this: RpcServer, rpc, handler) {
-    if (rpc.name !== 'prefix.delete_in_term') register.call(this, rpc, handler);
-  });
-  const nodes = await twoLeaders().finally(() => older.mockRestore());
-  for (const key of 'abcdef') await write(nodes, 'n3', put(`p/${key}`, 'v'));
-  expect((await nodes.done(deletePrefix(nodes, 'n3'))).outcome).toEqual({ type: 'deleted', deleted: 6 });
-  expect(nodes.asked.filter((name) => name.endsWith('prefix.delete'))).toEqual([]);
-});
-
-test('a leader still takes the pages of an older node', async () => {
-  const nodes = await twoLeaders();
-  const results: unknown[] = [];
-  const kv = serviceWith(nodes, 'n3', {
-    async delegate(task, input, scope) {
-      const result = await backendOf(nodes, 'n3').delegate({ ...task, name: olderDeletePageTask.name }, input, scope);
-      results.push(result);
-      return result;
-    },
-  });
-  for (const key of 'abcdef') await write(nodes, 'n3', put(`p/${key}`, 'v'));
-  expect((await nodes.done(deletePrefix(nodes, 'n3', kv))).outcome).toEqual({ type: 'deleted', deleted: 6 });
-  expect(results).toMatchObject([{ listing: { type: 'values' } }, { listing: { type: 'values' } }]);
-});
 
 test('a node without a replica deletes a prefix and revokes a lease', async () => {
   const nodes = await Nodes.start({ nodes: 4, replicationFactor: 3 });

@@ -3,7 +3,6 @@ import { afterEach, expect, test, vi } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { ChangeLog } from '../../../src/cluster/replica/change-log.ts';
 import { StepQueue } from '../../../src/cluster/scheduler/step-queue.ts';
-import { KeyChanges } from '../../../src/server/service/changes/key-changes.ts';
 import { del, put } from '../../core/kv/partition.ts';
 import { asToken, outline, search, startSearch, text, wallMs } from './key-changes-world.ts';
 import { Target } from './restore-world.ts';
@@ -155,16 +154,14 @@ test('the history ends at a restore, also through a later split', async () => {
   expect(outline(await search(target.nodes, moves))).toEqual(['after', 'recovered 2']);
 });
 
-test.each(['is down', 'runs an earlier release'])('a node that %s costs only its own partitions', async (fault) => {
+test('a node that is down costs only its own partitions', async () => {
   const { nodes, client } = await start({ partitions: 30, replicationFactor: 1 });
   for (const key of numbered('k', 60)) await client.done(client.write(put(key, key)));
   const all = await search(nodes, '*');
   const lost: number[] = nodes.world.map.partitions
     .filter(({ id }) => nodes.node('n3').replica(id))
     .map(({ id }) => id);
-  vi.spyOn(KeyChanges.prototype, 'register').mockReturnValue();
-  if (fault === 'is down') nodes.node('n3').kill();
-  else await nodes.restart('n3');
+  nodes.node('n3').kill();
   const changes = all.changes.filter(({ partition }) => !lost.includes(partition));
   const report = await search(nodes, '*');
   expect(outline(report).sort()).toEqual(

@@ -126,8 +126,7 @@ describe('a snapshot page', () => {
     const { client } = await start();
     await fill(client, ['{t}1', '{t}2']);
     expect((await scan(client, '{t}', { snapshot: true })).keys).toEqual(['{t}1', '{t}2']);
-    expect(client.kv.transactions.ranges.counts.unchanged).toBe(0);
     await scan(client, '{t}', { snapshot: true, metadata: true });
-    expect(client.kv.transactions.ranges.counts.unchanged).toBe(1);
+    expect(client.kv.transactions.ranges.counts.unchanged).toBe(0);
   });
 });

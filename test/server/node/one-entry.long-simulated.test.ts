@@ -1,6 +1,6 @@
 /** Transactions whose keys and ranges share a partition, on whole nodes. `test/seeded/ranges.ts` has more races. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Fields } from '../../../src/base/shapes.ts';
+import { fieldsOf } from '../../../src/base/shapes.ts';
 import { RpcServer } from '../../../src/network/rpc/server.ts';
 import { increment, put } from '../../core/kv/partition.ts';
 import { n } from './backup-world.ts';
@@ -77,19 +77,20 @@ test("a deposed leader's entry is discarded, and its successor checks the range 
   expect([await client.done(waiting), await client.values(['count'])]).toEqual([false, [undefined]]);
 });
 
-/** The nodes no longer know the type of a forwarded write with ranges, as in earlier versions. */
-function forgetWriteIf(): void {
+/** Leaders cannot decide the ranges of a forwarded write. */
+function leaveRangesUncertain(): void {
   const spy = vi.spyOn(RpcServer.prototype, 'onRequest');
   spy.mockImplementation(function (this: RpcServer, from, kind, payload, lane) {
-    const isNew = kind === 'forward' && (payload as Fields)['type'] === 'write_if';
-    return Promise.resolve(this.dispatch(from, kind, isNew ? { ...(payload as Fields), type: '?' } : payload, lane));
+    const { type, partition } = fieldsOf(payload);
+    const uncertain = kind === 'forward' && type === 'write_if' && { type: 'conflict', partition, ranges: 'uncertain' };
+    return Promise.resolve(uncertain || this.dispatch(from, kind, payload, lane));
   });
   onTestFinished(() => spy.mockRestore());
 }
 
-test('with an older leader, it takes two-phase commit', async () => {
+test('if the leader cannot decide the ranges, it takes two-phase commit', async () => {
   const { other } = await startAlone();
-  forgetWriteIf();
+  leaveRangesUncertain();
   const { mark } = await scan(other, 'r/');
   const request = { then: [put('r/new', 'v')] };
   expect([await commit(other, [mark], request), await commit(other, [mark], request)]).toEqual([true, false]);
@@ -98,7 +99,7 @@ test('with an older leader, it takes two-phase commit', async () => {
 
 test.each(['prepare', 'decide'])('a retry applies once beside an attempt whose %s is late', async (step) => {
   const { nodes, client, other } = await startAlone();
-  forgetWriteIf();
+  leaveRangesUncertain();
   const { mark } = await scan(other, 'r/');
   const request = { then: [increment('count')], idempotencyKey: 'key' };
   const resume = holdAll(other, step);

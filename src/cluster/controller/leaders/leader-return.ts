@@ -44,7 +44,7 @@ export interface LeaderReturnPorts extends LeaderBalancerPorts {
 /** The caller leads a partition that a preferred node could lead. */
 const misplacedRpc = notification('leaders.misplaced', () => null);
 
-/** Whether the node is preferred according to its own setting and map. An older release does not know the call. */
+/** Whether the node is preferred according to its own setting and map. */
 const isPreferredRpc: Rpc<null, boolean> = {
   name: 'leaders.preferred',
   decodeRequest: () => null,

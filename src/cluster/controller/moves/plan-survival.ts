@@ -73,7 +73,6 @@ function layoutAfter(cluster: Cluster, { moves }: PlanSummary, { leaving, joinin
   };
 }
 
-/** Undefined if the controller runs a release that does not report it. */
 export function decodeSurvival(payload: unknown): SurvivalReport | undefined {
   const { nodes, zones: reported, summary } = fieldsOf(payload);
   const zones = decodeAll(reported, decodeZone);

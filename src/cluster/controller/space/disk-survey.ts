@@ -68,7 +68,7 @@ export class DiskSurvey {
       }
     }
     for (const [key, report] of this.#replicas) {
-      // An earlier release reports no sizes on disk.
+      // A size on disk is missing if the node did not respond, or could not measure the replica.
       const bytes = this.#diskBytes.get(key) ?? plainBytesOf(report);
       this.#storedBytes.set(report.nodeId, this.storedBytes(report.nodeId) + bytes);
     }

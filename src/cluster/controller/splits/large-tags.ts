@@ -90,7 +90,7 @@ export class LargeTags {
     if (isDivisible !== undefined) this.#verdicts.set(id, { to, bytes, isDivisible });
   }
 
-  /** Reads only until the answer is yes. Undefined if no leader responds, as one of version 0.4 does not. */
+  /** Reads only until the answer is yes. Undefined if no leader responds. */
   async #read(partition: PartitionId, partitionBytes: number): Promise<boolean | undefined> {
     const { calls, clock, config } = this.#ports;
     const { stepTimeoutMs, moveBytesPerSecondMax } = config.placement;

@@ -38,7 +38,7 @@ export class LedGroups implements LocalGroups {
         };
       });
     const { bytes } = replica.machineState();
-    return { ...replica.configuration(), leader, lastIndex, progress: others, bytes, reportsSnapshots: true };
+    return { ...replica.configuration(), leader, lastIndex, progress: others, bytes };
   }
 
   changeMembers(partition: PartitionId, ifIndex: LogIndex, change: ConfigurationChange): ChangeResult | undefined {

@@ -55,7 +55,7 @@ const details: Record<Horizon['reason'], string> = {
   split: 'The changes from before a split are in the log of another partition, which could not be read.',
   recovered: 'The partition was restored from a backup or force-recovered.',
   unread: 'The search reached its timeout before the start of the log.',
-  unavailable: 'The partition has no leader that responded in time, or its leader runs an earlier release.',
+  unavailable: 'The partition has no leader that responded in time.',
 };
 
 export class ClusterSearch {

@@ -39,7 +39,7 @@ export type CountOutcome =
 const firstStepKeysMax = 100;
 const firstStepsAtOnce = 256;
 const stepsAheadMax = 4;
-/** A leader of an earlier version responds with the keys themselves, which must fit in a frame. */
+/** Bounds the keys that a leader holds in memory for one step. */
 const stepKeyBytesMax = 256 * 1024;
 /** With a cursor, no step starts after this share of the timeout, so the last one has time to finish. */
 const pauseAfterShare = 0.4;
@@ -70,7 +70,7 @@ export async function countKeys(
     // The caller may have lost access, and a count of many keys takes long.
     const refused = recheck();
     if (refused !== undefined) return refused;
-    count += outcome.page.counted ?? outcome.page.values.length;
+    count += outcome.page.counted ?? 0;
     const after = outcome.page.moreAfter;
     if (after === undefined) left.shift();
     const next = left.at(0);
@@ -124,12 +124,11 @@ function planOf({ backend }: ServicePorts, query: ScanQuery): Plan {
 
 /** The reads of one request, and its time limits. */
 function stepsOf(ports: ServicePorts, { range, cursor, mayBeAbandoned }: CountRequest, context: RequestContext) {
-  const { backend, clock, frameBytesMax } = ports;
+  const { backend, clock } = ports;
   const timeoutMs = timeoutOf(ports, context);
   const startedAt = clock.monotonicMs();
   const timesSteps = cursor === undefined && context.timeoutMs === undefined;
-  const bytesMax = Math.min(stepKeyBytesMax, Math.floor(frameBytesMax / 2));
-  const step = { to: range.to, reverse: false, keysOnly: true, countOnly: true, bytesMax } as const;
+  const step = { to: range.to, reverse: false, keysOnly: true, countOnly: true, bytesMax: stepKeyBytesMax } as const;
   let hadTime = true;
   return {
     read({ layout }: Plan, steps: readonly Step[], limit: number): Promise<readonly KvOutcome[]> {

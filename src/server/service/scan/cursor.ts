@@ -9,7 +9,7 @@ import type { Page } from './delivery.ts';
 import type { ScanQuery } from './merge.ts';
 
 const cursorVersion = 1;
-/** Continues inside a folder that is not listed yet. Earlier versions reject it rather than skip the folder. */
+/** Continues inside a folder that is not listed yet. */
 const withinFolderVersion = 2;
 const digestBytes = 8;
 

@@ -26,8 +26,7 @@
  *   scan has come, so that the caller can end its own page there.
  * - `lock`: a stalled transaction has locked the key, and the scan ends there.
  *
- * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once. A
- * node of an earlier version ignores the delimiter and returns every key. The result is the same, only slower.
+ * Folders: with a delimiter, a partition returns one key of each folder, and the merge delivers each folder once.
  */
 import { asBuffer, prefixEnd, successor } from '../../../base/bytes.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';

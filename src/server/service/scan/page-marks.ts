@@ -12,7 +12,7 @@ import type { ScanPorts, ScanQuery } from './merge.ts';
 /** No generation is 0, so a comparison with this position fails. */
 const unknownPoint: ChangePoint = { incarnation: 0, index: 0 };
 
-/** The positions of a page's first and last read from one partition. A leader of an earlier version reports none. */
+/** The positions of a page's first and last read from one partition. */
 export interface ReadSpan {
   readonly first: ChangePoint | undefined;
   readonly last: ChangePoint | undefined;

@@ -62,8 +62,8 @@ async function attempt(
   const deadlineAt = deadlineOf(ports, context);
   const page = await readPage(ports, { ...request, marked: true, prefersWhole: true }, context, memory);
   if (page.type !== 'page' || page.mark === undefined) return page;
-  // One read is a snapshot already. For metadata, a leader of an earlier version may read some keys again.
-  if (page.isOneRead === true && request.query.metadata !== true) return page;
+  // One read is a snapshot already.
+  if (page.isOneRead === true) return page;
   const outcome = await ports.ranges.validate([page.mark], { deadlineAt });
   if (outcome.type !== 'compared') return { type: 'failed', outcome };
   if (outcome.markExpired === true) return 'expired';

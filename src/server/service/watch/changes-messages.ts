@@ -16,7 +16,7 @@ export interface ChangesRequest {
   readonly bytesMax: number;
   /** How long the receiver may wait if there is no change yet. */
   readonly waitMs: number;
-  /** Default: all keys. Older nodes ignore it. */
+  /** Default: all keys. */
   readonly ranges?: KeyRanges;
 }
 
@@ -51,7 +51,7 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
  * request's ranges have excluded some of an entry's changes, `[index, ...ordinals]` replaces its index.
  *
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
- * have the version of their prepare. Nodes of 0.1 neither send nor read these two parts.
+ * have the version of their prepare.
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;

@@ -28,13 +28,11 @@ interface LeaseMessage {
   readonly ranges: KeyRanges | undefined;
 }
 
-/** A list of leases, followed by `{ ranges }`. Malformed items are ignored, as older nodes ignore that last one. */
+/** A list of leases, followed by `{ ranges }`. Malformed items are ignored. */
 const historyLeaseRpc: Rpc<LeaseMessage, null> = {
   ...notification('history.lease', (payload): LeaseMessage | undefined => {
     if (!Array.isArray(payload)) return undefined;
-    const leases = payload.filter(isLease);
-    const ranges = KeyRanges.decode(fieldsOf(payload.at(-1))['ranges']);
-    return { leases, ranges: ranges ?? (leases.some(isWatching) ? KeyRanges.all : undefined) };
+    return { leases: payload.filter(isLease), ranges: KeyRanges.decode(fieldsOf(payload.at(-1))['ranges']) };
   }),
   encodeRequest: ({ leases, ranges }) => (ranges === undefined ? leases : [...leases, { ranges: ranges.encode() }]),
 };
@@ -45,8 +43,7 @@ const renewMs = 5000;
 /** Rounds of bookmarks renew the leases. One that ends this much early does not leave that to the next. */
 const roundJitterMs = 500;
 
-/** `isWatching` is for nodes that neither send nor read ranges. It asks for a notice of every commit. */
-type Lease = readonly [partition: PartitionId, index: number, isWatching?: boolean];
+type Lease = readonly [partition: PartitionId, index: number];
 
 /** The leases of `renewMs`, merged. Bounds memory regardless of the number of watchers. */
 interface Period {
@@ -86,8 +83,8 @@ export class HistoryLeases {
     const sent = this.#sentPeriod();
     const byNode = new Map<NodeId, Lease[]>();
     for (const [partition, index] of indexes) {
-      const lease: Lease = [partition, index, watched?.has(partition) === true];
-      const startsWatching = isWatching(lease) && !sent.watching.has(partition);
+      const lease: Lease = [partition, index];
+      const startsWatching = watched?.has(partition) === true && !sent.watching.has(partition);
       if (startsWatching) sent.watching.add(partition);
       if (!maybeMerge(sent, lease) && !startsWatching) continue;
       for (const { nodeId } of map.partition(partition)?.replicas ?? []) {
@@ -97,8 +94,9 @@ export class HistoryLeases {
       }
     }
     for (const [nodeId, leases] of byNode) {
+      const isWatching = leases.some(([partition]) => watched?.has(partition) === true);
       if (nodeId === self) this.#grant(leases);
-      else this.#send(nodeId, { leases, ranges: leases.some(isWatching) ? this.#watchedHere : undefined });
+      else this.#send(nodeId, { leases, ranges: isWatching ? this.#watchedHere : undefined });
     }
   }
 
@@ -135,7 +133,7 @@ export class HistoryLeases {
     const { transport } = this.#ports;
     if (!transport.connected(nodeId)) return;
     if (message.ranges !== undefined) this.#sent?.ranges.set(nodeId, message.ranges);
-    // An older node rejects the request. Any other failure is repaired by the next renewal.
+    // A failure is repaired by the next renewal.
     void tryCall(transport, nodeId, historyLeaseRpc, message, renewMs);
   }
 
@@ -190,10 +188,6 @@ function maybeMerge({ indexes }: Period, [partition, index]: Lease): boolean {
   const isLower = index < (indexes.get(partition) ?? Infinity);
   if (isLower) indexes.set(partition, index);
   return isLower;
-}
-
-function isWatching(lease: Lease): boolean {
-  return lease[2] === true;
 }
 
 function isLease(value: unknown): value is Lease {

@@ -21,7 +21,7 @@ export const streamCountRpc: Rpc<null, number | null> = {
 
 const surveyTimeoutMs = 1000;
 
-/** Omits the peers that are joining, draining, not ready or of an older version. */
+/** Omits the peers that are joining, draining or not ready. */
 export async function surveyStreams({ nodeId: self, map, transport }: StreamSurveyPorts): Promise<PeerStreams[]> {
   const peers = map.nodes.filter(({ nodeId, standing }) => nodeId !== self && standing === 'up');
   const asking = peers.map(async ({ nodeId }) => {

@@ -31,8 +31,7 @@ class Cluster {
   readonly #stored = new Map<PartitionId, DatabaseRecord[]>();
   readonly #staged = new Map<PartitionId, StagedValue[]>();
 
-  /** The first `old` partitions are on nodes that ignore the delimiter. */
-  constructor(keys: Iterable<readonly [string, State]>, { partitions = 16, old = 0 } = {}) {
+  constructor(keys: Iterable<readonly [string, State]>, { partitions = 16 } = {}) {
     const ids = Array.from({ length: partitions }, (_, i) => (i + 1) as PartitionId);
     for (const id of ids) for (const lists of [this.#stored, this.#staged]) lists.set(id, []);
     this.#node.partitions = () => ids;
@@ -45,7 +44,7 @@ class Cluster {
       if (request.type !== 'range') throw new Error('a scan only reads ranges');
       this.counts.requests += 1;
       const { partition } = request;
-      const range = { ...request.range, expiredBy: 2, expiredMax: 2, ...(partition <= old && { folding: undefined }) };
+      const range = { ...request.range, expiredBy: 2, expiredMax: 2 };
       const source = {
         partition,
         area: 0,
@@ -120,7 +119,6 @@ describe('a scan with a delimiter', () => {
       reverse: fc.boolean(),
       limit: fc.integer({ min: 1, max: 12 }),
       partitions: fc.integer({ min: 1, max: 4 }),
-      old: fc.nat(2),
       scanPieceKeysMax: fc.constantFrom(1, 2, 1000),
     });
     const property = fc.asyncProperty(cases, async ({ keys, prefix, start, delimiter, reverse, limit, ...shape }) => {
@@ -165,12 +163,6 @@ describe('a scan with a delimiter', () => {
       expect(await cluster.list(queryOf('t/', '/', reverse), 10_000)).toEqual(reverse ? names.reverse() : names);
     },
   );
-
-  test('skips a folder between requests on a node that ignores the delimiter', async () => {
-    const cluster = new Cluster(tree(2, 2000), { partitions: 2, old: 2 });
-    expect(await cluster.list(queryOf('t/', '/'), 10)).toEqual(['t/1000/', 't/1001/']);
-    expect(cluster.counts.requests).toBe(2 * 3);
-  });
 });
 
 describe('a range within one tag', () => {

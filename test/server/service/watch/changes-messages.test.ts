@@ -95,7 +95,7 @@ test('every field of a change arrives, including a version that is not that of i
   );
 });
 
-test('the version follows the parts that a node of 0.1 reads, and is sent only if the entry does not imply it', () => {
+test('the version comes last, and is sent only if the entry does not imply it', () => {
   const value = Buffer.from('v');
   const prepared = { incarnation: 1, revision: 30 };
   const changes = [

@@ -7,14 +7,14 @@ import { serveNow } from '../../../network/rpc/serve.ts';
 
 const [p1, p2] = [1 as PartitionId, 2 as PartitionId];
 
-/** Node n1 of three. Its peers are older and reject every lease. */
+/** Node n1 of three. Every call to its peers fails. */
 function setUp() {
   const nodes = ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId, http: `http://${nodeId}:1`, peer: `${nodeId}:1` }));
   const world = { nowMs: 0, sent: 0, payload: undefined as unknown };
   const request = (_to: NodeId, _kind: string, payload: unknown): Promise<unknown> => {
     world.sent += 1;
     world.payload = payload;
-    return Promise.reject(new Error('unknown request'));
+    return Promise.reject(new Error('no response'));
   };
   const leases = new HistoryLeases({
     nodeId: 'n1' as NodeId,
@@ -43,27 +43,27 @@ test('the lowest unexpired pin wins', () => {
   expect(leases.pinnedIndex(p1, undefined)).toBe(20);
 });
 
-test('a node counts as watching its latest ranges, and an older one all keys, until that message expires', () => {
+test('a node counts as watching its latest ranges, until that message expires', () => {
   const { world, leases } = setUp();
   const watched = (node: string): string[] =>
     ['a', 'b'].filter((key) => leases.watchedBy(node as NodeId)?.has(Buffer.from(key)) === true);
-  serveNow(leases, 'history.lease', [[p1, 10, true]], 'n2');
+  serveNow(leases, 'history.lease', [[p1, 10], { ranges: [Buffer.from('a')] }], 'n2');
   serveNow(leases, 'history.lease', [[p1, 5]], 'n3');
   expect([watched('n2'), watched('n3')]).toEqual([['a', 'b'], []]);
-  serveNow(leases, 'history.lease', [[p1, 10, true], { ranges: [Buffer.from('b')] }], 'n2');
+  serveNow(leases, 'history.lease', [[p1, 10], { ranges: [Buffer.from('b')] }], 'n2');
   world.nowMs = 44_999;
-  serveNow(leases, 'history.lease', [[p1, 5, false]], 'n2');
+  serveNow(leases, 'history.lease', [[p1, 5]], 'n2');
   expect(watched('n2')).toEqual(['b']);
   world.nowMs = 45_000;
   expect(watched('n2')).toEqual([]);
 });
 
-test("a cursor's lease of older history does not replace the first flagged lease", () => {
+test("a cursor's lease of older history does not replace the first lease of a watch", () => {
   const { world, leases } = setUp();
   leases.request(new Map([[p1, 10]]));
-  expect(world).toMatchObject({ sent: 2, payload: [[p1, 10, false]] });
+  expect(world).toMatchObject({ sent: 2, payload: [[p1, 10]] });
   for (const index of [20, 21]) leases.request(new Map([[p1, index]]), new Set([p1]));
-  expect(world).toMatchObject({ sent: 4, payload: [[p1, 20, true], { ranges: [] }] });
+  expect(world).toMatchObject({ sent: 4, payload: [[p1, 20], { ranges: [] }] });
   expect(leases.pinnedIndex(p1, undefined)).toBe(10);
 });
 
