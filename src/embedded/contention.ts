@@ -10,7 +10,7 @@ import { livingHost, runPath, wantedName, type Host } from './rendezvous.ts';
 
 const retryMs = 20;
 
-/** How long to wait for a lock whose holder has no socket: it is starting or closing, or is of an earlier release. */
+/** How long to wait for a lock whose holder has no socket: it is starting or closing, or does not share the directory. */
 const patienceMs = { exclusive: 3000, shared: 10_000 };
 
 /** An application renews its request at each attempt, so an older one is that of an application that has ended. */

@@ -89,7 +89,7 @@ interface Candidate {
   readonly succeed: () => Promise<void>;
 }
 
-/** The guest's side. The connection does not keep the process alive. A host of an earlier release has no such socket. */
+/** The guest's side. The connection does not keep the process alive. */
 export function offerToSucceed(directory: string, { hostSocket, openedAtMs, succeed }: Candidate): Socket {
   const socket = dialUnix(sidePath(directory, hostSocket, 'guests')).unref();
   readLines(socket, (line) => {

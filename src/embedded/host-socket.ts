@@ -37,6 +37,7 @@ export class HostSocket {
       exclusiveTo: role === 'exclusive' ? processIdentity : undefined,
       isStandIn,
       isReady: false,
+      isSupported: true,
     };
     try {
       const folder = runPath(directory);

@@ -7,6 +7,7 @@ import { performance } from 'node:perf_hooks';
 import { sleep } from '../base/real-timers.ts';
 import { dialUnix } from '../network/sockets/unix.ts';
 import { offerToSucceed } from './handover.ts';
+import { refusalOfHost } from './host-version.ts';
 import { failureOf, readyTimeoutMs, type Failure, type Opening } from './messages.ts';
 import { NodeThread } from './node-thread.ts';
 import { PinnedStore } from './pinned-store.ts';
@@ -38,6 +39,8 @@ export class EmbeddedLink {
   /** Set once a store that may use other hosts is open. */
   #pinned: PinnedStore | undefined;
   #offer: { readonly hostSocket: string; readonly socket: Socket } | undefined;
+  /** The last host whose version was checked, and the result. */
+  #checked: { readonly hostSocket: string; readonly refusal: Promise<Failure | undefined> } | undefined;
   #takeoverFailure: Failure | undefined;
   #isStandIn = false;
   #isTakingOver = false;
@@ -125,13 +128,24 @@ export class EmbeddedLink {
   #reached(host: Host | undefined): void {
     this.#takeoverFailure = undefined;
     this.#failedTakeovers = 0;
-    if (host === undefined || this.opening.role !== 'shared' || this.#isClosed) return;
+    if (host === undefined || this.#isClosed) return;
+    // A guest of an unsupported version may have taken over since this store was opened.
+    void this.#refusalOf(host).then((refusal) => refusal && this.#stop(refusal));
+    if (this.opening.role !== 'shared') return;
     if (host.exclusiveTo !== undefined && host.exclusiveTo !== processIdentity) this.#isStandIn = true;
     const hostSocket = host.socket;
     if (this.#offer?.hostSocket === hostSocket) return;
     const succeed = (): Promise<void> => this.#takeOver(() => this.#succeed(hostSocket));
     const socket = offerToSucceed(this.opening.directory, { hostSocket, openedAtMs: this.#openedAtMs, succeed });
     this.#offer = { hostSocket, socket };
+  }
+
+  /** Asks each host once. Never rejects. */
+  #refusalOf(host: Host): Promise<Failure | undefined> {
+    if (this.#checked?.hostSocket !== host.socket) {
+      this.#checked = { hostSocket: host.socket, refusal: refusalOfHost(this.opening.directory, host) };
+    }
+    return this.#checked.refusal;
   }
 
   /** Never rejects. */
@@ -164,8 +178,9 @@ export class EmbeddedLink {
         const outcome = await (needsTurn ? this.#contendInTurn(host) : this.#contend());
         if (outcome !== 'resigned') return outcome;
       } else if (host.isReady || isTakeover) {
-        this.#reached(host);
-        return undefined;
+        const refusal = isTakeover ? undefined : await this.#refusalOf(host);
+        if (refusal === undefined) this.#reached(host);
+        return refusal;
       }
     }
     return undefined;

@@ -45,8 +45,8 @@ export type ToNode = { readonly type: 'connection'; readonly port: MessagePort }
 /** `claimed`: the thread holds the lock. `resigned`: it ends, because another store is the host or is about to be. */
 export type FromNode =
   | { readonly type: 'ready' | 'resigned' }
-  /** An install may have replaced the thread's program with that of version 0.3, which takes only bytes. */
-  | { readonly type: 'claimed'; readonly takesWhole?: true }
+  /** An application of 0.8 reads `takesWhole`. It runs this thread if an install has replaced its files. */
+  | { readonly type: 'claimed'; readonly takesWhole: true }
   | { readonly type: 'failed'; readonly failure: Failure };
 
 export interface Failure {

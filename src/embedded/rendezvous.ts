@@ -30,6 +30,8 @@ export interface Host {
   readonly isStandIn?: boolean | undefined;
   /** Until then, its socket accepts connections but does not read them. */
   readonly isReady: boolean;
+  /** Absent up to version 0.8, so such a host must be asked for its version. See `host-version.ts`. */
+  readonly isSupported?: true;
 }
 
 /** The same in all threads. The process id alone may be that of a process in another container too. */

@@ -136,8 +136,8 @@ function startFailure(error: unknown): Failure {
   if (!(error instanceof DataDirectoryError && error.code === 'locked')) return failureOf(error);
   const advice = {
     shared:
-      'It does not share the directory: it is of an earlier version, or is "flotilla start", which needs connect()',
-    tool: 'It does not share the directory: it is of an earlier version, or is "flotilla start", which needs --server',
+      'It does not share the directory. Stop it if it runs a version before 0.8. A node of "flotilla start" needs connect()',
+    tool: 'It does not share the directory. Stop it if it runs a version before 0.8. A node of "flotilla start" needs --server',
     other:
       'Pass { shared: true } to use it together, or close that store first. A node of "flotilla start" needs connect()',
   }[data.role === 'shared' || data.role === 'tool' ? data.role : 'other'];

@@ -13,7 +13,7 @@ import { lockDirectory } from '../../src/storage/directory/directory-lock.ts';
 import { FileLost } from '../../src/storage/directory/pinned-file.ts';
 import { skipWithout } from '../system.ts';
 import { scratchDirectory } from './application.ts';
-import { announceHost, pinnedDirectory, replaceLog } from './store-files.ts';
+import { announceHost, announceReleasedHost, pinnedDirectory, replaceLog } from './store-files.ts';
 
 beforeEach(() => skipWithout('Unix sockets'));
 afterEach(() => void vi.restoreAllMocks());
@@ -76,13 +76,13 @@ describe('a store', () => {
     expect(fs.readdirSync(directory, { recursive: true })).toEqual([guardName]);
   });
 
-  it.runIf(process.platform === 'linux')("leaves the node's lock to an earlier release in this process", async () => {
+  it.runIf(process.platform === 'linux')("leaves the node's lock to version 0.2 in this process", async () => {
     const directory = scratchDirectory();
     onTestFinished(await lockDirectory(directory));
     await expect(claimDirectory(directory)).rejects.toThrow('in use by another store of this process');
   });
 
-  it('locks the guard, which keeps out an earlier release', async () => {
+  it('locks the guard, which keeps out version 0.2', async () => {
     const claimed = await claimDirectory(scratchDirectory());
     onTestFinished(() => claimed.release());
     await expect(lockDirectory(join(claimed.path, guardName))).rejects.toMatchObject({ code: 'locked' });
@@ -131,4 +131,36 @@ it('a guest drops a connection if the directory is replaced as it connects', asy
     return this.connect(...options);
   });
   await expect(once(link.dial(), 'connect')).rejects.toThrow(FileLost);
+});
+
+describe('a host that names no version in its record', () => {
+  const refusal = {
+    code: 'directory_in_use',
+    reason: expect.stringMatching(/version 0\.7\..*stop or upgrade/) as unknown,
+  };
+
+  function linkTo(directory: string, role: 'shared' | 'tool'): EmbeddedLink {
+    const link = new EmbeddedLink({ directory, role });
+    onTestFinished(() => link.close());
+    return link;
+  }
+
+  it.each(['shared', 'tool'] as const)('is refused by a %s store before 0.8, and keeps the directory', async (role) => {
+    const { directory } = pinnedDirectory();
+    announceReleasedHost(directory, '0.7.0');
+    const before = fs.readdirSync(directory, { recursive: true });
+    expect(await linkTo(directory, role).open()).toEqual(refusal);
+    expect(fs.readdirSync(directory, { recursive: true })).toEqual(before);
+  });
+
+  it('is used from 0.8 on, and stops its guest once an unsupported one has replaced it', async () => {
+    const { directory } = pinnedDirectory();
+    announceReleasedHost(directory, '0.8.0');
+    const link = linkTo(directory, 'shared');
+    expect(await link.open()).toBeUndefined();
+    announceReleasedHost(directory, '0.7.0');
+    const socket = link.dial();
+    onTestFinished(() => void socket.destroy());
+    expect(await link.failed).toEqual(refusal);
+  });
 });

@@ -43,7 +43,7 @@ it('lets one of them open a directory, from any thread and by any path, and keep
   expect(rest).toEqual({ code: 0, stderr: '' });
 });
 
-it.runIf(process.platform === 'linux')('refuses a directory that an earlier release has locked', async () => {
+it.runIf(process.platform === 'linux')('refuses a directory that version 0.2 has locked', async () => {
   const directory = scratchDirectory();
   const lock = new ClassicLevel(join(directory, 'lock'));
   await lock.open();

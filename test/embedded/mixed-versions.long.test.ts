@@ -2,7 +2,6 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { unpackRecorded } from '../release/support/recorded-store.ts';
 import { useRelease } from '../release/support/upgrade.ts';
 import { hostPid, installCopy, root, scratchDirectory, startModule, startShared, type Driven } from './application.ts';
 
@@ -100,11 +99,4 @@ async function touchMany(application: Driven): Promise<string[]> {
 
 it('a new shared store touches 5 MB at once', async () => {
   expect(await touchMany(await startShared(scratchDirectory()))).toHaveLength(0);
-});
-
-it.each(['11f499e6', '2c9f3268'])('a shared store that %s created says how to raise its limits', async (commit) => {
-  const application = await startShared(unpackRecorded(commit, 'shared'));
-  expect((await touchMany(application))[0]).toContain('call store.cluster.finalizeUpgrade()');
-  await application.ask('store.cluster.finalizeUpgrade()');
-  expect(await touchMany(application)).toHaveLength(0);
 });

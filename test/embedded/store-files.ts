@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { HostSocket } from '../../src/embedded/host-socket.ts';
 import { PinnedStore, type StoreStamp } from '../../src/embedded/pinned-store.ts';
+import { hostName, readHost, replaceFile, runPath } from '../../src/embedded/rendezvous.ts';
 import { writeChecked } from '../../src/storage/directory/checked-file.ts';
 import { scratchDirectory } from './application.ts';
 
@@ -27,4 +28,13 @@ export function announceHost(directory: string): void {
   const host = new HostSocket(directory, { directory, role: 'shared', isTakeover: false });
   onTestFinished(() => host.close());
   host.serve((socket) => socket.destroy());
+}
+
+/** A host with the record of a release up to 0.8. It responds to every request with its statistics. */
+export function announceReleasedHost(directory: string, version: string): void {
+  const host = new HostSocket(directory, { directory, role: 'shared', isTakeover: false });
+  onTestFinished(() => host.close());
+  const response = `HTTP/1.1 200 OK\r\n\r\n${JSON.stringify({ nodes: [{ id: 'n1', reachable: true, version }] })}`;
+  host.serve((socket) => socket.on('error', () => socket.destroy()).once('data', () => socket.end(response)));
+  replaceFile(runPath(directory, hostName), JSON.stringify({ ...readHost(directory), isSupported: undefined }));
 }
