@@ -15,7 +15,7 @@ interface HistoryState {
   readonly intervalMs: number;
   /** By partition. An idle partition has no entry. Undefined while the load is unknown. */
   readonly load: ReadonlyMap<number, PartitionLoad> | undefined;
-  /** The members that are missing from `samples` and `load`: they are down, or run an earlier release. */
+  /** The members that are missing from `samples` and `load`: they are unreachable, or still joining. */
   readonly withoutHistory: readonly string[];
   readonly historyError: Error | undefined;
 }

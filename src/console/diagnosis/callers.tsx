@@ -51,7 +51,7 @@ export function MissingNodes({ missing }: Pick<Top, 'missing'>) {
   if (missing.length === 0) return null;
   return (
     <Note tone="warn">
-      This report lacks the callers of <NodeLinks ids={missing} />: unreachable, still joining or of an earlier release.
+      This report lacks the callers of <NodeLinks ids={missing} />: unreachable or still joining.
     </Note>
   );
 }

@@ -51,8 +51,7 @@ export function writeOf(key: Key, draft: Draft, replaced: Entry | null | undefin
 function expiryOf({ expiry, ttl, base }: Draft, replaced: Entry | null | undefined): Expiry {
   if (expiry === 'never') return { type: 'never' };
   // An absent key has no expiry to keep, and would otherwise come back without one.
-  if (expiry === 'keep')
-    return replaced ? { type: 'keep', expiresAt: replaced.expiresAt } : remainingExpiry(base?.expiresAt);
+  if (expiry === 'keep') return replaced ? { type: 'keep' } : remainingExpiry(base?.expiresAt);
   if (ttl.trim() === '') throw new Error('Enter a TTL, such as 90s, 15m or 7d.');
   return { type: 'after', ttl: ttl.trim() };
 }

@@ -5,7 +5,7 @@ import type { Sample } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { NodeLink } from '../cluster/node-link.tsx';
 import { outagesOf, pointsOf, type Outage, type Point } from '../cluster/samples.ts';
-import { formatBytes, formatLatency, formatNames, formatNumber, plural } from '../format.ts';
+import { formatBytes, formatLatency, formatNumber, plural } from '../format.ts';
 import { useWidth } from '../ui/use-width.ts';
 
 const height = 112;
@@ -51,11 +51,9 @@ interface Shown {
   readonly outages: readonly Outage[];
 }
 
-function Notes({ node, points, outages }: Shown) {
-  const { stats, withoutHistory, historyError } = useCluster();
-  const isOld = (id: string): boolean => stats.some((one) => one.id === id && one.reachable && one.version);
-  const old = withoutHistory.filter((id) => (node ?? id) === id && isOld(id));
-  if (outages.length + old.length === 0 && historyError === undefined) return null;
+function Notes({ points, outages }: Shown) {
+  const { historyError } = useCluster();
+  if (outages.length === 0 && historyError === undefined) return null;
   return (
     <ul class="plot-notes" aria-label="Notes on the plots">
       {outages.length > namedOutagesMax && <li>{plural(outages.length - namedOutagesMax, 'earlier outage')}</li>}
@@ -67,7 +65,6 @@ function Notes({ node, points, outages }: Shown) {
             : ` unreachable from ${clockTime(fromMs)} to ${clockTime(toMs)}`}
         </li>
       ))}
-      {old.length > 0 && <li>No history from {formatNames(old)}, which may run an earlier release.</li>}
       {historyError && <li>The plots are not current. {historyError.message}</li>}
     </ul>
   );

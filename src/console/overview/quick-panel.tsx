@@ -116,8 +116,7 @@ async function quickSet({ key, value, ttl, canRead }: QuickWrite, writeGuard: Wr
   if (value === '' && (!canRead || (current?.bytes.length ?? 0) > 0)) {
     throw new Error('Enter a value. To empty a key, use the editor.');
   }
-  const kept: Expiry =
-    current?.expiresAt === undefined ? { type: 'never' } : { type: 'keep', expiresAt: current.expiresAt };
+  const kept: Expiry = current?.expiresAt === undefined ? { type: 'never' } : { type: 'keep' };
   const write: Write = {
     key,
     bytes: encodeUtf8(value),
