@@ -39,8 +39,7 @@ const keyLoads = list(object({ ...load, callers: callerShares }, { ...keyOrPrefi
 
 const missing = {
   ...list(name),
-  description:
-    'Members whose callers are unknown, because they are unreachable, still joining or of an earlier release.',
+  description: 'Members whose callers are unknown, because they are unreachable or still joining.',
 } as const;
 
 const top = object({

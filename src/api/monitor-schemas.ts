@@ -170,7 +170,7 @@ const history = object({
       'the leader, even if it then fails, and a stale read on any replica. A page of a scan and a step of a ' +
       'transaction count once in each partition that they reach.',
   },
-  missing: { ...list(name), description: 'Members that are unreachable, still joining or of an earlier release.' },
+  missing: { ...list(name), description: 'Members that are unreachable or still joining.' },
 });
 
 export const monitorSchemas = {

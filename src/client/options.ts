@@ -536,8 +536,8 @@ export interface NodeStatus {
   /** The number of partitions that the node leads. */
   readonly leads: number;
   readonly replicas: number;
-  /** The node has a replica of the metadata group, which `replicas` does not count. Older versions omit it. */
-  readonly holdsMetadata?: boolean;
+  /** The node has a replica of the metadata group, which `replicas` does not count. */
+  readonly holdsMetadata: boolean;
   /** The node runs an embedded store, so nothing listens at its addresses. */
   readonly embedded?: boolean;
 }
@@ -614,14 +614,12 @@ export interface StoreStatus {
   readonly name: string;
   readonly nodes: readonly NodeStatus[];
   readonly partitions: readonly PartitionStatus[];
-  /** Absent if the responding node runs an older version. */
-  readonly replication?: ReplicationStatus;
+  readonly replication: ReplicationStatus;
   /** The responding node's setting `placement.leaderZones`, unless it is empty. */
   readonly leaderZones?: readonly string[];
-  /** The metadata group, which is partition 0. Absent if the responding node runs an older version. */
-  readonly metadata?: PartitionStatus;
-  /** Absent if the responding node runs an older version. */
-  readonly survival?: Survival;
+  /** The metadata group, which is partition 0. */
+  readonly metadata: PartitionStatus;
+  readonly survival: Survival;
 }
 
 export interface BackupOptions extends CallOptions {

@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
+import { clusterBody } from './status-bodies.ts';
 
 /** `bodies` has the responses for each path. The last one is repeated. */
 async function flotilla(line: string, bodies: Readonly<Record<string, object[]>>) {
@@ -15,7 +16,7 @@ async function flotilla(line: string, bodies: Readonly<Record<string, object[]>>
 }
 
 function statuses(...statesOfN3: string[]): Record<string, object[]> {
-  const cluster = { clusterId: 'c', name: 'c', nodes: [], replication: { target: 3, achieved: 3, pending: 0 } };
+  const cluster = clusterBody({});
   const partitions = statesOfN3.map((third) => {
     const replicas = ['ok', 'ok', third].map((state, at) => ({ nodeId: `n${at + 1}`, role: 'follower', state }));
     return [{ id: 1, range: [0, 1], leader: 'n1', replicas }];

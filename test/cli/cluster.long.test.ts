@@ -5,6 +5,7 @@ import { startFront } from '../server/http/start-front.ts';
 import { ok, refusal, startStub, type Script, type StubNode } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
 import { run, type Finished } from './program.ts';
+import { clusterBody, progress } from './status-bodies.ts';
 
 const toClose: StubNode[] = [];
 afterEach(async () => {
@@ -136,8 +137,7 @@ const partitions = [
   { ...partition, id: 1, leader: 'n1', keys: 12, bytes: 3400 },
   { ...partition, id: 2, leader: null },
 ];
-const cluster: Script = ({ url }) =>
-  ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'x', partitions: 2, epoch: 1, nodes } : partitions);
+const cluster: Script = ({ url }) => ok(url.pathname === '/v1/cluster' ? clusterBody({ nodes }) : partitions);
 
 describe('the lists', () => {
   it('show the nodes', async () => {
@@ -174,7 +174,9 @@ describe('the lists', () => {
     );
     expect(listed.stdout).toContain('n2 (lag unknown), n3 (unreachable)\n');
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0, lag: 9 };
-    const moving = await flotilla(['ops'], () => ok({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }));
+    const moving = await flotilla(['ops'], () =>
+      progress({ operations: [{ ...move, since: '2026-01-02T03:04:05.006Z' }] }),
+    );
     expect(moving.stdout).toMatch(/catch_up +0% +unknown /);
   });
 
@@ -182,7 +184,7 @@ describe('the lists', () => {
     const since = '2026-01-02T03:04:05.006Z';
     const move = { partition: 3, reason: 'join', from: ['n1'], to: ['n4'], step: 'catch_up', progress: 0.999, lag: 12 };
     const held = { ...move, partition: 12, from: [], step: 'waiting', progress: 0, since, blockedBy: 'n4 is down' };
-    const moving: Script = () => ok({ operations: [{ ...move, since }, held] });
+    const moving: Script = () => progress({ operations: [{ ...move, since }, held] });
     const ran = await flotilla(['ops'], moving);
     expect(ran).toMatchObject({ ...done, asked: ['GET /v1/cluster/operations'] });
     expect(ran.stdout).toBe(
@@ -191,14 +193,14 @@ describe('the lists', () => {
         '12         join    -     n4  waiting   0%    12   2026-01-02T03:04:05.006Z  n4 is down\n',
     );
     expect(JSON.parse((await flotilla(['ops', '--json'], moving)).stdout)).toEqual([{ ...move, since }, held]);
-    expect((await flotilla(['ops'], () => ok({ operations: [] }))).stdout).toBe('nothing moves\n');
+    expect((await flotilla(['ops'], () => progress({ operations: [] }))).stdout).toBe('nothing moves\n');
   });
 });
 
 describe('a drain that waits', () => {
   const texts = { subject: 'the drain of n2', detail: 'n4 is down', remedy: 'Start n4.' };
   const waiting = [{ type: 'drain', node: 'n2', partitions: [1, 2], cause: 'node_down', ...texts }];
-  const blocked: Script = () => ok({ operations: [], waiting });
+  const blocked: Script = () => progress({ operations: [], waiting });
 
   it('is named by ops, in place of "nothing moves"', async () => {
     const { stdout } = await flotilla(['ops'], blocked);
@@ -214,7 +216,7 @@ describe('a drain that waits', () => {
       if (pathname === '/v1/cluster/partitions') return ok([]);
       if (pathname !== '/v1/cluster/operations') return { ...ok({ plan }), status: 202 };
       state = 'removed';
-      return ok({ operations: [], waiting });
+      return progress({ operations: [], waiting });
     });
     expect(ran).toMatchObject({
       code: 0,
@@ -223,11 +225,9 @@ describe('a drain that waits', () => {
     expect(ran.stdout).toContain('n2 was removed.');
   });
 
-  it('can be cancelled, unless the nodes run an earlier release', async () => {
+  it('can be cancelled', async () => {
     const words = ['node', 'drain', 'n2', '--cancel'];
     expect(await flotilla(words, planned)).toMatchObject({ ...done, asked: ['POST /v1/cluster/drains/n2/cancel'] });
-    const { stderr } = await flotilla(words, () => refusal('route_not_found'));
-    expect(stderr).toContain('cannot cancel a drain');
   });
 });
 
@@ -273,30 +273,12 @@ describe('node prepare-stop', () => {
       await codeOf(true, '--allow-shutdown'),
     ]).toEqual([4, 4, 0]);
   });
-
-  it.each([
-    ['ok', 0],
-    ['unreachable', 4],
-  ])('judges the status of an earlier release, in which n2 is %s', async (state, code) => {
-    const voters = ['n1', 'n2', 'n3'].map((nodeId) => ({
-      nodeId,
-      role: 'follower',
-      state: nodeId === 'n2' ? state : 'ok',
-    }));
-    const ran = await flotilla([...words, '--dry-run'], ({ url }) => {
-      if (url.pathname === '/v1/cluster') return ok({ nodes });
-      return url.pathname === '/v1/cluster/partitions'
-        ? ok([{ ...partitions[0], leader: 'n3', replicas: voters }])
-        : refusal('route_not_found');
-    });
-    expect(ran).toMatchObject({ code, stderr: '' });
-  });
 });
 
 it('a removed node is listed, but not counted as a member', async () => {
   const gone = { ...nodes[1], nodeId: 'n3', state: 'removed', replicas: 0 };
   const status: Script = ({ url }) => {
-    if (url.pathname === '/v1/cluster') return ok({ clusterId: 'c', name: 'x', nodes: [...nodes, gone] });
+    if (url.pathname === '/v1/cluster') return ok(clusterBody({ nodes: [...nodes, gone] }));
     return url.pathname === '/v1/cluster/partitions' ? ok(partitions) : refusal('route_not_found');
   };
   const { stdout } = await flotilla(['status'], status);
@@ -318,17 +300,16 @@ describe('a node that holds only a replica of the metadata group', () => {
     ['node ls', 'stderr'],
     ['partition ls', 'stderr'],
   ] as const)('is shown by "%s" on %s', async (line, stream) => {
-    const script = serving({ '/v1/cluster': { nodes: [dead], metadata }, '/v1/cluster/partitions': [] });
+    const script = serving({ '/v1/cluster': clusterBody({ nodes: [dead], metadata }), '/v1/cluster/partitions': [] });
     const ran = await flotilla(line.split(' '), script);
     expect(ran[stream]).toMatch(/metadata group: led by n1; .*n4 \(unreachable\)\n/);
     expect(ran.stdout.includes('metadata')).toBe(stream === 'stdout');
   });
 
-  it('is counted by doctor, also if the responding node runs an earlier release', async () => {
+  it('is counted by doctor', async () => {
     const script = serving({
-      '/v1/cluster': { nodes: [] },
+      '/v1/cluster': clusterBody({ metadata }),
       '/v1/cluster/partitions': [{ ...partitions[0], replicas: replicas.slice(0, 2) }],
-      '/v1/cluster/partitions/0': metadata,
     });
     expect((await flotilla(['doctor'], script)).stdout).toContain('a replica is unavailable in the metadata group');
   });
@@ -338,19 +319,24 @@ it.each(['replicas 3 --wait', 'replicas --wait'])('"%s" outlasts a node that is 
   const pending = [1, undefined, 0];
   const ran = await flotilla(line.split(' '), ({ method, url }) => {
     if (method !== 'GET') return ok({ plan });
-    if (url.pathname === '/v1/cluster/operations') return ok({ operations: [], waiting: [] });
+    if (url.pathname === '/v1/cluster/operations') return progress({ operations: [], waiting: [] });
     const replicas = ['n1', 'n2', 'n3'].map((nodeId) => ({ nodeId, role: 'follower', state: 'ok' }));
     if (url.pathname !== '/v1/cluster') return ok([{ ...partitions[0], replicas }]);
     const replication = { target: 3, achieved: 3, pending: pending.shift() };
     return replication.pending === undefined
       ? refusal('shutting_down', { 'Retry-After': '30' })
-      : ok({ nodes, replication });
+      : ok(clusterBody({ nodes, replication }));
   });
   expect([ran.code, ran.stdout]).toEqual([0, expect.stringMatching(/target 3, achieved 3\n$/)]);
 });
 
 it('all cluster commands work against the real HTTP server', async () => {
   const front = await startFront();
+  const status = clusterBody(await front.node.clusterStatus());
+  const [metadata] = await front.node.partitionStatus();
+  const partitioning = { count: 1, target: 1, auto: false, splits: [] };
+  front.node.clusterStatus = () => Promise.resolve({ ...status, metadata }) as never;
+  front.node.operationsOutcome = () => ({ type: 'operations', operations: [], partitioning, waiting: [] });
   const at = (...words: string[]): Promise<Finished> => run([...words, '--server', front.baseUrl]);
   const ran = await Promise.all([
     at(...add, '--label', 'zone=a', '--weight', '2'),
@@ -469,28 +455,17 @@ describe('upgrade', () => {
     expect(ran).toMatchObject({ ...done, asked: ['POST /v1/cluster/upgrade/finalize'] });
     expect(JSON.parse(ran.stdout)).toEqual(finalized);
   });
-
-  it('explains the error of a node that predates feature levels', async () => {
-    const ran = await flotilla(['upgrade', 'status'], () => refusal('route_not_found'));
-    expect(ran.code).not.toBe(0);
-    expect(ran.stderr).toContain('has not been upgraded yet');
-  });
 });
 
 describe('replicas', () => {
   const statusWith =
-    (replication: object | undefined): Script =>
+    (replication: object): Script =>
     ({ url }) =>
-      ok(url.pathname === '/v1/cluster' ? { clusterId: 'c', name: 'dev', nodes: [], replication } : []);
+      ok(url.pathname === '/v1/cluster' ? clusterBody({ replication }) : []);
 
   it('shows the target and the achieved factor separately', async () => {
     const ran = await flotilla(['replicas'], statusWith({ target: 3, achieved: 1, pending: 5 }));
     expect(ran).toMatchObject({ ...done, stdout: 'replication factor: target 3, achieved 1, 5 partitions to go\n' });
-  });
-
-  it('says so if the node is too old to report them', async () => {
-    const ran = await flotilla(['replicas'], statusWith(undefined));
-    expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('has not been upgraded')]);
   });
 
   it('prints the plan of a dry run', async () => {

@@ -160,13 +160,6 @@ describe('a prefix delete', () => {
     expect(await store.count('c')).toBe(2);
   });
 
-  it('counts on a node that has no route for it', async () => {
-    const items = ['c1', 'c2', 'c3'].map((key) => ({ key, revision: 1, etag: '"1-1"' }));
-    const stub = await startStub(({ url }) => (url.pathname === '/v1/kv' ? ok({ items }) : refusal('route_not_found')));
-    onTestFinished(() => stub.close());
-    expect((await flotilla([...words, '--dry-run'], { server: stub.url })).stdout).toBe('would delete 3 keys\n');
-  });
-
   it('needs --yes if the token may not read', async () => {
     const stub = await startStub(({ method }) => (method === 'DELETE' ? ok({ deleted: 5 }) : refusal('forbidden')));
     onTestFinished(() => stub.close());

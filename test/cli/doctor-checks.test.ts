@@ -15,6 +15,7 @@ const expiring = (days: number) => ({ expiresAt: new Date(nowMs + days * dayMs) 
 const failure = (code: FlotillaError['code']) =>
   new FlotillaError({ code, detail: 'No.', outcome: 'not_applied', retryable: false });
 
+const partitioning = { count: 1, target: 1, auto: false, splits: [] };
 const auth = { required: true, adminTokens: 1, expiring: [] };
 const withToken = (days: number, admin: boolean) => ({ ...auth, expiring: [{ id: 'abc', admin, ...expiring(days) }] });
 
@@ -35,13 +36,13 @@ interface Changes {
 function observation(changes: Changes): Observation {
   const each = <Item>(make: (id: string) => Item, change: object | undefined): Item[] =>
     ids.map((id) => ({ ...make(id), ...(id === 'n2' && change) }));
-  const node = { labels: {}, state: 'up', leads: 1, replicas: 1 } as const;
+  const node = { labels: {}, state: 'up', leads: 1, replicas: 1, holdsMetadata: true } as const;
   const replica = { role: 'follower', matchIndex: 1, lag: 0, state: 'ok' } as const;
   const replicas = each((nodeId) => ({ nodeId, ...replica }), changes.replica);
   const partition = { id: 1, range: [0, 1], leader: 'n1', term: 1, commitIndex: 1, appliedIndex: 1 } as const;
   const figures = {
     reachable: true,
-    version: '0.2.0',
+    version: '0.8.0',
     timeMs: nowMs,
     disk: { freeBytes: 50 * GiB, totalBytes: 100 * GiB },
     descriptors: { open: 100, limit: 65_536 },
@@ -59,12 +60,16 @@ function observation(changes: Changes): Observation {
         changes.node,
       ),
       partitions: [{ ...partition, replicas, ...changes.partition }],
+      metadata: { ...partition, id: 0, replicas: ids.map((nodeId) => ({ nodeId, ...replica })) },
       replication: { target: changes.target ?? 3, achieved: 3, pending: changes.pending ?? 0 },
+      survival: { nodes: 1, zones: [], summary: '' },
     },
     probes: new Map(ids.map((id) => [id, (id === 'n2' && changes.probe) || { nodeId: id, reasons: [], warnings: [] }])),
     stats: each((id) => ({ id, ...figures }), changes.stats),
     upgrade: { state: 'finalized' } as UpgradeStatus,
     history: { intervalMs: 5000, samples: [], partitions: [], missing: [] },
+    partitioning,
+    progress: { operations: [], partitioning, waiting: [] },
     statsTookMs: 10,
     nowMs,
     ...changes.all,
@@ -122,7 +127,7 @@ it.each<[Changes, RegExp]>([
   [{ replica: { lag: 10_001 } }, /^warn redundancy: a follower lags/],
   [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
   [{ stats: { leaders: 'together' } }, /^warn leaders: .*"together" on n2, but "spread" on n1, n3 .*same value/],
-  [{ stats: { version: undefined } }, /^warn versions: 0\.2\.0 on n1, n3; an earlier release on n2/],
+  [{ stats: { version: '0.9.0' } }, /^warn versions: 0\.8\.0 on n1, n3; 0\.9\.0 on n2/],
   [{ all: { upgrade: { state: 'pending' } as UpgradeStatus } }, /^warn versions: .*upgrade finalize/],
   [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
   [{ stats: { certificate: expiring(-1) } }, /^fail certificates: n2: expired/],
@@ -238,19 +243,16 @@ it.each<[string, Changes]>([
 it('names a change that waits, with its remedy', () => {
   const texts = { subject: 'the drain of n2', detail: 'n4 is down', remedy: 'Start n4.' };
   const waiting = [{ type: 'drain', partitions: [0, 3], cause: 'node_down', ...texts }];
-  expect(problems({ all: { progress: { operations: [], partitioning: undefined, waiting } } })).toEqual([
+  expect(problems({ all: { progress: { operations: [], partitioning, waiting } } })).toEqual([
     'warn changes: the drain of n2 waits in partition 3 and the metadata group: n4 is down | Start n4.',
   ]);
 });
 
-it.each([
-  ['route_not_found', 'Upgrade'],
-  ['forbidden', 'monitor role'],
-] as const)('skips what needs statistics after %s, and still checks the rest', (code, advice) => {
-  const all = { stats: failure(code), upgrade: failure(code) };
+it('skips what needs statistics without the monitor role, and still checks the rest', () => {
+  const all = { stats: failure('forbidden'), upgrade: failure('forbidden') };
   const [first, ...skipped] = problems({ all, partition: { leader: null } });
   expect(first).toMatch(/^fail redundancy/);
-  expect(skipped).toEqual(Array(12).fill(expect.stringMatching(`^skip .*${advice}`)));
+  expect(skipped).toEqual(Array(12).fill(expect.stringMatching(/^skip .*monitor role/)));
 });
 
 /** The one partition is healthy. The metadata group is on n4, n5 and so on. */
@@ -319,7 +321,7 @@ describe('through a tunnel, which reaches no advertised address', () => {
   function reachability(ofSecond: Partial<NodeStats>, isUnreachable = true): string[] {
     const figures = {
       reachable: true,
-      version: '0.2.0',
+      version: '0.8.0',
       routing: 'forward',
       readiness: { reasons: [], warnings: [] },
     } as const;
@@ -395,7 +397,7 @@ describe('nodes without data', () => {
       probes: new Map([...base.probes, ...Object.entries(probes)]),
     };
     const text = problems({ all }).join('\n');
-    expect(text).not.toMatch(/firewall|earlier release|cannot connect|cannot reach/);
+    expect(text).not.toMatch(/firewall|cannot connect|cannot reach/);
     return text;
   }
 
@@ -455,7 +457,6 @@ describe('what was not read', () => {
     ['the free space of a node', { stats: { disk: undefined } }, ['disk']],
     ['the fsyncs of a node', { stats: { fsync: undefined } }, ['fsync']],
     ['the descriptors of a node', { stats: { descriptors: undefined } }, ['descriptors']],
-    ['the tables of a node', { stats: { storage: undefined } }, ['capacity']],
     ['the certificate of a node', { stats: { certificate: undefined } }, ['certificates']],
     ['the keys of a partition', { partition: { leader: null } }, ['capacity']],
     ['the feature levels', { all: { upgrade: failure('deadline_exceeded') } }, ['versions']],

@@ -105,6 +105,6 @@ test.each<[Cluster, string]>([
 });
 
 test('nodes without a history do not fail --strict', () => {
-  const history = new FlotillaError({ code: 'route_not_found', detail: '', outcome: 'not_applied', retryable: false });
+  const history = new FlotillaError({ code: 'unreachable', detail: '', outcome: 'not_applied', retryable: false });
   expect(cores({ ...observe({}), history })).toMatchObject([{ level: 'ok' }]);
 });

@@ -23,7 +23,8 @@ function finding({ nodes, partitions, metadata, down = '', address, labelled = f
       return { nodeId, http: `http://${host}:1`, peer: `${host}:2`, labels: labelled ? { host: nodeId } : {} };
     }),
     partitions: partitions.map(group),
-    metadata: metadata && group(metadata),
+    metadata: group(metadata ?? partitions[0]!),
+    replication: { target: 3 },
   };
   return hosts({ status } as unknown as Observation)
     .flatMap((one) => Object.values<string>(one))

@@ -11,7 +11,7 @@ interface Member {
   readonly spareMiB?: number;
   /** The node compresses its replicas to this share of their size. */
   readonly compressesTo?: number;
-  readonly isOld?: boolean;
+  readonly reportsNoSpace?: boolean;
   readonly host?: string;
   readonly fileSystemId?: string;
   readonly state?: NodeStatus['state'];
@@ -25,15 +25,15 @@ function observation(groups: readonly string[], members: readonly Member[], fact
   const partitions = groups.map((digits) => {
     return { keys: 0, bytes: 100 * MiB, replicas: Array.from(digits, (digit) => ({ nodeId: `n${digit}` })) };
   });
-  const stats = members.map(({ spareMiB = 1000, compressesTo, isOld, fileSystemId }, at) => {
+  const stats = members.map(({ spareMiB = 1000, compressesTo, reportsNoSpace, fileSystemId }, at) => {
     const held = groups.filter((digits) => digits.includes(String(at + 1))).length;
     const replicaBytes = held * 100 * MiB * (compressesTo ?? 1);
     const space = { spareBytes: spareMiB * MiB, replicaBytes, compression: compressesTo !== undefined };
     const measured = { freeBytes: 2 ** 40, totalBytes: 2 ** 40, fileSystemId };
-    return { id: `n${at + 1}`, disk: measured, ...(isOld !== true && { space }) };
+    return { id: `n${at + 1}`, disk: measured, ...(reportsNoSpace !== true && { space }) };
   });
   const status = { nodes, partitions, replication: { target: factor } };
-  return { status, stats, probes: new Map() } as unknown as Observation;
+  return { status, stats, probes: new Map(), progress: { waiting: [] } } as unknown as Observation;
 }
 
 const notesIn = (observed: Observation) => disk(observed).filter(({ advice }) => advice !== undefined);
@@ -104,7 +104,9 @@ it('counts the compressed size only if the receiver and every sender compress', 
   expect(adviceFor(['123'], [...three, compressing])).toBe('n1, n2 or n3: n4 needs 15 MiB more');
   expect(adviceFor(['123'], [...three, { spareMiB: 10 }])).toBe('n1, n2 or n3: n4 needs 90 MiB more');
   const roomy = { ...compressing, spareMiB: 30 };
-  expect(adviceFor(['123'], [{ isOld: true }, compressing, compressing, roomy])).toBe('n2 or n3: n4 needs 70 MiB more');
+  expect(adviceFor(['123'], [{ reportsNoSpace: true }, compressing, compressing, roomy])).toBe(
+    'n2 or n3: n4 needs 70 MiB more',
+  );
 });
 
 it.each<[string, ...Parameters<typeof observation>]>([
@@ -112,7 +114,7 @@ it.each<[string, ...Parameters<typeof observation>]>([
   ['a lost replica has no copy', ['1', '2'], [full, full], 1],
   ['the partition would have no majority', ['12'], [full, full, full]],
   ['a move has already added the replacement', ['1234'], [full, full, full, full, full]],
-  ['the receiver runs an earlier release', ['123'], [full, full, full, { isOld: true }]],
+  ['the receiver reports no space', ['123'], [full, full, full, { reportsNoSpace: true }]],
 ])('says nothing if %s', (_, ...cluster) => {
   expect(adviceFor(...cluster)).toBe('');
 });

@@ -173,7 +173,7 @@ describe('import', () => {
 
   it('reports its progress when the cluster fails', async () => {
     const script: Script = ({ method, headers }) => {
-      if (method !== 'PUT') return refusal('route_not_found');
+      if (method !== 'PUT') return ok({ id: null, name: 'anonymous', roles: [], read: [], write: [], required: false });
       return refusal(headers['if-match'] === undefined ? 'disk_full' : 'precondition_failed');
     };
     const { code, stderr } = await stubbed(script, ['import', '-'], lines({ key: 'k', value: 'v' }));
@@ -202,24 +202,6 @@ describe('export', () => {
     expect((await stubbed(script, ['export', '--no-atomic', '--output', 'kept.jsonl'])).code).toBe(6);
     expect(readFileSync(join(scratch, 'kept.jsonl'), 'utf8')).toBe('earlier');
     expect((await stubbed(script, ['export', '--no-atomic'])).stdout).not.toContain('"end"');
-  });
-
-  it('continues with gets when a page reaches a node of the first release', async () => {
-    const unknown = refusal('invalid_request');
-    const body = unknown.body!.replace(/The stub says.*?\./, String.raw`Unknown query parameter \"metadata\".`);
-    const script: Script = ({ url: { pathname, searchParams } }) => {
-      if (pathname === '/v1/kv/b') return ok(7, { 'Content-Type': 'application/json' });
-      if (pathname !== '/v1/kv') return refusal('route_not_found');
-      if (searchParams.get('start') === 'a') return ok({ items: [item('a'), item('b')] });
-      return searchParams.has('cursor') ? { ...unknown, body } : ok({ items: [item('a')], cursor: 'c' });
-    };
-    expect((await stubbed(script, ['export', '--no-atomic'])).stdout).toContain(
-      lines(
-        { key: 'a', value: 'v' },
-        { key: 'b', value: '7', contentType: 'application/json' },
-        { end: true, keys: 2 },
-      ),
-    );
   });
 });
 

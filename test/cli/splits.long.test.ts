@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ok, refusal, startStub, type Script } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';
+import { clusterBody, progress } from './status-bodies.ts';
 
 const at = '2020-01-01T00:00:00.000Z';
 const plan = { moves: [], risks: [], splits: [{ partition: 1, child: 3, bytes: 0 }] };
@@ -22,12 +23,12 @@ async function flotilla(line: string, script: Script) {
 function reporting(...states: object[]): Script {
   return ({ method, url: { pathname } }) => {
     if (method !== 'GET') return ok({ plan });
-    if (pathname === '/v1/cluster') return ok({ name: 'shop', nodes: [] });
+    if (pathname === '/v1/cluster') return ok(clusterBody({ name: 'shop' }));
     if (pathname === '/v1/cluster/partitions') return ok([{ id: 1, leader: 'n1', keys: 0 }]);
     if (pathname !== '/v1/cluster/operations') return refusal('route_not_found');
     const state = states.shift();
     if (state === leaderless) return leaderless;
-    return state === undefined ? refusal('forbidden') : ok({ operations: [], partitioning: { ...idle, ...state } });
+    return state === undefined ? refusal('forbidden') : progress({ partitioning: { ...idle, ...state } });
   };
 }
 
@@ -112,10 +113,5 @@ describe('partition cancel', () => {
       'Dry run: nothing was changed.',
       '',
     ]);
-  });
-
-  it('explains that an older release cannot cancel', async () => {
-    const { code, stderr } = await flotilla('partition cancel', () => refusal('route_not_found'));
-    expect([code, stderr]).toEqual([4, expect.stringContaining('cannot cancel splits. Upgrade every node')]);
   });
 });

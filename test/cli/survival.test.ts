@@ -40,12 +40,11 @@ it.each<[string, Parameters<typeof statusOf>, RegExp]>([
   expect(findings.flatMap((one) => Object.values<string>(one)).join(' | ')).toMatch(expected);
 });
 
-describe('status through a node that does not report what it survives', () => {
+describe('status', () => {
   async function status(groups: string[], { isMonitor = true, json = false } = {}) {
-    const { metadata, ...cluster } = statusOf(groups);
+    const cluster = statusOf(groups);
     const bodies: Record<string, object> = {
       '/v1/cluster': cluster,
-      '/v1/cluster/partitions/0': metadata,
       '/v1/cluster/partitions': cluster.partitions.map((one) => (isMonitor ? { ...one, keys: 0 } : one)),
       '/v1/cluster/stats': {
         nodes: [{ id: 'a1', reachable: true, roundTripsMs: { a2: 0.31, b1: 12, b2: 2, c1: 80.4 } }],
@@ -58,7 +57,7 @@ describe('status through a node that does not report what it survives', () => {
     return (await runInProcess(['status', '--server', node.url, ...(json ? ['--json'] : [])])).stdout;
   }
 
-  it('computes it, and shows zones and round trips', async () => {
+  it('shows what the cluster survives, zones and round trips', async () => {
     const text = await status(spread);
     expect(text).toMatch(/zone {2}round trips\n {2}a1 .* a +a: 0\.3 ms, b: 12 ms, c: 80 ms\n {2}a2 .* a\n/);
     expect(text).toContain('\nfault tolerance: 1 node may fail, or any one of zones a, b and c\n');

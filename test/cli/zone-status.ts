@@ -1,3 +1,5 @@
+import { layoutOf } from '../../src/base/status-layout.ts';
+import { reportSurvival } from '../../src/base/survival.ts';
 import type { NodeStatus, StoreStatus } from '../../src/client/connect.ts';
 
 /**
@@ -38,9 +40,11 @@ export function statusOf(groups: readonly string[], states: Record<string, NodeS
       state: state === 'in_doubt' ? 'up' : state,
       leads: 0,
       replicas: 1,
+      holdsMetadata: metadata!.replicas.some((replica) => replica.nodeId === nodeId),
     };
   });
   const target = metadata!.replicas.length;
   const replication = { target, achieved: target, pending: 0 };
-  return { clusterId: 'c', name: 'x', nodes, partitions, metadata: metadata!, replication } satisfies StoreStatus;
+  const status = { clusterId: 'c', name: 'x', nodes, partitions, metadata: metadata!, replication };
+  return { ...status, survival: reportSurvival(layoutOf(status)) } satisfies StoreStatus;
 }

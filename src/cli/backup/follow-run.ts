@@ -19,7 +19,7 @@ export interface FollowFlags extends BackupFlags {
 }
 
 const exitMsMax = 2000;
-const setupCodes = ['tls_failed', 'unauthenticated', 'forbidden', 'feature_not_enabled', 'route_not_found'];
+const setupCodes = ['tls_failed', 'unauthenticated', 'forbidden'];
 
 export async function runFollow(location: string, flags: FollowFlags): Promise<void> {
   const stop = new AbortController();

@@ -4,7 +4,7 @@ import { describeOutage } from '../../base/survival.ts';
 import type { PartitionStatus, StoreStatus } from '../../client/connect.ts';
 
 export function groupsOf({ partitions, metadata }: StoreStatus): readonly PartitionStatus[] {
-  return metadata === undefined ? partitions : [...partitions, metadata];
+  return [...partitions, metadata];
 }
 
 /** For example "2 of 6 partitions and the metadata group". Undefined if no group matches. */
@@ -12,10 +12,7 @@ export function describeGroups(
   { partitions, metadata }: StoreStatus,
   matches: (group: PartitionStatus) => boolean,
 ): string | undefined {
-  const matching = {
-    partitions: partitions.filter(matches).length,
-    metadata: metadata !== undefined && matches(metadata),
-  };
+  const matching = { partitions: partitions.filter(matches).length, metadata: matches(metadata) };
   return describeOutage(matching, partitions.length);
 }
 

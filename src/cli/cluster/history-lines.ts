@@ -19,6 +19,6 @@ export function historyLines({ samples, partitions, missing }: ClusterHistory): 
     ...table([['time', 'operations/s', 'errors/s', 'p99-ms', 'fsync-p99-ms', 'unreachable'], ...rows]),
     '',
     ...(busiest.length === 0 ? ['no partition is busy'] : table([['partition', 'reads/s', 'writes/s'], ...busiest])),
-    ...(missing.length === 0 ? [] : [`not included, unreachable or not upgraded: ${escapeField(missing.join(', '))}`]),
+    ...(missing.length === 0 ? [] : [`not included, unreachable or still joining: ${escapeField(missing.join(', '))}`]),
   ];
 }

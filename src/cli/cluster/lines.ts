@@ -18,8 +18,8 @@ export function nodeLines(nodes: readonly NodeStatus[]): string[] {
 }
 
 /** Returns no line while the group has a leader and all its voters. */
-export function metadataLines(metadata: PartitionStatus | undefined): string[] {
-  if (metadata === undefined || (metadata.leader !== null && !lacksVoter(metadata))) return [];
+export function metadataLines(metadata: PartitionStatus): string[] {
+  if (metadata.leader !== null && !lacksVoter(metadata)) return [];
   const leader = metadata.leader === null ? 'no leader' : `led by ${metadata.leader}`;
   return [`metadata group: ${leader}; replicas on ${describeReplicas(metadata)}`];
 }

@@ -40,8 +40,8 @@ export function partitioningLines(partitioning: Partitioning): string[] {
 }
 
 /** For `ops`. No lines unless a split is running, due, postponed or recently abandoned. */
-export function growthLines(partitioning: Partitioning | undefined): string[] {
-  if (partitioning === undefined || (isIdle(partitioning) && partitioning.abandoned === undefined)) return [];
+export function growthLines(partitioning: Partitioning): string[] {
+  if (isIdle(partitioning) && partitioning.abandoned === undefined) return [];
   return ['', ...partitioningLines(partitioning)];
 }
 

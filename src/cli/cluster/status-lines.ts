@@ -35,8 +35,8 @@ export function statusLines(
     ...(outOfSync === undefined ? [] : [outOfSync]),
     ...(leaderZones === undefined ? [] : [`leader zones: ${escapeField(leaderZones.join(', '))}`]),
     ...metadataSummary(status),
-    ...(survival === undefined ? [] : [`fault tolerance: ${escapeField(survival.summary)}`]),
-    ...(replication === undefined || replication.pending === 0 ? [] : [replicationLine(replication)]),
+    `fault tolerance: ${escapeField(survival.summary)}`,
+    ...(replication.pending === 0 ? [] : [replicationLine(replication)]),
     ...singleCopyWarning(status),
     ...(restoring.length === 0 ? [] : restoreLines(restoring)),
   ];
@@ -62,8 +62,8 @@ function nodeTable({ nodes }: MeasuredStatus): string[] {
 function metadataSummary({ nodes, metadata }: StoreStatus): string[] {
   const problems = metadataLines(metadata);
   const members = nodes.filter(({ state }) => state !== 'removed');
-  const holders = members.filter(({ holdsMetadata }) => holdsMetadata === true).map(({ nodeId }) => nodeId);
-  if (problems.length > 0 || holders.length === 0 || holders.length === members.length) return problems;
+  const holders = members.filter(({ holdsMetadata }) => holdsMetadata).map(({ nodeId }) => nodeId);
+  if (problems.length > 0 || holders.length === members.length) return problems;
   return [`replicas of the metadata group: ${holders.join(', ')}`];
 }
 
@@ -97,7 +97,7 @@ export function replicationLine({ target, achieved, pending }: ReplicationStatus
 export function singleCopyWarning(status: StoreStatus): string[] {
   const { nodes, replication } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
-  if (replication?.target !== 1 || up < 2) return [];
+  if (replication.target !== 1 || up < 2) return [];
   return [`warning: data has one copy, although ${up} nodes are up. ${threeCopiesAdvice(status)}`];
 }
 
@@ -106,7 +106,7 @@ export function threeCopiesAdvice({ nodes, replication }: StoreStatus): string {
   const staying = nodes.filter(({ state }) => state !== 'removed' && state !== 'draining');
   const up = staying.filter(({ state }) => state === 'up');
   const grow = staying.length === 2 ? 'Add a third node' : 'Grow to three nodes';
-  if (replication?.auto === true) {
+  if (replication.auto === true) {
     if (staying.length < 3) return `${grow}, and the replication factor rises to 3 by itself.`;
     if (up.length < 3) return 'Once three nodes are up, the replication factor rises to 3 by itself.';
     return 'The replication factor rises to 3 by itself. If it does not, see why with: flotilla replicas 3 --dry-run';

@@ -28,5 +28,5 @@ export function bytesCell(bytes: number): string {
 export function missingLines(missing: readonly string[]): string[] {
   return missing.length === 0
     ? []
-    : [`without the callers of ${escapeField(missing.join(', '))}: unreachable, or not upgraded`];
+    : [`without the callers of ${escapeField(missing.join(', '))}: unreachable, or still joining`];
 }

@@ -3,7 +3,6 @@ import { FlotillaError } from '../../client/connect.ts';
 import { formatCount } from '../terminal/progress.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { orOk, skip, warn, type Check } from './finding.ts';
-import { notReportedBy } from './gaps.ts';
 
 const MiB = 1024 * 1024;
 /** A key takes 30 bytes of the header cache (see `cachedKeysMax`). The advice leaves room to grow by half. */
@@ -19,8 +18,7 @@ export const capacity: Check = ({ status: { partitions }, stats }) => {
     return { id, keys, use, ...storage };
   });
   const [fullest] = nodes.toSorted((one, other) => other.use - one.use);
-  if (fullest === undefined) return [skip('no node reports it', 'Upgrade the nodes.')];
-  const lacking = stats.filter(({ version, storage }) => version !== undefined && storage === undefined);
+  if (fullest === undefined) return [skip('no node reports it', 'Check it on the machines themselves.')];
   // Only a leader reports a partition's keys.
   const uncounted =
     partitions.some(({ leader }) => leader === null) &&
@@ -40,7 +38,7 @@ export const capacity: Check = ({ status: { partitions }, stats }) => {
   ]);
   const keysText = `${formatCount(fullest.keys)} of ${formatCount(fullest.cachedKeysMax)} keys`;
   return orOk(
-    [...problems, uncounted, notReportedBy(lacking.map(({ id }) => id))],
+    [...problems, uncounted],
     `${fullest.id}: ${keysText}, ${formatCount(fullest.tables)} of ${formatCount(fullest.openTablesMax)} tables`,
   );
 };

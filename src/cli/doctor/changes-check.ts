@@ -2,7 +2,7 @@
 import { describeWaiting } from '../../base/waiting-text.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { countOf } from '../terminal/report.ts';
-import { ok, orOk, skip, warn, type Check } from './finding.ts';
+import { orOk, skip, warn, type Check } from './finding.ts';
 
 export const changes: Check = ({ progress }) => {
   if (progress instanceof FlotillaError) {
@@ -10,9 +10,8 @@ export const changes: Check = ({ progress }) => {
       ? [skip('the token may not read statistics', 'Use a token with the monitor role.')]
       : [skip(`no list of changes: ${progress.detail}`, 'Run doctor again once the metadata group has a leader.')];
   }
-  if (progress?.waiting === undefined) return [ok('this release does not report what waits')];
   const { operations, partitioning, waiting } = progress;
-  const blocked = [partitioning, ...(partitioning?.splits ?? [])].map((one) => one?.blockedBy);
+  const blocked = [partitioning, ...partitioning.splits].map((one) => one.blockedBy);
   // The check of the partitions reports the splits that are blocked.
   const unreported = waiting.filter(({ type, detail }) => type !== 'split' || !blocked.includes(detail));
   return orOk(

@@ -23,7 +23,7 @@ interface FullNode {
   readonly nodesToAdd: number;
 }
 
-/** Never warns: a saturated cluster is healthy. A node of an earlier release reports no cores, and gets no advice. */
+/** Never warns: a saturated cluster is healthy. Only a node on Linux reports its cores, and so gets advice. */
 export const cores: Check = (observed) => {
   if (observed.stats instanceof FlotillaError) return [statsMissing(observed.stats)];
   const full = fullNodes(observed);
@@ -92,7 +92,7 @@ function reasonNotToAddNodes({ status, history }: Observation, nodeId: string): 
 
 function addNodes({ status, partitioning }: Observation, onePerHost: readonly FullNode[]): Finding[] {
   const count = partitionsPerNode * onePerHost.reduce((sum, { nodesToAdd }) => sum + nodesToAdd, status.nodes.length);
-  const isAuto = !(partitioning instanceof FlotillaError) && partitioning?.auto === true;
+  const isAuto = !(partitioning instanceof FlotillaError) && partitioning.auto;
   const split =
     isAuto || status.partitions.length >= count
       ? ''

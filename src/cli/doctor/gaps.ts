@@ -55,7 +55,6 @@ export function notReportedBy(ids: readonly string[]): Finding | undefined {
 }
 
 export function unread(subject: string, { code, detail }: FlotillaError): Finding {
-  if (code === 'route_not_found') return skip('the nodes run a release without statistics', 'Upgrade them.');
   if (code === 'forbidden') return skip('the token may not read statistics', 'Use a token with the monitor role.');
   return skip(`no ${subject}: ${detail}`, 'Run doctor again, or pass another node with --server.');
 }

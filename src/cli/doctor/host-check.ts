@@ -27,8 +27,8 @@ export const hosts: Check = ({ status }) => {
     return [
       warn(
         `no host may fail: one host holds a majority in ${exposed}`,
-        spansEnoughHosts(staying, replication?.target ?? 3)
-          ? 'The cluster moves these replicas once all nodes are up and upgraded. Follow it with: flotilla ops'
+        spansEnoughHosts(staying, replication.target)
+          ? 'The cluster moves these replicas once all nodes are up. Follow it with: flotilla ops'
           : `The nodes span only ${countOf(hostCount, 'host')}. Add nodes on other hosts, or correct their host labels.`,
       ),
     ];

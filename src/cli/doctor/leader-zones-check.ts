@@ -34,7 +34,7 @@ function layoutFindings({ leaderZones = [], nodes, partitions, metadata }: Obser
   const preferred = members.filter(({ labels }) => leaderZones.some((zone) => zone === labels['zone']));
   const isPreferred = (id: string): boolean => preferred.some(({ nodeId }) => nodeId === id);
   const hasReplica = ({ replicas }: PartitionStatus): boolean => replicas.some(({ nodeId }) => isPreferred(nodeId));
-  const groups = metadata === undefined ? partitions : [metadata, ...partitions];
+  const groups = [metadata, ...partitions];
   const outside = groups.filter(hasReplica).filter(({ leader }) => leader !== null && !isPreferred(leader));
   const unplaced = preferred.length === 0 ? [] : groups.filter((group) => !hasReplica(group));
   const down = preferred.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);

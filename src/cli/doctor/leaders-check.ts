@@ -16,12 +16,12 @@ export const leaders: Check = (observed) => [
 function layoutFindings({ status, stats, history, partitioning }: Observation): Finding[] {
   const { partitions } = status;
   if (stats instanceof FlotillaError) return [statsMissing(stats)];
-  // A node of a release without the setting spreads leaders. One that reports nothing at all may be joining.
+  // A node that reports no version is unreachable or joining.
   const reporting = stats.filter(({ version }) => version !== undefined);
   const together = reporting.filter((node) => node.leaders === 'together').map(({ id }) => id);
   const spread = reporting.filter((node) => node.leaders !== 'together').map(({ id }) => id);
   if (together.length === 0) {
-    const isAuto = !(partitioning instanceof FlotillaError) && partitioning?.auto === true;
+    const isAuto = !(partitioning instanceof FlotillaError) && partitioning.auto;
     const autoLayout =
       'auto keeps the leaders together while every node holds every partition, and otherwise spreads them';
     return [ok(isAuto ? autoLayout : 'placement.leaders is "spread"')];

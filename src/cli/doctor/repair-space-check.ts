@@ -36,8 +36,8 @@ export function repairSpace({ status, stats, progress }: Observation): Finding[]
   // A partition whose leader has not reported has no size, and the figures would be too low.
   if (status.partitions.some(({ bytes }) => bytes === undefined)) return [];
   // The check of the changes names the bytes that are missing now, and a second figure would confuse.
-  const waiting = progress instanceof FlotillaError ? undefined : progress?.waiting;
-  if (waiting?.some(({ cause }) => cause === 'disk_space') === true) return [];
+  const waiting = progress instanceof FlotillaError ? [] : progress.waiting;
+  if (waiting.some(({ cause }) => cause === 'disk_space')) return [];
   const disks = disksOf(status, stats);
   const losses = status.nodes
     .filter(({ state }) => state === 'up' || state === 'down')
@@ -75,7 +75,7 @@ function disksOf({ partitions }: StoreStatus, stats: readonly NodeStats[]): Disk
 
 /** Omits the replicas that no amount of space would bring back: those without a majority, or without a candidate. */
 function missingWithout({ nodes, partitions, replication }: StoreStatus, lost: string): MissingReplica[] {
-  const factor = replication?.target ?? 3;
+  const factor = replication.target;
   const members = nodes.filter(({ state }) => state !== 'removed');
   const hostOf = hostsOf(members);
   const staying = members.filter(({ state }) => state !== 'draining').map(({ nodeId }) => hostOf.get(nodeId));

@@ -20,7 +20,7 @@ export const tokens: Check = ({ status, stats, nowMs }) => {
   const nodes = stats.flatMap(({ id, auth }) => (auth === undefined ? [] : { id, ...auth }));
   const isForDevelopment = status.nodes.every(({ http }) => !usesTls(http) && isLoopback(http));
   if (isForDevelopment && !nodes.some(({ required }) => required)) return [ok('not checked on loopback without TLS')];
-  if (nodes.length === 0) return [skip('the nodes run a release that does not report tokens', 'Upgrade them.')];
+  if (nodes.length === 0) return [skip('no node reports it', 'Run doctor again, or pass another node with --server.')];
   const open = nodes.filter(({ required }) => !required).map(({ id }) => id);
   const expiring = new Map(nodes.flatMap((node) => node.expiring.map((token) => [token.id, token] as const)));
   return orOk(

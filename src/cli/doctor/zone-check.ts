@@ -42,7 +42,7 @@ function survivalFindings({ status }: Observation): readonly Finding[] {
   }
   if (survival.nodes < 0) return [skip('a quorum is already lost', 'Bring the nodes back, and run doctor again.')];
   const losses = describeZoneLosses(criticalZones(survival), layout.partitions.length);
-  const { target = 3, auto } = status.replication ?? {};
+  const { target, auto } = status.replication;
   return orOk(
     [partlyLabelled, losses.length > 0 && warn(losses.join('; '), zoneAdvice(layout, target, auto))],
     describeSurvival(survival, layout.partitions.length),

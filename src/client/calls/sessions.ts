@@ -1,7 +1,6 @@
 /**
  * Gives each write its idempotency key. A store that writes more than a few times gets a session id, because a session
- * costs the cluster far less than a stored record per write. Without an id, as on a cluster that has not finalized its
- * upgrade, a write gets a random key.
+ * costs the cluster far less than a stored record per write. Without an id, a write gets a random key.
  *
  * Safety: the next request in a slot releases the results of the previous one. A slot is therefore reused only after
  * its request has succeeded. A slot whose key was handed to the application in an error is never used again.
@@ -45,7 +44,6 @@ export class Sessions {
     this.#caller = caller;
   }
 
-  /** A session id also shows that every node supports shared requests. */
   get isOpen(): boolean {
     return this.#issued !== undefined && performance.now() < this.#issued.endsAtMs;
   }

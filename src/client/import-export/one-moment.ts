@@ -61,11 +61,11 @@ async function permissionsOf(store: Store): Promise<Record<'mayScan' | 'mayTakeC
 }
 
 /**
- * One way may be open while the other is not: a token may read only other keys, a user's own role named `backup` cannot
- * take a cut, and marks need a feature level.
+ * One way may be open while the other is not: a token may read only other keys, and a user's own role named `backup`
+ * cannot take a cut.
  */
 function ignoreIfBarred(error: unknown): undefined {
-  if (error instanceof FlotillaError && ['forbidden', 'feature_not_enabled'].includes(error.code)) return undefined;
+  if (error instanceof FlotillaError && error.code === 'forbidden') return undefined;
   throw error;
 }
 

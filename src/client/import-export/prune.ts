@@ -79,7 +79,7 @@ export async function deleteSurplus(store: Store, { scope, counted }: Surplus): 
 }
 
 async function* candidates(store: Store, { prefix, imported }: PruneScope): AsyncGenerator<PruneCandidate> {
-  // Older nodes cannot list metadata, so it is requested only where leases matter.
+  // Only an import spares leased keys.
   const entries = store.scan({ prefix, keysOnly: true, metadata: imported !== undefined });
   for await (const { key, etag, metadata } of entries) {
     if (imported?.has(Buffer.from(key)) !== true) yield { key, etag, isSpared: metadata?.leased === true };

@@ -1,17 +1,13 @@
 /** Turns the response to a scan request into the items that the application sees. */
 import { isUtf8 } from 'node:buffer';
-import { binaryPageType, decodeBinaryPage, type BinaryItem } from '../../api/binary-page.ts';
+import { binaryPageType, decodeBinaryPage, type BinaryItem, type BinaryPage } from '../../api/binary-page.ts';
 import { formatETag } from '../../api/etag.ts';
-import type { ResponseBody } from '../../api/schemas.ts';
 import { copyOfBytes } from '../../base/bytes.ts';
 import type { CallResult } from '../calls/caller.ts';
-import { jsonOf } from '../calls/responses.ts';
 import { FlotillaError } from '../flotilla-error.ts';
 import type { ScanEntry, ScanFolder, ScanKey, ScanOptions } from '../options.ts';
-import { contentOf, keyOf, valueOf, withJson } from './values.ts';
+import { contentOf, keyOf, withJson } from './values.ts';
 
-type JsonPage = ResponseBody<'scan'>;
-type JsonItem = JsonPage['items'][number];
 type Shape = Pick<ScanOptions, 'reverse' | 'metadata'> & { readonly keysOnly?: boolean };
 
 export type ScanItem = ScanKey | ScanEntry | ScanFolder;
@@ -28,8 +24,12 @@ export interface ReceivedPage {
 }
 
 export function decodePage(response: CallResult, shape: Shape): ReceivedPage {
-  const { fields, length, entryAt } = decodeEntries(response, shape);
-  const { cursor, mark, prefixes = [] } = fields;
+  const isBinary = response.headers['content-type']?.startsWith(binaryPageType) === true;
+  const page = isBinary ? decodeBinaryPage(response.body) : undefined;
+  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
+  const { cursor, mark, prefixes = [] } = page.fields;
+  const { length } = page.items;
+  const entryAt = (at: number): ScanItem => entryOf(page.items[at] as BinaryItem, shape);
   const bytes = response.body.length;
   if (prefixes.length === 0) return { length, itemAt: entryAt, cursor, mark, bytes };
   const entries = Array.from({ length }, (_, at) => entryAt(at));
@@ -41,24 +41,10 @@ export function unexpectedPage(detail: string): FlotillaError {
   return new FlotillaError({ code: 'unexpected_answer', detail, outcome: 'not_applied', retryable: false });
 }
 
-function decodeEntries(
-  response: CallResult,
-  shape: Shape,
-): { fields: Omit<JsonPage, 'items'>; length: number; entryAt: (position: number) => ScanItem } {
-  if (response.headers['content-type']?.startsWith(binaryPageType) !== true) {
-    const { items, ...fields } = jsonOf(response, 'not_applied') as JsonPage;
-    return { fields, length: items.length, entryAt: (at) => entryOf(items[at] as JsonItem, shape) };
-  }
-  const page = decodeBinaryPage(response.body);
-  if (page === undefined) throw unexpectedPage('The page is malformed. Check whether a proxy is modifying responses.');
-  const { fields, items } = page;
-  return { fields, length: items.length, entryAt: (at) => entryOfBinary(items[at] as BinaryItem, shape) };
-}
-
 /** A page lists its keys and its folders separately. This merges them in key order. */
 function withFolders(
   entries: ScanItem[],
-  prefixes: NonNullable<JsonPage['prefixes']>,
+  prefixes: NonNullable<BinaryPage['fields']['prefixes']>,
   { reverse = false }: Shape,
 ): ScanItem[] {
   const folders = prefixes.map(({ prefix, prefixBase64 = '' }): ScanFolder => {
@@ -70,17 +56,8 @@ function withFolders(
     .map(({ item }) => item);
 }
 
-function entryOf(item: JsonItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
-  const { revision, etag, contentType = 'application/octet-stream', ttlMs, leased = false } = item;
-  const expiresAt = item.expiresAt === undefined ? undefined : new Date(item.expiresAt);
-  // Spreading these parts into new objects took a third of the client's time for a listing.
-  const entry: ScanKey = Object.assign(keyOf(item), { revision, etag, expiresAt });
-  if (metadata) Object.assign(entry, { metadata: { contentType, ttlMs, leased } });
-  return withJson(keysOnly ? entry : Object.assign(entry, valueOf(item)));
-}
-
 /** Keys and values are copied, so that an entry does not keep its whole page in memory. */
-function entryOfBinary(item: BinaryItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
+function entryOf(item: BinaryItem, { keysOnly = false, metadata = false }: Shape): ScanKey | ScanEntry {
   const { revision, contentType, ttlMs, leased } = item;
   const keyText = item.key.toString();
   // Decoding replaces every invalid sequence with this character.

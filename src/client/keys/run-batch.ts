@@ -7,7 +7,6 @@
  */
 import { asSentence, type Problem } from '../../api/errors.ts';
 import type { Caller, CallPolicy } from '../calls/caller.ts';
-import { explainOldNode } from '../calls/old-nodes.ts';
 import { isDecided } from '../calls/outcome.ts';
 import { keyBytes } from '../calls/request-parts.ts';
 import { jsonOf } from '../calls/responses.ts';
@@ -46,9 +45,7 @@ export async function runBatch(
   let mayApply: boolean;
   let ended: FlotillaError | undefined;
   try {
-    const response = await caller
-      .call({ body, problemIn, onAttempt, partition, ...batchCall, ...policy })
-      .catch(explainOldNode);
+    const response = await caller.call({ body, problemIn, onAttempt, partition, ...batchCall, ...policy });
     if (known.length === 0) jsonOf(response, 'unknown');
     mayApply = response.resent === true;
   } catch (error) {

@@ -39,7 +39,7 @@ export interface Plan {
   readonly risks: readonly string[];
   /** Only for a change of the partitions. For `cancelSplits`, the splits that are cancelled. */
   readonly splits?: readonly PlannedSplit[];
-  /** Once the moves have finished. Only for a change that places replicas, and older versions omit it. */
+  /** Once the moves have finished. Only for a change that places replicas. */
   readonly survival?: Survival;
 }
 
@@ -189,7 +189,7 @@ export interface Histogram {
   readonly counts: readonly number[];
 }
 
-/** A node that is unreachable or runs an older release has only `id` and `reachable`. Counters restart with a node. */
+/** A node that is unreachable or still joining has only `id` and `reachable`. Counters restart with a node. */
 export interface NodeStats {
   readonly id: string;
   readonly reachable: boolean;
@@ -322,7 +322,7 @@ export interface ClusterHistory {
   readonly samples: readonly HistorySample[];
   /** The load of the last 15 seconds, busiest first, without idle partitions. */
   readonly partitions: readonly PartitionLoad[];
-  /** Members that are not included, because they are unreachable, still joining or of an earlier release. */
+  /** Members that are not included, because they are unreachable or still joining. */
   readonly missing: readonly string[];
 }
 

@@ -36,15 +36,15 @@ export async function identify(exchanger: HttpExchanger, node: string, timeoutMs
   const header = health.headers['flotilla-cluster'];
   if (typeof header === 'string') return { type: 'node', clusterId: header };
 
-  // Older nodes send no such header. This route costs more, because the node queries all its peers.
+  // The node has no cluster yet, or a proxy does not pass `/livez` on. This route costs more, because the node queries
+  // all its peers.
   const response = await exchanger.probe({ ...request, path: '/v1/cluster' });
   if (response.type === 'failure') return response;
-  const { status, headers, body } = response;
+  const { status, headers } = response;
   if (headers['flotilla-node'] === undefined) return { type: 'unidentified', status };
   if (status === 429 || status === 503) return response;
-  // A node that supports tokens sends the cluster header once it has a cluster, so a 401 without it means none yet.
-  const clusterId = status === 401 ? '' : clusterIdIn(body);
-  return clusterId === undefined ? { type: 'unidentified', status } : { type: 'node', clusterId };
+  const clusterId = headers['flotilla-cluster'];
+  return { type: 'node', clusterId: typeof clusterId === 'string' ? clusterId : '' };
 }
 
 /** A node that requires TLS counts as failed, so that a plaintext client moves on to those that still accept it. */
@@ -52,13 +52,4 @@ export function plaintextRefused({ status, body }: NodeResponse): HttpFailure | 
   if (status !== errorTable.tls_required.status || !body.includes('"code":"tls_required"')) return undefined;
   const reason = "it requires TLS; use https:// and pass the cluster's ca.pem as tls.ca or --ca";
   return { ...failureOf(reason), noEffect: true, tlsFailed: true };
-}
-
-function clusterIdIn(body: Buffer): string | undefined {
-  try {
-    const { clusterId } = JSON.parse(body.toString()) as { readonly clusterId?: unknown };
-    return typeof clusterId === 'string' && /^[\w-]*$/.test(clusterId) ? clusterId : undefined;
-  } catch {
-    return undefined;
-  }
 }

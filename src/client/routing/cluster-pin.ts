@@ -4,8 +4,8 @@
  *
  * Safety rests on three checks:
  * 1. Each request names the pinned id in `Flotilla-Cluster`. A node of another cluster refuses it before routing.
- * 2. Older nodes and other servers ignore that header, so an address must identify itself before its first request and
- *    again after its connections were lost. A process cannot be replaced without losing its connections.
+ * 2. Other servers ignore that header, so an address must identify itself before its first request and again after
+ *    its connections were lost. A process cannot be replaced without losing its connections.
  * 3. A response that names another cluster is discarded.
  *
  * The token is added only here, after check 2 and only for addresses that `TokenGuard` trusts. Probes never carry it.

@@ -26,7 +26,7 @@ const refreshIntervalMs = 300_000;
 const refreshRetryMs = 10_000;
 
 export class MapLoader {
-  /** Replaced by each load that succeeds. An older node sends no digest. */
+  /** Replaced by each load that succeeds. */
   members: { readonly digest: string | undefined } | undefined;
   readonly #parts: Parts;
   #beganAtMs = -Infinity;

@@ -74,7 +74,7 @@ export class WatchPlacement {
     this.#routing.probeAll();
   }
 
-  /** A node serves many watches, or is too old to report its load. */
+  /** A node serves many watches. */
   onCrowded(): void {
     this.#crowdedUntilMs = performance.now() + avoidMs;
   }

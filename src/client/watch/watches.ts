@@ -78,7 +78,7 @@ export class Watches {
     );
   }
 
-  /** The first event of a watch is a bookmark. Unlike `/v1/watch/cursor`, this also works on older nodes. */
+  /** The first event of a watch is a bookmark. */
   async cursor(options: WatchCursorOptions, limits: CallLimits): Promise<string> {
     const { signal } = options;
     let timer: NodeJS.Timeout | undefined;

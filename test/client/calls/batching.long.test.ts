@@ -420,32 +420,6 @@ describe("writes with the application's idempotency keys", () => {
     lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, false));
     expect(lane.recentRefusal).toEqual(full);
   });
-
-  it('are sent alone for a while after an older node has rejected them, while other writes share', async () => {
-    const { store, scripts, sent, setAll } = await started();
-    const error = problem({
-      code: 'invalid_request',
-      detail: 'Unknown field: batches[0].idempotencyKeys.',
-      requestId: 'r',
-    });
-    const headers = { 'Content-Type': 'application/problem+json' };
-    scripts['/v1/batches'] = () => ({ ...ok(error, headers), status: 400 });
-    // Most of these are still queued when the rejection arrives.
-    const keys = keysIn(1, 4 * clientLimits.laneWindowMin);
-    await Promise.all(setEach(store, keys));
-    await Promise.all(setEach(store, keys));
-    expect(sent('/v1/batches')).toHaveLength(1);
-    expect(sent('/v1/kv').map(keyOf).toSorted()).toEqual(named([...keys, ...keys]).toSorted());
-
-    scripts['/v1/batches'] = lines(() => stored);
-    await Promise.all(setAll(keys.slice(0, 2)));
-    expect(sent('/v1/batches')).toHaveLength(2);
-    const now = performance.now.bind(performance);
-    const clock = vi.spyOn(performance, 'now').mockImplementation(() => now() + clientLimits.suppliedKeysUnsupportedMs);
-    onTestFinished(() => clock.mockRestore());
-    await Promise.all(setEach(store, keys.slice(0, 2)));
-    expect(sent('/v1/batches')).toHaveLength(3);
-  });
 });
 
 describe('a slot', () => {

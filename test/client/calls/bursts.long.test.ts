@@ -1,7 +1,15 @@
 /** A burst of calls against a scripted node whose latency grows with the bytes in flight, on a controlled clock. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect, type ConnectOptions, type FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { ok, refusal, startStub, written, type StubResponse, type StubRequest } from '../support/stub-node.ts';
+import {
+  emptyPage,
+  ok,
+  refusal,
+  startStub,
+  written,
+  type StubResponse,
+  type StubRequest,
+} from '../support/stub-node.ts';
 
 const large = 'v'.repeat(200_000);
 const stored = { status: 201, revision: 7, etag: '"1-7"', created: true };
@@ -49,7 +57,7 @@ it.each<[string, StubResponse, (store: Store) => Promise<unknown>]>([
   ['large gets', ok(large), (store) => store.get('k')],
   ['batches', ok({ results: [stored] }), (store) => store.batch([put])],
   ['transactions', ok({ succeeded: true, results: [stored] }), (store) => store.txn({ then: [put] })],
-  ['scans', ok({ items: [{ key: 'k', value: large }] }), (store) => firstOf(store.scan())],
+  ['scans', emptyPage, (store) => firstOf(store.scan())],
   ['prefix deletes', ok({ deleted: 1 }), (store) => store.deletePrefix('k')],
 ])('a burst of %s that takes four timeouts completes', async (_, answer, call) => {
   const { store, seen } = await started(answer, 250);

@@ -113,6 +113,8 @@ it('operations lists the replica moves', async () => {
         { ...move, since },
         { ...move, since, blockedBy: 'n4 is down' },
       ],
+      partitioning: { count: 1, target: 1, auto: false, splits: [] },
+      waiting: [],
     }),
   );
   expect(await storeOf(node.url).cluster.operations()).toEqual([
@@ -137,13 +139,4 @@ it('finalizeUpgrade is repeated if its response is lost', async () => {
   expect(node.requests.map(({ method, url }) => `${method} ${url.pathname}`)).toEqual(
     Array(2).fill('POST /v1/cluster/upgrade/finalize'),
   );
-});
-
-it('the upgrade calls skip nodes that predate them', async () => {
-  const old = await stub(() => refusal('route_not_found'));
-  const upgraded = await stub(() => ok({ state: 'pending' }));
-  expect(await storeOf(old.url, upgraded.url).cluster.upgradeStatus()).toEqual({ state: 'pending' });
-  expect(await storeOf(old.url, upgraded.url).cluster.finalizeUpgrade()).toEqual({ state: 'pending' });
-  expect(old.requests).toHaveLength(2);
-  expect((await errorOf(storeOf(old.url).cluster.upgradeStatus())).code).toBe('route_not_found');
 });

@@ -123,11 +123,8 @@ describe('store.count', () => {
     expect(await store.count({ after: longest })).toBe(1);
   });
 
-  it.each([
-    ['field', { detail: 'Reworded.', keyBytesMax: 3 }],
-    ['text, which is all that a released node sends', { detail: 'start has 4 bytes; at most 3 are allowed.' }],
-  ])("takes the greatest length from the error's %s", async (_source, fields) => {
-    const body = JSON.stringify(problem({ code: 'invalid_key', requestId: 'r1', ...fields }));
+  it("takes the greatest length from the error's field", async () => {
+    const body = JSON.stringify(problem({ code: 'invalid_key', requestId: 'r1', detail: 'Reworded.', keyBytesMax: 3 }));
     const stub = closing(
       await startStub(({ url }) =>
         url.searchParams.get('start') === 'kkl' ? ok({ count: 1 }) : { ...refusal('invalid_key'), body },
@@ -148,12 +145,6 @@ describe('store.count', () => {
     expect(await closing(connect(stub.url)).count('p/')).toBe(7);
     const counts = stub.requests.filter(({ url }) => url.pathname === '/v1/count');
     expect(counts.map(({ url }) => url.searchParams.get('cursor'))).toEqual(['0', '1', '1']);
-  });
-
-  it('lists the keys if the node has no such route', async () => {
-    const page = ok({ items: ['p/1', 'p/2'].map((key) => ({ key, revision: 1, etag: '"1-1"' })) });
-    const stub = closing(await startStub(({ url }) => (url.pathname === '/v1/kv' ? page : refusal('route_not_found'))));
-    expect(await closing(connect(stub.url)).count('p/')).toBe(2);
   });
 
   it.each([{ limit: 1 }, { delimiter: '/' }, { consistency: 'snapshot' }])('refuses %j', async (options) => {

@@ -3,7 +3,6 @@ import { createConnection } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
-import { problem } from '../../../src/api/errors.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
@@ -127,43 +126,19 @@ describe('store.deletePrefix', () => {
     expect(await storeAt(node.url).deletePrefix('p/')).toEqual(result);
   });
 
-  it('does not call a count exact if a node has paused without saying so', async () => {
+  it('does not call a count exact if a node of 0.8 has paused without saying so', async () => {
     const answers = [ok({ deleted: 5, cursor: '1' }), ok({ deleted: 7 })];
     const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
     toClose.push(stub);
     expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 12, atLeast: true });
   });
 
-  const timedOut = (deleted: number): StubResponse => {
-    const detail = `Timed out. ${deleted} keys were removed; send it again to remove the rest.`;
-    const body = JSON.stringify(problem({ code: 'outcome_unknown', detail, requestId: 'r1' }));
-    return { ...refusal('outcome_unknown'), body };
-  };
-
-  it("takes the progress of a failed request from the error's field, whatever its text", async () => {
-    const body = JSON.stringify(
-      problem({ code: 'outcome_unknown', detail: 'Reworded.', requestId: 'r1', deleted: 500 }),
-    );
-    const answers = [{ ...refusal('outcome_unknown'), body }, ok({ deleted: 7 })];
-    const stub = await startStub(({ method }) => (method === 'DELETE' ? answers.shift() : refusal('not_found')));
-    toClose.push(stub);
-    expect(await storeAt(stub.url).deletePrefix('p/')).toEqual({ deleted: 507, atLeast: true });
-  });
-
-  it('completes on a node that does not support cursors', async () => {
-    const answers = [timedOut(500), timedOut(1000), ok({ deleted: 7 })];
-    const stub = await startStub(({ method, url }) =>
-      method !== 'DELETE' || url.searchParams.has('cursor') ? refusal('invalid_request') : answers.shift(),
-    );
-    toClose.push(stub);
-    expect(await storeAt(stub.url).deletePrefix(Uint8Array.of(0xff))).toEqual({ deleted: 1507, atLeast: true });
-    expect(stub.requests.at(-1)?.url.search).toBe('?prefixBase64=%2Fw%3D%3D&confirmBase64=%2Fw%3D%3D');
-  });
+  const timedOut = refusal('outcome_unknown');
 
   it.each<[string, (StubResponse | undefined)[], string]>([
     ['a refusal', [refusal('cross_site_refused')], 'not_applied'],
     ['a refusal after progress', [ok({ deleted: 5, cursor: '0' }), refusal('cross_site_refused')], 'unknown'],
-    ['a refusal after a timeout', [timedOut(0), refusal('cross_site_refused')], 'unknown'],
+    ['a refusal after a timeout', [timedOut, refusal('cross_site_refused')], 'unknown'],
     ['a lost response', [undefined, ok({ deleted: 0 })], 'unknown'],
     ['a timeout in a proxy', [{ status: 504 }, ok({ deleted: 0 })], 'unknown'],
     ['a response that a proxy has lost', [{ status: 502 }, ok({ deleted: 0 })], 'unknown'],
@@ -174,7 +149,7 @@ describe('store.deletePrefix', () => {
   });
 
   it('gives up without progress, and refuses an empty prefix', async () => {
-    const stub = await startStub(() => timedOut(0));
+    const stub = await startStub(() => timedOut);
     toClose.push(stub);
     const store = storeAt(stub.url);
     await expect(store.deletePrefix('p/', { timeoutMs: 200 })).rejects.toMatchObject({ name: 'FlotillaError' });

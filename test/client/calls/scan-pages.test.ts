@@ -1,11 +1,13 @@
-/** How the client fetches the pages of a scan: in binary form where a node offers it, and in growing sizes. */
+/** How the client fetches the pages of a scan: in binary form, and in growing sizes. */
 import { performance } from 'node:perf_hooks';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { binaryPageType } from '../../../src/api/binary-page.ts';
 import { problem } from '../../../src/api/errors.ts';
+import type { ResponseBody } from '../../../src/api/schemas.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
-import { connect, type ScanOptions, type Store } from '../../../src/client/connect.ts';
+import { connect, type ScanEntry, type ScanOptions, type Store } from '../../../src/client/connect.ts';
 import { formatCursor } from '../../../src/client/keys/page.ts';
+import { expectJson } from '../../server/http/expect-response.ts';
 import { send } from '../../server/http/http-client.ts';
 import { startFront } from '../../server/http/start-front.ts';
 import { ok, refusal, startStub, type Script } from '../support/stub-node.ts';
@@ -49,23 +51,24 @@ describe.each([true, false])('a binary page, with fastPath %s,', (fastPath) => {
     expect([await typeFor('*/*'), await typeFor(binaryPageType)]).toEqual(['application/json', binaryPageType]);
   });
 
-  it.each<object>([{}, { keysOnly: true }, { metadata: true }, { delimiter: '/', reverse: true }, { pageSize: 1 }])(
-    'lists what the JSON of an earlier node does: %j',
-    async (options) => {
-      const { baseUrl, store } = await start();
-      const earlier = await stubbed(({ url }) => (response) => {
-        void send(baseUrl, { path: url.pathname + url.search }).then(({ body }) =>
-          response.writeHead(200, ok({}).headers).end(body),
-        );
-      });
-      const [binary, json] = [await all(store, options), await all(earlier.store, options)];
-      expect(earlier.node.requests[0]?.headers.accept).toContain(binaryPageType);
-      expect(binary).toHaveLength(4);
-      expect(JSON.stringify(binary)).toBe(JSON.stringify(json));
-      const fieldsOf = (item: object) => Object.entries(item).filter(([, field]) => typeof field !== 'function');
-      expect(binary.map(fieldsOf)).toEqual(json.map(fieldsOf));
-    },
-  );
+  it.each(['', 'keys_only=true', 'metadata=true'])('lists what the JSON page does: %j', async (query) => {
+    const { baseUrl, store } = await start();
+    const options = { keysOnly: query.startsWith('keys'), metadata: query.startsWith('meta') };
+    const json = expectJson(await send(baseUrl, { path: `/v1/kv?${query}` }), 'scan') as ResponseBody<'scan'>;
+    const bytesOf = (text?: string, base64?: string) =>
+      base64 === undefined ? text && Buffer.from(text).toString('hex') : Buffer.from(base64, 'base64').toString('hex');
+    const entries = (await all(store, options)) as Partial<ScanEntry>[];
+    expect(entries).toHaveLength(4);
+    for (const [at, item] of (json.items as readonly Record<string, string | undefined>[]).entries()) {
+      const { key = '', value, revision, etag, expiresAt, metadata } = entries[at]!;
+      expect(Buffer.from(key).toString('hex')).toBe(bytesOf(item['key'], item['keyBase64']));
+      expect(value && Buffer.from(value).toString('hex')).toBe(bytesOf(item['value'], item['valueBase64']));
+      expect([revision, etag, expiresAt?.toISOString()]).toEqual([item['revision'], item['etag'], item['expiresAt']]);
+      expect(metadata?.contentType).toBe(
+        options.metadata ? (item['contentType'] ?? 'application/octet-stream') : undefined,
+      );
+    }
+  });
 
   it('is not kept in memory by one of its entries', async () => {
     const { store } = await start();
@@ -109,7 +112,7 @@ describe('the pages of a long scan', () => {
 
   it('grow, up to a number of items and of bytes', async () => {
     expect(await limitsOf({})).toEqual([100, 1000, 2000, 4000, 8000, 10_000]);
-    expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 995, 995, 995, 995, 995]);
+    expect(await limitsOf({}, { valueBytes: 1000 })).toEqual([100, 1000, 1006, 1006, 1006, 1006]);
     expect(await limitsOf({}, { valueBytes: 11_000 })).toEqual(Array(6).fill(100));
   });
 

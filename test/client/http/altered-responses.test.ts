@@ -74,13 +74,11 @@ describe.each([
   });
 
   const item = { key: Buffer.from('k'), value: Buffer.from('v'), contentType: '', generation: 1, revision: 7 };
-  it.each([
-    ['application/json', Buffer.from(JSON.stringify({ items: [{ key: 'k', value: 'v', revision: 7 }] }))],
-    [binaryPageType, encodeBinaryPage({}, [{ ...item, expiresAtMs: 0, ttlMs: 0, leased: false }])],
-  ])('a scan repeats the request for a page in %s that lacks its end', async (type, page) => {
+  it('a scan repeats the request for a page that lacks its end', async () => {
+    const page = encodeBinaryPage({}, [{ ...item, expiresAtMs: 0, ttlMs: 0, leased: false }]);
     const bodies = [page.subarray(0, -1), page];
     const { store } = await start(({ url }) =>
-      url.pathname === '/v1/kv' ? respond(bodies.shift() ?? '', { 'Content-Type': type }) : ok({}),
+      url.pathname === '/v1/kv' ? respond(bodies.shift() ?? '', { 'Content-Type': binaryPageType }) : ok({}),
     );
     expect(await all(store.scan())).toMatchObject([{ key: 'k' }]);
   });

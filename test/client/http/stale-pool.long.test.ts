@@ -16,7 +16,9 @@ async function started(scheme: 'http' | 'https') {
     ({ url }) => {
       if (url.pathname === '/v1/watch') return watched([bookmark('c')]);
       const { status, headers, body }: StubResponse =
-        url.pathname === '/v1/cluster/operations' ? ok({ operations: [] }) : written;
+        url.pathname === '/v1/cluster/operations'
+          ? ok({ operations: [], partitioning: { splits: [] }, waiting: [] })
+          : written;
       return (response) => {
         const respond = (): void => void response.writeHead(status, headers).end(body);
         if (held === undefined || url.pathname === '/v1/sessions') respond();

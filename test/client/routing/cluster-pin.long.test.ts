@@ -41,18 +41,12 @@ it.each(calls)('%s is refused by another cluster behind a load balancer', async 
   expect(served(other)).toBe(0);
 });
 
-describe.each([
-  ['current', 'current'],
-  ['current', 'older'],
-  ['older', 'current'],
-  ['older', 'older'],
-  ['current', 'web'],
-])('with %s nodes and a foreign %s server', (version, kind) => {
-  const foreign = (): RequestListener => (kind === 'web' ? webServer : relayTo(other, kind));
+describe.each(['node', 'web server'])('with a foreign %s', (kind) => {
+  const foreign = (): RequestListener => (kind === 'node' ? relayTo(other) : webServer);
   const withoutChecks = (paths: string[]) => paths.filter((path) => path !== '/livez' && path !== '/v1/cluster');
 
   it('calls leave an address that was taken over', async () => {
-    const [first, second] = [await addressOf(relayTo(ours, version)), await addressOf(relayTo(ours, version))];
+    const [first, second] = [await addressOf(relayTo(ours)), await addressOf(relayTo(ours))];
     const store = storeOf([first.url, second.url]);
     await store.get('k');
     first.replace(foreign());
@@ -61,7 +55,7 @@ describe.each([
   });
 
   it('a watch skips an address that was taken over', async () => {
-    const [first, second] = [await addressOf(relayTo(ours, version)), await addressOf(relayTo(ours, version))];
+    const [first, second] = [await addressOf(relayTo(ours)), await addressOf(relayTo(ours))];
     const store = storeOf([first.url, second.url]);
     await store.get('k');
     first.replace(foreign());
@@ -82,7 +76,7 @@ describe.each([
     const redirects = redirectRule();
     const follower = await addressOf((request, response) => {
       if (request.method === 'PUT' && redirects(request.headers)) response.writeHead(status, headers).end(body);
-      else relayTo(ours, version)(request, response);
+      else relayTo(ours)(request, response);
     });
     await storeOf(follower.url).set('k', 'v');
     expect(withoutChecks(leader.paths)).toEqual([]);
@@ -90,18 +84,26 @@ describe.each([
   });
 
   it('concurrent first calls go to the cluster of most configured addresses', async () => {
-    const addresses = await Promise.all([foreign(), relayTo(ours, version), relayTo(ours, version)].map(addressOf));
+    const addresses = await Promise.all([foreign(), relayTo(ours), relayTo(ours)].map(addressOf));
     const store = storeOf(addresses.map(({ url }) => url));
     await Promise.all(calls.slice(0, 5).map(([, call]) => call(store)));
     expect(served(other)).toBe(0);
   });
 });
 
-it.each(['current', 'older'])('the clusterId option protects the first call to a single %s node', async (version) => {
-  const { url } = await addressOf(relayTo(other, version));
+it('the clusterId option protects the first call to a single node', async () => {
+  const { url } = await addressOf(relayTo(other));
   await expect(storeOf(url, { clusterId: ourId, failFast: true }).set('k', 'v')).rejects.toThrow(otherId);
   expect(served(other)).toBe(0);
   expect(() => storeOf(url, { clusterId: 'production' })).toThrow('32 hexadecimal digits');
+});
+
+it('identifies a node behind a proxy that does not pass /livez on', async () => {
+  const { url } = await addressOf((incoming, outgoing) =>
+    (incoming.url === '/livez' ? webServer : relayTo(other))(incoming, outgoing),
+  );
+  await expect(storeOf(url, { clusterId: ourId, failFast: true }).set('k', 'v')).rejects.toThrow(otherId);
+  expect(served(other)).toBe(0);
 });
 
 it('uses an address again once the cluster has it back', async () => {

@@ -90,15 +90,6 @@ it('a store that was given only a node that is cut off finds the others', async 
   await expect(write(store)).resolves.toMatchObject({ revision: 7 });
 });
 
-it('older nodes, which send no digest, are asked for the list once a minute', async () => {
-  const { cluster, store, replaceAll, count } = start(firstMembers);
-  cluster.hasDigests = false;
-  await write(store);
-  await replaceAll(61_000);
-  expect(count('/readyz')).toBeLessThan(15);
-  await expect(write(store)).resolves.toMatchObject({ revision: 7 });
-});
-
 it('while the members stay, a store loads the list once and asks one node, until it is closed', async () => {
   const { store, requests, count } = start(firstMembers);
   await write(store);

@@ -1,9 +1,10 @@
 /** A store among scripted nodes at several distances, on virtual time. */
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { binaryPageType } from '../../../src/api/binary-page.ts';
 import { connect, type ConnectOptions, type Store } from '../../../src/client/connect.ts';
 import { Connection } from '../../../src/client/connection.ts';
 import { WatchPlacement } from '../../../src/client/watch/placement.ts';
-import { ok, refusal, written, type StubResponse } from '../support/stub-node.ts';
+import { emptyPage, ok, refusal, written, type StubResponse } from '../support/stub-node.ts';
 import { serveVirtually, settled, useFakeTimersFromZero } from '../support/virtual-network.ts';
 
 beforeEach(useFakeTimersFromZero);
@@ -27,7 +28,8 @@ function start(roundTripsMs: number[], { given, ...options }: ConnectOptions & {
     const results = [{ status: 200, value: '' }];
     if (path === '/v1/batches')
       return { ...ok({}), body: `${JSON.stringify({ batch: 0, results: [...results, ...results] })}\n` };
-    if (path !== '/v1/kv/k') return ok({ items: [], count: 0, deleted: 0, results, id: '1-7', ttlMs: 1000 });
+    if (text.includes(binaryPageType)) return emptyPage;
+    if (path !== '/v1/kv/k') return ok({ count: 0, deleted: 0, results, id: '1-7', ttlMs: 1000 });
     if (at === 0) return written;
     if (text.includes('Flotilla-Route: forward')) return ok({}, { 'Flotilla-Leader': 'n0' });
     return refusal('not_leader', { Location: nodes[0]!.http + path });

@@ -18,13 +18,10 @@ export async function nodeOf(clusterId: string): Promise<Front> {
   return front;
 }
 
-/** An `older` node neither reads nor sends `Flotilla-Cluster`. */
-export function relayTo({ baseUrl }: Front, version = 'current'): RequestListener {
+export function relayTo({ baseUrl }: Front): RequestListener {
   return (incoming, outgoing) => {
     const { method, url: path, headers } = incoming;
-    if (version === 'older') delete headers['flotilla-cluster'];
     const relayed = request(baseUrl, { method, path, headers }, (response) => {
-      if (version === 'older') delete response.headers['flotilla-cluster'];
       outgoing.writeHead(response.statusCode!, response.headers).flushHeaders();
       response.pipe(outgoing);
     });

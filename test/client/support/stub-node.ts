@@ -3,6 +3,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { gzipSync } from 'node:zlib';
+import { binaryPageType, encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import { problem, type ErrorCode } from '../../../src/api/errors.ts';
 
 export interface StubRequest {
@@ -60,7 +61,8 @@ export async function startStub(script: Script, { tls, identity }: StubOptions =
         atMs: performance.now(),
       };
       requests.push(request);
-      give(response, script(request, requests.length));
+      const answer = script(request, requests.length);
+      give(response, incoming.headers.accept === binaryPageType ? asBinaryPage(answer) : answer);
     });
   };
   const server = tls === undefined ? createServer(serve) : createTlsServer(tls, serve);
@@ -86,6 +88,29 @@ function give(response: ServerResponse, answer: ReturnType<Script>): void {
   }
   if (typeof answer === 'function') answer(response);
   else response.writeHead(answer.status, answer.headers).end(answer.body);
+}
+
+interface JsonItem extends Partial<Record<'key' | 'keyBase64' | 'value' | 'valueBase64' | 'expiresAt', string>> {
+  readonly revision: number;
+}
+
+/** A script gives a page of a scan as JSON. Any other response stays as it is. */
+function asBinaryPage(answer: ReturnType<Script>): ReturnType<Script> {
+  if (typeof answer !== 'object' || answer.body?.includes('"items":') !== true) return answer;
+  const { items, ...fields } = JSON.parse(answer.body) as { readonly items: readonly JsonItem[] };
+  const bytesOf = (text?: string, base64 = '') =>
+    text === undefined ? Buffer.from(base64, 'base64') : Buffer.from(text);
+  const page = encodeBinaryPage(
+    fields,
+    items.map((item) => ({
+      ...{ contentType: '', generation: 1, ttlMs: 0, leased: false, ...item },
+      key: bytesOf(item.key, item.keyBase64),
+      value: bytesOf(item.value, item.valueBase64),
+      expiresAtMs: item.expiresAt === undefined ? 0 : Date.parse(item.expiresAt),
+    })),
+  );
+  const headers = { ...answer.headers, 'Content-Type': binaryPageType };
+  return (response) => void response.writeHead(answer.status, headers).end(page);
 }
 
 const node = { 'Flotilla-Node': 'stub', 'Flotilla-Partition': '1', 'Flotilla-Term': '3' };
@@ -128,6 +153,12 @@ export function put(key: string, value: string, cursor: string) {
 export function ended(code: ErrorCode) {
   return { event: 'end', data: problem({ code, detail: `The stub says ${code}.`, requestId: 'r1' }) };
 }
+
+/** All its bytes are ASCII. */
+export const emptyPage: StubResponse = {
+  ...ok({}, { 'Content-Type': binaryPageType }),
+  body: encodeBinaryPage({}, []).toString(),
+};
 
 export const written = ok({ key: 'k', revision: 7, partition: 1, created: true });
 

@@ -43,7 +43,13 @@ test('a scan that stops early makes no second request', async () => {
   const items = ['a', 'b'].map((key) => ({ key: Buffer.from(key) }));
   const fetch = vi.fn(() => Promise.resolve({ items, mark: markOf(['n/\0', 'n0']) } as unknown as FetchedPage));
   const keys = KeySpace.root.child('n/');
-  const reads = new TransactionScans({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
+  const reads = new TransactionScans({
+    keys,
+    buffer: new WriteBuffer(),
+    fetch,
+    checkOpen: () => undefined,
+    waitForTurn: () => Promise.resolve(),
+  });
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [markOf(['n/\0', 'n/a\0'])] }]);
   expect(fetch).toHaveBeenCalledOnce();
@@ -70,6 +76,7 @@ test.each([
     buffer: new WriteBuffer(),
     fetch,
     checkOpen: () => undefined,
+    waitForTurn: () => Promise.resolve(),
   });
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [mark] }]);
@@ -88,7 +95,13 @@ test.each([
     .mockResolvedValueOnce({ items: [...items('b', 'c'), { key: 'd', expiresAt: new Date(5000) }], mark: 'second' })
     .mockResolvedValueOnce({ items: again, mark: 'again' });
   const keys = KeySpace.root;
-  const reads = new TransactionScans({ keys, buffer: new WriteBuffer(), fetch, checkOpen: () => undefined });
+  const reads = new TransactionScans({
+    keys,
+    buffer: new WriteBuffer(),
+    fetch,
+    checkOpen: () => undefined,
+    waitForTurn: () => Promise.resolve(),
+  });
   for await (const { key } of reads.scan({})) if (String(key) === 'c') break;
   expect(await reads.end()).toMatchObject([{ marks }]);
   // The new mark begins where the first page ended, and not at the first key of its own.

@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { binaryPageType, encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import type { Connection } from '../../../src/client/connection.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';
 import type { TransactionFunction, Tx } from '../../../src/client/options.ts';
@@ -44,8 +45,8 @@ class Cluster {
     const call = async () => {
       this.scans += 1;
       await this.#serve();
-      const body = Buffer.from(JSON.stringify({ items: [], mark: String(this.appended) }));
-      return { status: 200, headers: { 'flotilla-node': 'n1' }, body };
+      const body = encodeBinaryPage({ mark: String(this.appended) }, []);
+      return { status: 200, headers: { 'flotilla-node': 'n1', 'content-type': binaryPageType }, body };
     };
     const commit: OptimisticSource['commit'] = async ({ ranges = [], then = [] }) => {
       await this.#serve();

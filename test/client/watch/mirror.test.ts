@@ -1,11 +1,11 @@
-/** `watch({ initial: true })` and `mirror` against scripted nodes: older nodes, expired cursors, errors and signals. */
+/** `watch({ initial: true })` and `mirror` against scripted nodes: expired cursors, errors and signals. */
 import type { ServerResponse } from 'node:http';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encodeBinaryPage } from '../../../src/api/binary-page.ts';
 import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../../src/client/connect.ts';
-import { bookmark, ended, put, refusal, watched, type StubResponse } from '../support/stub-node.ts';
+import { bookmark, ended, put, refusal, watched } from '../support/stub-node.ts';
 import { breaks, closeAll, errorOf, storeOf, take, watchStub } from './watch-stub.ts';
 
 afterEach(async () => {
@@ -31,14 +31,6 @@ const send = (response: ServerResponse | undefined, ...lines: object[]): void =>
   void response?.write(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
 const contentOf = (mirror: Mirror): string[] => [...mirror].map(([key, { text }]) => `${String(key)}=${text()}`);
 
-/** The response of the released version. */
-function unknownParameter(): StubResponse {
-  const answer = refusal('invalid_request');
-  const detail =
-    'A watch takes no query parameter "initial"; it takes prefix, prefixBase64, key, keyBase64, from, route.';
-  return { ...answer, body: JSON.stringify({ ...(JSON.parse(answer.body!) as object), detail }) };
-}
-
 describe('a watch with initial', () => {
   it('asks for the listing until it is complete, and not afterwards', async () => {
     const streams = [
@@ -59,16 +51,6 @@ describe('a watch with initial', () => {
     expect(await errorOf(store.watch({ initial: true, from: 'c1' }))).toMatchObject({ code: 'invalid_argument' });
     expect(await take(store.watch({ initial: true, from: listing(1) }), 1)).toEqual([{ type: 'synced', cursor: 'c1' }]);
     expect(await take(store.watch({ from: listing(1) }), 1)).toMatchObject([{ type: 'put' }]);
-  });
-
-  it('skips older nodes, and reports an error if there is no other', async () => {
-    const old = await watchStub(unknownParameter);
-    const current = await watchStub((_, count) => (count === 1 ? refusal('no_leader') : watched([started, synced])));
-    expect(await take(storeOf([old.url, current.url]).watch({ initial: true }), 1)).toMatchObject([{ type: 'synced' }]);
-    expect(old.watches()).not.toEqual([]);
-    const error = await errorOf(storeOf(old.url).watch({ initial: true, timeoutMs: 1500 }));
-    expect(error).toMatchObject({ code: 'feature_not_enabled', retryable: false });
-    expect(error.message).toContain('Upgrade the nodes');
   });
 
   it('fails if a later stream does not continue the listing', async () => {

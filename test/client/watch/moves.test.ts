@@ -21,8 +21,8 @@ const send = (response: ServerResponse, ...lines: object[]) =>
   response.write(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
 const hint = (cursor: string) => ({ ...bookmark(cursor), leader: 'leader' });
 
-function streamWith(load: string | undefined, ...lines: object[]): StubStream {
-  const headers = { 'Flotilla-Node': 'stub', ...(load !== undefined && { 'Flotilla-Watch-Load': load }) };
+function streamWith(load: string, ...lines: object[]): StubStream {
+  const headers = { 'Flotilla-Node': 'stub', 'Flotilla-Watch-Load': load };
   return (response) => void send(response.writeHead(200, headers), ...lines);
 }
 
@@ -105,8 +105,8 @@ it.each([
   expect(moves()).toEqual(expected);
 });
 
-it.each([1, 9])('an older leader, which reports no load, shares many watches with a node at %d ms', async (ms) => {
-  const { store, leader, moves } = await atFollower(streamWith(undefined, bookmark('c0')));
+it.each([1, 9])('a crowded leader shares many watches with a node at %d ms', async (ms) => {
+  const { store, leader, moves } = await atFollower(streamWith('high', bookmark('c0')));
   fixDistances((url) => (url === leader.url ? 1 : ms));
   for (let count = 0; count < 9; count += 1)
     await store.watch({ key: 'k', bookmarks: true })[Symbol.asyncIterator]().next();
