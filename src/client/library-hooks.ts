@@ -2,7 +2,7 @@
  * What collections and queues may ask of a store and a transaction besides their public calls. The hooks only detect
  * mistakes of the application, take back the writes of a refused call, size pages, and
  * let a call finish while the store closes. They are found by registered
- * symbols, because the store may come from another copy of the client, and a store of an older release has none.
+ * symbols, because the store may come from another copy of the client. An application's test double has none.
  */
 
 export const libraryHooks = Symbol.for('flotilla.libraryHooks');
@@ -48,15 +48,15 @@ export interface StoreHooks extends KeyHome {
    * Begins a call that consists of several, and returns its end. Throws `closed` while the store closes. A plain `close()`
    * waits only for a `write`.
    */
-  readonly beginCall?: (kind?: 'write') => () => void;
+  readonly beginCall: (kind?: 'write') => () => void;
 }
 
 export interface TxHooks extends KeyHome {
   /** Makes the commit wait for a call. The transaction fails with the call's error if the application ignores it. */
   readonly include: <Result>(call: Promise<Result>) => Promise<Result>;
-  /** Runs a synchronous function, and takes back its writes if it throws. Version 0.4 lacks it. */
-  readonly allOrNothing?: (write: () => void) => void;
-  /** Adds a guard to the commit of this run of the transaction's function. */
+  /** Runs a synchronous function, and takes back its writes if it throws. */
+  readonly allOrNothing: (write: () => void) => void;
+  /** Adds a guard to the commit of this run of the transaction's function. Version 0.8 lacks it. */
   readonly guardCommit?: (guard: CommitGuard) => void;
 }
 

@@ -48,7 +48,7 @@ export class AdapterConnection {
   }
 
   async #run<Result>(call: (store: Store) => Promise<Result>, kind?: 'write'): Promise<Result> {
-    const end = hooksOf(this.store)?.beginCall?.(kind);
+    const end = hooksOf(this.store)?.beginCall(kind);
     let result: Promise<Result> | undefined;
     try {
       result = this.outsideTransaction(() => call(this.store));

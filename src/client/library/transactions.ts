@@ -21,7 +21,7 @@ export function outsideTransaction(store: Store, name: string): WriteGuard {
     const instead = `${name}.in(tx)`;
     return async (...words) => {
       hooks?.checkOutside(call, instead);
-      const end = hooks?.beginCall?.('write');
+      const end = hooks?.beginCall('write');
       try {
         return await write(...words);
       } finally {
@@ -52,7 +52,7 @@ export function abandonable<Result>(tx: Tx, read: Promise<Result>): Promise<Resu
 /** `write` must be synchronous. If it throws, as at the transaction's limit of writes, none of its writes remain. */
 export function allOrNothing(tx: Tx, write: () => void): void {
   const hooks = Reflect.get(tx, libraryHooks) as TxHooks | undefined;
-  if (hooks?.allOrNothing === undefined) write();
+  if (hooks === undefined) write();
   else hooks.allOrNothing(write);
 }
 

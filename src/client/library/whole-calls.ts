@@ -18,7 +18,7 @@ export function asWholeCalls<Calls extends object>(store: Store, calls: Calls): 
 }
 
 async function asWholeCall<Result>(store: Store, start: () => Promise<Result>): Promise<Result> {
-  const end = hooksOf(store)?.beginCall?.();
+  const end = hooksOf(store)?.beginCall();
   try {
     return await start();
   } finally {
@@ -27,7 +27,7 @@ async function asWholeCall<Result>(store: Store, start: () => Promise<Result>): 
 }
 
 async function* asWholeListing<Item>(store: Store, items: AsyncIterable<Item>): AsyncGenerator<Item, void> {
-  const end = hooksOf(store)?.beginCall?.();
+  const end = hooksOf(store)?.beginCall();
   try {
     yield* items;
   } finally {
