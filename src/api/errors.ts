@@ -18,6 +18,7 @@ export const errorTable = {
   not_leader: kind(307, 'Not the leader', 'not_applied', true),
   invalid_request: kind(400, 'Invalid request', 'not_applied', false),
   invalid_key: kind(400, 'Invalid key', 'not_applied', false),
+  /** Only a node of 0.8 responds with it, at feature level 1. */
   cross_partition: kind(400, 'Keys span multiple partitions', 'not_applied', false),
   /** The file is truncated, corrupt, of a newer format, or not a backup. None of it was served. */
   invalid_backup: kind(400, 'Invalid backup', 'not_applied', false),
@@ -37,7 +38,7 @@ export const errorTable = {
   method_not_allowed: kind(405, 'Method not allowed', 'not_applied', false),
   /** The detail gives the reason, such as loss of quorum. */
   change_refused: kind(409, 'Cluster change rejected', 'not_applied', false),
-  /** The operation needs a feature level that the cluster has not activated. Run `flotilla upgrade finalize`. */
+  /** The operation needs a feature level that the cluster has not activated. */
   feature_not_enabled: kind(409, 'Feature not enabled', 'not_applied', false),
   /** The lock was not acquired within the wait. */
   lock_held: kind(409, 'Lock is held', 'not_applied', true),

@@ -24,10 +24,7 @@ export const putOptionSchemas = Object.fromEntries(putOptions.map(({ name, schem
   readonly [Name in PutOptionName]: (typeof rows)[Name]['schema'];
 };
 
-/**
- * Picks the options that are set. False is omitted, because an older node refuses an option that it does not know even
- * then. Returns undefined if none is set, so that a plain put allocates nothing.
- */
+/** Picks the options that are set and not false. Returns undefined if none is, so that a plain put allocates nothing. */
 export function givenPutOptions<From extends Source>(from: From): Given<From> | undefined {
   // List every row here. Most puts have no option, and the loop's lookups would cost each of them 100 ns.
   if ((from.keepTtl ?? from.lease ?? from.keepLease) === undefined) return undefined;

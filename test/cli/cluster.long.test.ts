@@ -249,24 +249,50 @@ describe('several nodes', () => {
 describe('node prepare-stop', () => {
   const words = ['node', 'prepare-stop', 'n1'];
   const notYet = (allStopping: boolean) => ok({ mayStop: false, allStopping, reason: 'n2 is about to stop' });
+  const cluster =
+    (decide: Script, { roles = ['admin'], versions = ['0.9.0', '0.8.0'] } = {}): Script =>
+    (request, ...rest) => {
+      const { pathname } = request.url;
+      if (pathname === '/v1/auth/self') return ok({ id: 'a', name: 'a', roles, read: [], write: [], required: true });
+      if (pathname !== '/v1/cluster/stats') return decide(request, ...rest);
+      return ok({ nodes: versions.map((version, index) => ({ id: `n${index + 1}`, reachable: true, version })) });
+    };
 
   it('waits until the node may stop, and gives each reason once', async () => {
     const responses = [notYet(false), notYet(true), ok({ mayStop: true, allStopping: false })];
-    expect(await flotilla(words, () => responses.shift()!)).toMatchObject({
+    expect(
+      await flotilla(
+        words,
+        cluster(() => responses.shift()!),
+      ),
+    ).toMatchObject({
       code: 0,
       stdout: 'n1 may stop.\n',
       stderr: 'flotilla: waiting: n2 is about to stop\n',
     });
   });
 
-  it('asks once in a dry run', async () => {
-    const asked = ['POST /v1/cluster/stops/n1/prepare?dry_run=true'];
-    expect(await flotilla([...words, '--dry-run'], () => notYet(false))).toMatchObject({ code: 4, asked });
+  it('asks once in a dry run, and reads no versions with a join token', async () => {
+    const asked = ['GET /v1/auth/self', 'POST /v1/cluster/stops/n1/prepare?dry_run=true'];
+    const script = cluster(() => notYet(false), { roles: ['join'] });
+    expect(await flotilla([...words, '--dry-run'], script)).toMatchObject({ code: 4, asked });
+  });
+
+  it('refuses while another node runs a version before 0.8, but lets that node stop', async () => {
+    const script = cluster(() => ok({ mayStop: true, allStopping: false }), { versions: ['0.8.0', '0.7.0'] });
+    const stderr = expect.stringContaining('n2 runs a version before 0.8') as string;
+    expect(await flotilla(words, script)).toMatchObject({ code: 4, stderr });
+    expect(await flotilla(['node', 'prepare-stop', 'n2'], script)).toMatchObject({ code: 0 });
   });
 
   it('gives way to a shutdown only on request', async () => {
     const codeOf = async (allStopping: boolean, ...flags: string[]) =>
-      (await flotilla([...words, '--dry-run', ...flags], () => notYet(allStopping))).code;
+      (
+        await flotilla(
+          [...words, '--dry-run', ...flags],
+          cluster(() => notYet(allStopping)),
+        )
+      ).code;
     expect([
       await codeOf(true),
       await codeOf(false, '--allow-shutdown'),

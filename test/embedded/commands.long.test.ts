@@ -84,16 +84,18 @@ it('creates nothing where there is no store', async () => {
   });
 });
 
-it('finalizes no upgrade, unlike an application', async () => {
+it('raises no feature level, unlike an application', async () => {
   const parent = scratchDirectory();
   execFileSync('tar', ['--no-same-owner', '-xzf', recordedFile('996b77d4', 'embedded.tar.gz'), '-C', parent]);
   const directory = join(parent, 'embedded');
   const level = (): number =>
     Number(/"featureLevel": (\d+)/.exec(readFileSync(join(directory, 'identity.json'), 'utf8'))?.[1]);
   await output('put', 'key', 'value', '--data', directory, '--timeout', '30s');
+  const { stderr } = await flotilla('increment', 'first/counter', '--data', directory, '--timeout', '30s').exited;
+  expect(stderr).toContain('needs feature level 4, but the store is at level 3');
   expect(level()).toBe(3);
   expect((await (await opened(directory)).status()).partitions).toHaveLength(12);
-  expect(level()).toBeGreaterThan(3);
+  expect(level()).toBe(6);
 });
 
 it('makes way for an application that starts, and goes on watching', async () => {

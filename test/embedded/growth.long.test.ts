@@ -6,6 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { open } from '../../src/embedded/open.ts';
+import { openForTool } from '../../src/embedded/tool.ts';
 import { readChecked, writeChecked } from '../../src/storage/directory/checked-file.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { ManualTerminal } from '../process/support/manual-terminal.ts';
@@ -101,6 +102,8 @@ it("opens a single server's directory under its own names, and raises an older f
   // The identity of the first release, which had no levels.
   const file = join(directory, 'identity.json');
   writeChecked(file, { ...(readChecked(file) as object), featureLevel: 1, activeLevel: undefined });
+  const asCommand = openForTool(directory, { mayCreate: false, needsOneHost: false, timeoutMs: 30_000 });
+  await expect(asCommand).rejects.toThrow('is at feature level 1, which a command does not raise');
 
   const store = closedAtEnd(await open(directory));
   expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: supportedLevel });

@@ -34,13 +34,10 @@ it('does not warn of a split that waits for the application, cancels it, and spl
   expect(await flotilla('partition split 1 --wait')).toContain('partitions: 2, auto off\n');
 });
 
-it('cancels only once the upgrade is finalized', async () => {
+it('changes no partition of a store whose level only the application may raise', async () => {
   const directory = unpackRecorded('2c9f3268', 'shared');
-  await using store = await open(directory, { shared: true, timeoutMs: 30_000 });
-  const detail = expect.stringMatching(/"splitCancel" needs feature level 6.*finalizeUpgrade/) as unknown;
-  await expect(store.cluster.cancelSplits()).rejects.toMatchObject({ code: 'feature_not_enabled', detail });
-  const { stderr } = await run(['partition', 'cancel', '--data', directory, '--timeout', '30s']);
-  expect(stderr).toContain('call store.cluster.finalizeUpgrade()');
-  await store.cluster.finalizeUpgrade();
-  expect(await store.cluster.cancelSplits()).toMatchObject({ splits: [] });
+  const cancel = () => run(['partition', 'cancel', '--data', directory, '--timeout', '30s']);
+  expect((await cancel()).stderr).toMatch(/needs feature level 6, but the store is at level 4.*Open the store once/);
+  await (await open(directory, { shared: true, timeoutMs: 30_000 })).close();
+  expect((await cancel()).stderr).not.toContain('feature level');
 });

@@ -5,9 +5,7 @@ import { defaults } from '../../src/config/config.ts';
 import { open } from '../../src/embedded/open.ts';
 import { splitDelay } from '../../src/embedded/split-delay.ts';
 import { openForTool } from '../../src/embedded/tool.ts';
-import { readChecked, writeChecked } from '../../src/storage/directory/checked-file.ts';
 import { VirtualClock } from '../cluster/virtual-clock.ts';
-import { unpackRecorded } from '../release/support/recorded-store.ts';
 import { scratchDirectory } from './application.ts';
 
 const timeoutMs = 30_000;
@@ -41,12 +39,4 @@ it('a command resumes no copy but can cancel it, and an application finishes one
   }
   await using store = await open(directory, { timeoutMs });
   await expect.poll(() => store.cluster.partitioning(), { timeout: 90_000 }).toMatchObject({ count: 2, splits: [] });
-});
-
-it('a shared store that was closed while it raised its level for a split stays open to version 0.4', async () => {
-  const directory = unpackRecorded('2c9f3268', 'shared');
-  const file = `${directory}/identity.json`;
-  writeChecked(file, { ...(readChecked(file) as object), featureLevel: 5 });
-  await using store = await open(directory, { shared: true, timeoutMs });
-  expect(await store.cluster.upgradeStatus()).toMatchObject({ activeLevel: 5 });
 });

@@ -31,17 +31,15 @@ import {
   type Recording,
 } from './support/recorded-cluster.ts';
 import { openRecorded, useRecordedStore } from './support/recorded-store.ts';
-import { finalize } from './support/upgrade.ts';
 
 describe('d795091', () => {
   const { store, logs } = useRecordedCluster('d795091');
 
   testKeys(store, readRecording('d795091'));
 
-  test('finalizing enables the features of later levels', async () => {
-    await expect(store.increment('finalized')).rejects.toMatchObject({ code: 'feature_not_enabled' });
-    await finalize(store);
-    await expect.poll(() => store.increment('finalized')).toMatchObject({ value: '1' });
+  test('the features of later levels work without finalizing', async () => {
+    expect(await store.cluster.upgradeStatus()).toMatchObject({ state: 'finalized', activeLevel: 6 });
+    expect(await store.increment('upgraded')).toMatchObject({ value: '1' });
   });
 
   test('no node reported corruption or was rebuilt from its peers', () => expect(logs()).not.toMatch(corruption));

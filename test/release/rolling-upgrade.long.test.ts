@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { version } from '../../src/base/version.ts';
 import { connect, type Content, type Store } from '../../src/client/connect.ts';
+import { readChecked, writeChecked } from '../../src/storage/directory/checked-file.ts';
 import type { TestNode } from '../../src/testing/cluster.ts';
 import { freePorts } from '../../src/testing/ports.ts';
 import { ClientWorkload } from '../process/support/client-workload.ts';
@@ -68,6 +69,15 @@ function startUser(store: Store, name: string) {
   return Object.assign(user, { done: run().catch((error: unknown) => user.errors.push(error)) });
 }
 
+/** The second round from now is the first that has not begun. */
+async function nextRounds(workers: readonly { rounds: number; errors: unknown[] }[]) {
+  const goals = workers.map((worker) => ({ worker, goal: worker.rounds + 2 }));
+  for (const { worker, goal } of goals) {
+    await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
+    expect(worker.errors).toEqual([]);
+  }
+}
+
 test('a rolling upgrade, a rollback and splits disturb no write, watch, transaction, lease or lock', async () => {
   const { cluster, client, urls } = await startReleased(release);
   const stores = Object.entries({
@@ -81,14 +91,7 @@ test('a rolling upgrade, a rollback and splits disturb no write, watch, transact
   const leases = await Promise.all(stores.map(([, store]) => store.lease({ ttl: '30s' })));
   for (const [index, [name, store]] of stores.entries()) await store.set(`kept/${name}`, '', { lease: leases[index]! });
 
-  // The second round from now is the first that has not begun.
-  const keepWriting = async () => {
-    const goals = [...writers, ...users].map((worker) => ({ worker, goal: worker.rounds + 2 }));
-    for (const { worker, goal } of goals) {
-      await expect.poll(() => worker.rounds >= goal || worker.errors.length > 0, { timeout: 60_000 }).toBe(true);
-      expect(worker.errors).toEqual([]);
-    }
-  };
+  const keepWriting = () => nextRounds([...writers, ...users]);
   const replace = replacer(cluster, keepWriting);
   const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
   const { store } = writers[1]!;
@@ -133,6 +136,51 @@ test('a rolling upgrade, a rollback and splits disturb no write, watch, transact
   expect(await store.scan('leased/')[Symbol.asyncIterator]().next()).toMatchObject({ done: true });
   const etags = (await store.getMany(accounts)).map((entry) => entry?.etag);
   for (const mirror of mirrors) await expect.poll(() => accounts.map((key) => mirror.get(key)?.etag)).toEqual(etags);
+  for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
+}, 600_000);
+
+test('a cluster at level 3 with a member down reaches level 6 as it rolls, and loses nothing', async () => {
+  const { cluster, client, urls } = await startReleased(release);
+  const [first, second, absent] = cluster.nodes as [TestNode, TestNode, TestNode];
+  await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
+  // Nothing was written yet, so this is a cluster that nodes of level 3 have formed.
+  for (const { dataDir } of cluster.nodes) {
+    const file = join(dataDir, 'identity.json');
+    writeChecked(file, { ...(readChecked(file) as object), featureLevel: 3, activeLevel: 3 });
+  }
+  await Promise.all([first.restart(), second.restart()]);
+  await using store = client.connect(urls, { timeoutMs: 60_000 });
+  const levels = async () => (await store.cluster.upgradeStatus()).nodes.map(({ activeLevel }) => activeLevel);
+  await expect.poll(levels).toEqual([3, 3, null]);
+  const writer = startWriter(store, 'writer');
+  const user = startUser(store, 'user');
+  const workers = [writer, user];
+  // No quorum is left during a restart, so calls wait until it has ended.
+  const replace = replacer(cluster, () => Promise.resolve());
+
+  await nextRounds(workers);
+  await replace(first, workingTree);
+  await expect.poll(levels).toEqual([6, 6, null]);
+  await store.increment('counter', { keepLease: true });
+  await nextRounds(workers);
+  await replace(second, workingTree);
+  await nextRounds(workers);
+  // It returns on the release, and applies the commands of a level that it has not promised.
+  await replace(absent, release);
+  await expect.poll(levels).toEqual([6, 6, 6]);
+  for (const partition of [1, 2, 3]) {
+    await expect.poll(() => store.cluster.moveLeader(partition, absent.nodeId)).toMatchObject({ leader: 'n3' });
+  }
+  await nextRounds(workers);
+  await replace(absent, workingTree);
+  await nextRounds(workers);
+
+  for (const worker of workers) worker.stopped = true;
+  await Promise.all(workers.map(({ done }) => done));
+  expect(workers.flatMap(({ errors }) => errors)).toEqual([]);
+  const counters = await store.getMany(['writer', 'count', 'counter']);
+  expect(counters.map(numberIn)).toEqual([writer.rounds, user.rounds, 1]);
+  expect([await store.count('writer/'), await store.count('queue/')]).toEqual([3 * writer.rounds, user.rounds]);
   for (const node of cluster.nodes) expect(node.stderr()).not.toMatch(/"level":60|quarantin|set aside|corrupt/i);
 }, 600_000);
 

@@ -1,14 +1,12 @@
 /** Stories for the seeded bugs in restarting and upgrading nodes. */
-import { featureLevels, supportedLevel } from '../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../src/base/feature-levels.ts';
 import { metadataPartition } from '../../src/cluster/map/records.ts';
-import { unconditional } from '../../src/core/kv/types.ts';
 import type { Admin } from '../../src/server/service/admin.ts';
-import type { KvService } from '../../src/server/service/kv-service.ts';
-import { isRefusal } from '../../src/server/service/refusal.ts';
-import { clientContext } from '../../src/testing/sim/workload/context.ts';
 import type { SimNode } from '../../src/testing/sim/world/sim-node.ts';
 import { Nodes } from '../server/node/world.ts';
 import type { Story } from './story.ts';
+
+const nextLevel = supportedLevel + 1;
 
 export const stories: readonly Story[] = [
   {
@@ -29,8 +27,8 @@ export const stories: readonly Story[] = [
     bug: 'level-without-absent-member',
     title: 'a member is stopped for a rollback just as the upgrade is finalized',
     run: async () => {
-      const nodes = await Nodes.start({ supportedLevels: { n1: 1 } });
-      nodes.node('n1').supportedLevel = supportedLevel;
+      const nodes = await Nodes.start({ supportedLevels: { n2: nextLevel, n3: nextLevel } });
+      nodes.node('n1').supportedLevel = nextLevel;
       await nodes.restart('n1');
       await nodes.run(2000);
       const leader = nodes.all.find((node) => node.replica(metadataPartition)?.leads === true) as SimNode;
@@ -43,23 +41,7 @@ export const stories: readonly Story[] = [
       await nodes.done(finalized);
       return { active: leader.activeLevel(), promised: absent.disk.promisedLevel() };
     },
-    without: { active: 1, promised: 1 },
-    planted: { active: supportedLevel, promised: 1 },
-  },
-  {
-    bug: 'increment-flag-at-old-level',
-    title: 'a client increments with keepLease while a node knows that flag only for a put',
-    run: async () => {
-      const nodes = await Nodes.start({ supportedLevels: { n3: featureLevels.keepLease } });
-      const head = { key: Buffer.from('counter'), ttlMs: 0, conditions: unconditional };
-      const then = [{ type: 'increment', ...head, by: 1n, keepLease: true }] as const;
-      const transaction = { type: 'transaction', compare: [], then, otherwise: [] } as const;
-      nodes.world.scheduler.maySettlePromises();
-      const kv = nodes.node('n1').kv() as KvService;
-      const { outcome } = await nodes.done(kv.transaction(transaction, clientContext(5000)));
-      return isRefusal(outcome) ? outcome.code : outcome.type;
-    },
-    without: 'feature_not_enabled',
-    planted: 'done',
+    without: { active: supportedLevel, promised: supportedLevel },
+    planted: { active: nextLevel, promised: supportedLevel },
   },
 ];

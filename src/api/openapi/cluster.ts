@@ -37,7 +37,7 @@ export const clusterRouteDescriptions: readonly RouteDescription[] = [
         ...jsonGet('getClusterStats', 'clusterStats', 'Get the resource use and counters of every node'),
         description:
           'Counters start at zero when a node starts, so take the difference of two responses. A node that ' +
-          'is waiting to join, runs an earlier release or does not respond within `limits.statusTimeoutMs` has only `id` ' +
+          'is waiting to join or does not respond within `limits.statusTimeoutMs` has only `id` ' +
           'and `reachable`, and in the first case `noData`.',
       },
     },

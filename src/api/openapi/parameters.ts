@@ -177,7 +177,7 @@ export const parameters = {
   readyPartitions: inQuery(
     'partitions',
     'With `any`, the node is ready if it can serve at least one partition, itself or by forwarding. Use it for a load ' +
-      'balancer, and never for a rolling restart. Other values are ignored, and earlier releases ignore this one too.',
+      'balancer, and never for a rolling restart. Other values are ignored.',
     { enum: ['any'] },
   ),
   prefix: { ...inQuery('prefix', 'Only keys with this prefix.'), example: 'user/' },

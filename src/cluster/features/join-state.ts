@@ -12,7 +12,7 @@ export type JoinState = { readonly levels: LevelReport } &
         readonly phase: 'joining';
         readonly nonce: string;
         readonly clusterName: string;
-        /** Nodes of an earlier version omit it. */
+        /** Only a version before 0.8 omits it, which admission refuses. */
         readonly space?: NodeSpace | undefined;
       }
     | { readonly phase: 'member'; readonly clusterId: string; readonly incarnation: number }

@@ -97,7 +97,7 @@ export class LevelExchange {
     return reports;
   }
 
-  /** Every version serves `join.state`, even while joining, which distinguishes an old node from an absent one. */
+  /** A node serves `join.state` even while it is joining. */
   async #ask(peer: NodeId): Promise<LevelReport | undefined> {
     const { transport, limits, levels } = this.#ports;
     const state = await tryCall(transport, peer, joinStateRpc, null, limits.statusTimeoutMs);

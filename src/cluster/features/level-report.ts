@@ -1,4 +1,4 @@
-/** Feature levels as fields of peer messages. Nodes that predate levels omit these fields and ignore them. */
+/** Feature levels as fields of peer messages. */
 import { baseLevel } from '../../base/feature-levels.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
 import { fieldsOf, isCount } from '../../base/shapes.ts';

@@ -7,7 +7,7 @@
  * - `split` runs up to the commit point. `Copy` (`copy.ts`) fills the child from a scan (`old-rows.ts`) and a backlog
  *   (`changed-rows.ts`), and slows the writers that outrun it (`copy-meter.ts`). `rows.ts` selects the rows that the
  *   child inherits. `handOver` (`hand-over.ts`) then pauses writes and proposes `narrow`. If a disk is filling
- *   (`space.ts`), `giveUp` (`give-up.ts`) ends the copy instead.
+ *   (`space.ts`), `giveUp` abandons the split instead.
  * - `complete` runs after the commit point. It opens the child, and deletes the moved rows with `prune.ts`.
  *   If a forced recovery has cost the child some loads, `refill` copies the rows again before the child opens.
  * - Both act through `Parent` (`parent.ts`), which repeats a step until it is applied: in the parent's own log, or in
@@ -23,6 +23,8 @@
  * - `open` is sent only when the applied range record shows `narrow`, so parent and child never serve the same key.
  * - A partition runs one split at a time, and deletes the moved rows of one child before it begins the next.
  */
+import { featureLevels } from '../../base/feature-levels.ts';
+import { waitsForApplication } from '../../base/split-delays.ts';
 import {
   hasAbandoned,
   hasChild,
@@ -34,7 +36,6 @@ import type { PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import { Copy, type CopyTarget } from './copy.ts';
-import { giveUp } from './give-up.ts';
 import { handOver } from './hand-over.ts';
 import { AttemptFailed, type Parent } from './parent.ts';
 import { awaitVoters, dropMovedRows } from './prune.ts';
@@ -101,11 +102,22 @@ async function withRetries(parent: Parent, attempt: () => Promise<void>): Promis
 async function split(parent: Parent, { id, from, to }: PartitionDescriptor): Promise<void> {
   const child = { partition: id, from, to, revision: Infinity };
   const isShort = (): boolean => parent.shortNode(id) !== undefined;
+  // Safety: below this level the copy could not be given up. It waits for the application, which raises the level.
+  while (parent.ports.levels.active() < featureLevels.splitCancel) {
+    parent.status.delay = waitsForApplication;
+    await parent.wait(delayPollMs);
+  }
   await parent.measureSpace(id);
   if (await parent.unless(isShort, () => withRetries(parent, () => copyAndNarrow(parent, child)))) return;
   const fields = { partition: parent.leadership.partition, child: id, disk: parent.shortNode(id) };
   parent.ports.logger.warn(fields, 'giving up the copy of a split, because a disk is close to its reserve');
   await withRetries(parent, () => giveUp(parent, child));
+}
+
+/** Returns the space of the copy before a node reaches its reserve. No step of this needs free space. */
+async function giveUp(parent: Parent, child: CopyTarget): Promise<void> {
+  const range = parent.ports.map.created(parent.leadership.partition) as PartitionDescriptor;
+  await parent.propose({ step: 'abandon', range, child: child.partition, cause: 'disk' });
 }
 
 async function copyAndNarrow(parent: Parent, child: CopyTarget): Promise<void> {

@@ -392,7 +392,7 @@ export interface Storage {
   /**
    * Records the state of a fully staged snapshot. Resolves once that is durable, after which `appendLog({ install })`
    * may be called. Rejects with a SnapshotCorruption if the staged records differ from the counts in `machineState`, or
-   * if their number is not `total`. A sender of an earlier version states no total.
+   * if their number is not `total`.
    */
   completeSnapshot(
     partition: PartitionId,

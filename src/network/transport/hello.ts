@@ -17,8 +17,11 @@ const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 const hexPattern = /^[0-9a-f]{32}$/;
 const noCluster = '0'.repeat(2 * idBytes);
 const reasonBytesMax = 512;
-/** A bit of the first byte of the extension, a field that nodes before 0.8 send empty and skip. */
-const checksBodyLengthBit = 0x80;
+/**
+ * The bits of the extension's first byte. No version before 0.8 sets the first one. A node of 0.8 also takes it to mean
+ * that the sender checks `body_length` after a redirect.
+ */
+const supportedVersionBit = 0x80;
 const probeBit = 0x40;
 
 export function helloBytes(hello: Hello): number {
@@ -65,8 +68,8 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   return at + extension.length;
 }
 
-function extensionOf({ checksBodyLength, isProbe }: Hello): readonly number[] {
-  const flags = (checksBodyLength ? checksBodyLengthBit : 0) | (isProbe ? probeBit : 0);
+function extensionOf({ mayBeTooOld, isProbe }: Hello): readonly number[] {
+  const flags = (mayBeTooOld ? 0 : supportedVersionBit) | (isProbe ? probeBit : 0);
   return flags === 0 ? [] : [flags];
 }
 
@@ -95,7 +98,7 @@ export function decodeHello(reader: WireReader): Hello {
     to,
     incarnation,
     nonce,
-    ...((flags & checksBodyLengthBit) !== 0 && { checksBodyLength: true }),
+    ...((flags & supportedVersionBit) === 0 && { mayBeTooOld: true }),
     ...((flags & probeBit) !== 0 && { isProbe: true }),
   };
 }

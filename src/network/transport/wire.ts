@@ -21,10 +21,7 @@ export type FrameType = (typeof FrameType)[keyof typeof FrameType];
 
 /**
  * A receipt tells the dialer that its bytes are arriving. It is a failure frame with this request id, which no request
- * has, so older versions ignore it like a late response. They would take a pong for a sample of the round trip.
- *
- * An older version uses the id once in 2^32 requests. That request may then fail as possibly executed, which
- * every caller must expect.
+ * has. A pong would be taken for a sample of the round trip.
  */
 export const receiptId = 0;
 

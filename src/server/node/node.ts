@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { DuplicateCluster } from '../../base/duplicate-cluster.ts';
-import { supportedLevel } from '../../base/feature-levels.ts';
+import { floorLevel, supportedLevel } from '../../base/feature-levels.ts';
 import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
 import { canonicalSerial } from '../../base/serial-numbers.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
@@ -88,6 +88,8 @@ export interface NodeOptions {
   readonly servesDuplicate?: boolean | undefined;
   /** See `lifecycle/standalone.ts`. */
   readonly isStandalone?: true;
+  /** The directory keeps a feature level below `floorLevel`. Only for a standalone node. */
+  readonly keepsLevel?: boolean;
   /** Postpones the copies of splits. Only an embedded store has one. */
   readonly splitDelay?: SplitDelay | undefined;
   /** The path by which a restart finds `config.dataDir`, if that is not the same. */
@@ -195,6 +197,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
       clusterName: config.clusterName,
       logStore: config.storage.logStore,
       keepsClockMark: options.isStandalone,
+      levelMin: options.keepsLevel === true ? undefined : floorLevel,
     });
     opened.identity = identity;
     if (options.isStandalone) checkStandalone(config.dataDir, identity);

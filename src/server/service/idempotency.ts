@@ -43,8 +43,8 @@ export interface DefaultIncrement extends IncrementOperation {
 }
 
 /**
- * Safety: the default depends on the node's version and on the feature level, and either may differ for a retry. So the
- * digest leaves it out. The first attempt to reach the log decides whether the lease is kept.
+ * Safety: 0.8 has the opposite default, and a retry may reach either version. So the digest leaves the default out.
+ * The first attempt to reach the log decides whether the lease is kept.
  */
 function asSent(request: Operation | TransactionCommand): Operation | TransactionCommand {
   if (request.type !== 'transaction') return withoutDefault(request);

@@ -4,7 +4,6 @@ import type { Database, LogStoreName } from '../database.ts';
 import { openLevelStore, type LevelStoreOptions } from '../leveldb/level-store.ts';
 import type { CheckedTables } from '../leveldb/table-check.ts';
 import { ReclaimSchedule } from '../reclaim-schedule.ts';
-import { maybeUpgradeLog } from '../wal/upgrade.ts';
 import { openWriteAheadLog } from '../wal/write-ahead-log.ts';
 
 export interface LogStore {
@@ -19,11 +18,7 @@ export interface LogStore {
 /** The log is read only at startup and for followers or watchers that lag, and then in order. */
 const blockCacheBytesMax = 4 * 1024 * 1024;
 
-/**
- * Rejects with a DataDirectoryError or a StorageCorruption.
- *
- * The files alone do not tell the store. A LevelDB in a `wal` directory is the log of format 2, and is converted.
- */
+/** Rejects with a DataDirectoryError or a StorageCorruption. */
 export async function openLogStore(name: LogStoreName, options: LevelStoreOptions): Promise<LogStore> {
   switch (name) {
     case 'wal':
@@ -36,7 +31,6 @@ export async function openLogStore(name: LogStoreName, options: LevelStoreOption
 }
 
 async function openWalStore(options: LevelStoreOptions): Promise<LogStore> {
-  await maybeUpgradeLog(options);
   const log = await openWriteAheadLog(options);
   const schedule = new ReclaimSchedule({ ...options, nowMs: () => performance.now(), steps: () => log.shrink() });
   if (log.canShrink()) schedule.request('all');

@@ -157,8 +157,7 @@ export class DurableSnapshot implements StateSnapshot {
   /**
    * Reuses the open scan and its read-ahead if the caller continues where the scan stands.
    *
-   * Safety: a caller reads a chunk again if it was lost. A scan that has passed `after` would omit records, and a
-   * receiver of an earlier version could not always tell: it does not count leases or transaction records.
+   * Safety: a caller reads a chunk again if it was lost. A scan that has passed `after` would omit records.
    */
   async #scanAfter(after: Uint8Array | undefined): Promise<StateScan> {
     if (this.#scan !== undefined && after !== undefined && this.#scannedThrough?.equals(after) === true)

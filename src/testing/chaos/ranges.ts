@@ -22,7 +22,7 @@ export function rangeRequests({ send, failure }: RangeTransport): Pick<RangeStor
       const response = await send({ method: 'GET', path: pathOf(request) }, undefined);
       if (typeof response === 'string') return undefined;
       if (response.status !== 200) {
-        if (!isUnsupported(response)) failure('scan', response);
+        failure('scan', response);
         return undefined;
       }
       const { items, mark, cursor } = response.json() as { items: RangeEntry[]; mark?: string; cursor?: string };
@@ -48,9 +48,4 @@ function pathOf({ prefix, limit, reverse, cursor, snapshot }: PageRequest): stri
     ...(cursor !== undefined && { cursor }),
   });
   return `/v1/kv?${query.toString()}`;
-}
-
-/** A released node knows neither parameter. At feature level 2 or below, a newer one responds with 409. */
-function isUnsupported(response: Response): boolean {
-  return response.status === 400 && /Unknown query parameter|only consistency=linearizable\./.test(response.text());
 }

@@ -93,7 +93,7 @@ export class TransactionLoad {
   async #sendOnce(request: StoreRequest, idempotencyKey: string | undefined): Promise<StoreReply> {
     const response = await this.#request(callOf(request), idempotencyKey);
     if (typeof response === 'string') return { outcome: response };
-    return replyOf(request, response) ?? this.#failure(request, response);
+    return replyOf(request, response) ?? { outcome: this.#failureOf(request.type, response) };
   }
 
   async #request(call: HttpCall, idempotencyKey: string | undefined): Promise<Response | 'failed' | 'unknown'> {
@@ -117,17 +117,6 @@ export class TransactionLoad {
     } catch (error) {
       return (error as NodeJS.ErrnoException).code === 'ECONNREFUSED' ? 'failed' : 'unknown';
     }
-  }
-
-  #failure(request: StoreRequest, response: Response): StoreReply {
-    if (response.status === 307) return { outcome: 'failed' };
-    const { code } = response.json() as { readonly code?: string };
-    // Before feature level 2, keys must share a partition and there are no increments. Released nodes do not know them.
-    const increments =
-      request.type === 'txn' && [...request.then, ...request.otherwise].some(({ op }) => op === 'increment');
-    const isUnsupported =
-      code === 'cross_partition' || (increments && (code === 'feature_not_enabled' || code === 'invalid_request'));
-    return { outcome: isUnsupported ? 'failed' : this.#failureOf(request.type, response) };
   }
 
   #failureOf(what: string, response: Response): 'failed' | 'unknown' {

@@ -110,8 +110,6 @@ export class RangeClients {
 
   /** Checks the final state. Returns false if it must be called again. */
   async readBack(): Promise<boolean> {
-    // A cluster below feature level 3 serves none of these requests.
-    if (this.counts.commits === 0) return true;
     for (const family of this.#unread) {
       if (!(await this.#snapshot('last', family, family))) return false;
       this.#unread.delete(family);

@@ -1,5 +1,4 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
-import { featureLevels } from '../../base/feature-levels.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { RangeClients } from '../history/range-clients.ts';
@@ -232,7 +231,6 @@ function buildNodes(world: World, swarm: Swarm, injector: () => FaultInjector): 
       corruptionExpected: () => injector().isCorrupted(nodeId),
       onStopped: () => injector().restartLater(node),
     });
-    if (swarm.cannotAbandon) node.supportedLevel = featureLevels.splits;
     return node;
   });
 }

@@ -77,7 +77,6 @@ export const counterLabels = {
   rollbacks: 'nodes rolled back',
   refusedFinalizations: 'finalizations refused',
   finalizations: 'upgrades finalized under faults',
-  refusedFeatures: 'requests above the feature level',
   staleReads: 'stale reads',
   outdatedReads: 'stale reads of overwritten values',
   tooStale: 'reads refused as too stale',

@@ -58,9 +58,8 @@ export async function checkSplitOutrunsWriters(simulation: Simulation): Promise<
 
 /** No member keeps a replica or any data of an abandoned child, and none needs a restart for that. */
 export async function checkAbandonedChildrenVanish(simulation: Simulation): Promise<void> {
-  const { world, swarm } = simulation;
+  const { world } = simulation;
   for (const child of world.splits?.abandoned.keys() ?? []) {
-    if (swarm.cannotAbandon) throw new Violation('splits', 'a split was abandoned at feature level 5', child);
     const pending = () => remainsOf(simulation, child);
     await expectWithin(simulation, vanishesWithinMs, 'an abandoned child is not removed', pending);
   }
@@ -68,7 +67,7 @@ export async function checkAbandonedChildrenVanish(simulation: Simulation): Prom
 
 /**
  * A disk fills during one more split, and stays full. The split must stop growing and give up its second copy: it
- * finishes, is abandoned, or empties its child. Writes must then need no more free space than the reserve.
+ * finishes or is abandoned. Writes must then need no more free space than the reserve.
  */
 export async function checkSplitYieldsDisk(simulation: Simulation): Promise<void> {
   const { world, swarm, nodes, run } = simulation;
@@ -86,7 +85,7 @@ export async function checkSplitYieldsDisk(simulation: Simulation): Promise<void
     if (!splits.copying.includes(split)) return splits.pendingStep(split);
     const keys = splits.keysIn(split.child);
     if (keys > keysMax) throw new Violation('splits', 'a copy continues on a disk without spare space', split.child);
-    return swarm.cannotAbandon && keys === 0 ? undefined : `partition ${split.child} holds ${keys} keys`;
+    return `partition ${split.child} holds ${keys} keys`;
   });
   await checkAbandonedChildrenVanish(simulation);
   disk.setFreeBytes(config.storage.diskFreeBytesMin);

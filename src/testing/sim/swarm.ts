@@ -68,8 +68,6 @@ export interface Swarm extends Choices, ZoneLayout {
   readonly cancelsSplits: boolean;
   /** Whether disks run low on space during splits. */
   readonly fillsSplitDisks: boolean;
-  /** Whether the cluster stays at feature level 5, where a split that lacks space empties its child and waits. */
-  readonly cannotAbandon: boolean;
   /** The mean time between attempts to wipe a node's disk, or 0 for none. */
   readonly emptyEveryMs: number;
   /** The time between scrubs of a partition, or 0 for none. */
@@ -205,7 +203,6 @@ export function drawSwarm(seed: number, given: Partial<Swarm> = {}): Swarm {
     ...(splits && drawSplits(new Random(seed, 'splits'))),
     cancelsSplits: splits && random.stream('cancelled splits').chance(0.5),
     fillsSplitDisks: splits && random.stream('disks in splits').chance(0.4),
-    cannotAbandon: splits && random.stream('feature level').chance(0.2),
     heavyWriters: 0,
     imports: false,
     ...(splits && overrides.heavyWriters !== 0 && drawHeavyWriters(new Random(seed, 'heavy writers'))),

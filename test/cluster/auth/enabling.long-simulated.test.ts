@@ -146,15 +146,6 @@ describe('enabling', () => {
     expect(nodes.asked.filter((call) => call.startsWith(at) && !/ (formation|disk)\./.test(call))).toEqual([]);
     expect(await admit(world, at)).toBe('unauthenticated');
   });
-
-  test('waits for the feature level, as do roles and tokens', async () => {
-    const world = await AuthWorld.start({}, { supportedLevels: { n1: 1 } });
-    const calls = [enable, (auth: AuthService, call: AuthCall) => auth.putRole('r', { read: [], write: [] }, call)];
-    for (const call of calls) {
-      expect(await world.call<object>('n2', world.admin, call)).toMatchObject({ code: 'feature_not_enabled' });
-    }
-    expect(await world.put('n2', world.admin, 'k')).toMatchObject({ type: 'done' });
-  });
 });
 
 describe('auth.required', () => {

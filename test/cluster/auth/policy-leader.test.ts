@@ -1,6 +1,5 @@
 /** The metadata leader confirms the policy and completes enabling. Its group and the members are fakes. */
 import { describe, expect, test } from 'vitest';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { tokenHash } from '../../../src/base/tokens.ts';
 import type { MemberReport } from '../../../src/cluster/auth/members.ts';
 import type { Bootstrap } from '../../../src/cluster/auth/policy-changes.ts';
@@ -46,7 +45,6 @@ class World {
         return Promise.resolve(this.reports);
       },
     },
-    levels: { active: () => supportedLevel },
     clock: new VirtualClock(),
     limits: defaults.limits,
     onBootstrap: () => undefined,

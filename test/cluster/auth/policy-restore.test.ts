@@ -58,8 +58,8 @@ test("a token never moves between the built-in backup role and a user's", () => 
   expect([restore({}, builtIn), restore(own, { ...own, ...builtIn })]).toEqual([['b'], ['b']]);
 });
 
-test.each([2, 3])('at feature level %i, a restore revokes the replaced bootstrap token that runs it', async (level) => {
-  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: level } });
+test('a restore revokes the replaced bootstrap token that runs it', async () => {
+  const world = await AuthWorld.start({ required: true });
   const next = newToken();
   const saved = {
     ...emptyPolicy,
@@ -78,15 +78,4 @@ test('a token that was revoked after the backup is not revived in the same clust
   const saved = { ...emptyPolicy, tokens: [token(secret, { name: 'old' })] };
   await world.must((auth, call) => auth.restoreCredentials(saved, () => call));
   expect(world.decision('n1', secret)).toBe('unauthenticated');
-});
-
-test('fields that older nodes would drop are not restored before the upgrade is finalized', async () => {
-  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
-  const roles = [{ name: 'slow', read: [], write: [], rate: 5 }];
-  for (const saved of [{ roles }, { tokens: [rotated('a1', 5)] }, { tokens: [token('b', { roles: ['backup'] })] }]) {
-    const plan = await world.call('n1', world.admin, (auth, call) =>
-      auth.planRestore({ ...emptyPolicy, ...saved }, call),
-    );
-    expect(plan).toMatchObject({ code: 'feature_not_enabled' });
-  }
 });

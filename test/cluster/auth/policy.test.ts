@@ -12,7 +12,7 @@ function token(name: string, roles = ['admin'], expiresAt = 0): TokenRecord {
 }
 
 function change(policy: Partial<Policy>, wanted: PolicyChange, bytesMax: number = authLimits.policyBytesMax) {
-  return changePolicy({ ...emptyPolicy, ...policy }, wanted, { by: null, wallMs: nowMs, bytesMax, level: 2 });
+  return changePolicy({ ...emptyPolicy, ...policy }, wanted, { by: null, wallMs: nowMs, bytesMax });
 }
 
 const role = (name: string) => ({ name, read: [], write: [] });
@@ -80,7 +80,7 @@ test.each<PolicyChange>([
   const tokens = [token('admin'), token('expired', ['admin'], nowMs), token('monitor', ['monitor'])];
   const policy: Policy = { ...emptyPolicy, state: 'enabled', roles: [role('r')], tokens };
   const by = (name: string) =>
-    changePolicy(policy, wanted, { by: tokenIdOf(tokenHash(name)), wallMs: nowMs, bytesMax: 1e6, level: 6 });
+    changePolicy(policy, wanted, { by: tokenIdOf(tokenHash(name)), wallMs: nowMs, bytesMax: 1e6 });
   expect(by('admin').type).toBe('changed');
   for (const name of ['revoked', 'expired', 'monitor']) expect(by(name), name).toMatchObject({ code: 'forbidden' });
 });

@@ -87,7 +87,7 @@ test('the leader refuses a delayed rotation, and a change by a secret that has b
     changePolicy(
       { ...emptyPolicy, tokens: [rotated('2')] },
       { type: 'rotate_token', token: rotated(secret), replaces: token.hash },
-      { by: tokenIdOf(tokenHash(by)), wallMs: 10, bytesMax: 1000, level: 3 },
+      { by: tokenIdOf(tokenHash(by)), wallMs: 10, bytesMax: 1000 },
     );
   expect(change('2', '2')).toMatchObject({ type: 'changed', policy: { tokens: [rotated('2')] } });
   expect(change('1', '2')).toMatchObject({ code: 'change_refused' });
@@ -111,16 +111,4 @@ test('the backup role allows only backups, and a role of that name that a user d
     auth.putRole('backup', { read: [], write: [] }, call),
   );
   expect(redefined).toMatchObject({ code: 'change_refused' });
-});
-
-test('rotation and the backup role wait until the upgrade is finalized', async () => {
-  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
-  const request = { ttlMs: undefined, overlapMs: 1000 };
-  const token = { name: 'b', roles: ['backup'], ttlMs: 0 };
-  expect([
-    await world.call('n1', world.admin, (auth, call) => auth.rotateToken(principalOf(world.admin).id, request, call)),
-    await world.call('n1', world.admin, (auth, call) => auth.createToken(token, call)),
-  ]).toMatchObject([{ code: 'feature_not_enabled' }, { code: 'feature_not_enabled' }]);
-  await world.putRole('backup', 'k');
-  expect(world.decision('n1', await world.createToken('backup'))).toBe('allowed');
 });

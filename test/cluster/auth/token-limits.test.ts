@@ -21,7 +21,7 @@ const lift = { ...limit, rate: null };
 
 /** The changed policy, or the reason for the refusal. */
 function after(policy: Policy, change: PolicyChange, context = {}): Policy | string {
-  const changed = changePolicy(policy, change, { by: null, wallMs: 10, bytesMax: 1e6, level: 6, ...context });
+  const changed = changePolicy(policy, change, { by: null, wallMs: 10, bytesMax: 1e6, ...context });
   return changed.type === 'changed' ? changed.policy : changed.detail;
 }
 

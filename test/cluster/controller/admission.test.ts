@@ -20,6 +20,12 @@ describe('the check before admission', () => {
     expect([world.contacts, world.written]).toEqual([['n4 127.0.0.1:7104', 'n4'], []]);
   });
 
+  test('refuses a node before 0.8, which reports no disk space', async () => {
+    const joiner = world.join('n4');
+    joiner.state = { ...joiner.state, space: undefined } as never;
+    expect(await world.check(addition('n4'))).toBe('n4 runs a version before 0.8: install this version on it');
+  });
+
   test('waits a while for the node', async () => {
     world.clock.after(700, () => world.join('n4'));
     expect(await world.check(addition('n4'))).toMatchObject({ phase: 'joining' });

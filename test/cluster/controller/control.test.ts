@@ -217,14 +217,6 @@ describe('a change', () => {
   });
 });
 
-test('a drain is cancelled only by a controller whose release can do that', async () => {
-  const world = new World();
-  const cancel: ClusterChange = { type: 'cancel_drain', nodeId: 'n3' as NodeId };
-  expect([await world.change('n1', cancel), world.asked]).toMatchObject([{ type: 'feature_not_enabled' }, []]);
-  world.waiting = [];
-  expect([await world.change('n1', cancel), world.asked]).toEqual([world.outcome, [['n2', cancel, false]]]);
-});
-
 test('the changes that wait are reported to any node', async () => {
   const world = new World();
   const texts = { subject: 'the drain of n3', detail: 'n4 is down', remedy: 'Start n4.' };

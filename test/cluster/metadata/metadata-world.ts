@@ -8,6 +8,7 @@ import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { decodeAdmission, type Admission } from '../../../src/cluster/controller/members/join-messages.ts';
+import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
 import type { JoinState } from '../../../src/cluster/features/join-state.ts';
 import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
@@ -28,7 +29,6 @@ import { VirtualClock } from '../virtual-clock.ts';
 import { FakeGroup, promotionLagMax } from '../controller/move-world.ts';
 import { id } from './samples.ts';
 import { NodeLevels } from '../../../src/cluster/features/node-levels.ts';
-import { newIdentity, SimIdentity } from '../../../src/testing/sim/world/disk-identity.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
 
 export const clusterId = 'c'.repeat(32);
@@ -44,7 +44,7 @@ export class Joiner {
   answersLost = false;
 
   constructor(nonce: string, clusterName = 'demo') {
-    this.state = { phase: 'joining', nonce, clusterName, levels };
+    this.state = { phase: 'joining', nonce, clusterName, levels, space: emptyNodeSpace(defaults.storage, 2 ** 40) };
   }
 
   answer(kind: string, payload: unknown): unknown {
@@ -73,12 +73,9 @@ export class MetadataWorld {
   readonly state: MetadataState;
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
+  #storedLevels = { promised: 1, active: 1 };
   readonly levels = new NodeLevels({
-    identity: new SimIdentity({
-      self: { nodeId: n1, clusterName: 'demo', nonce: '' },
-      stored: newIdentity,
-      save: () => undefined,
-    }),
+    identity: { levels: () => this.#storedLevels, saveLevels: (levels) => void (this.#storedLevels = levels) },
     supportedLevel: 2,
     logger: silentLogger,
   });

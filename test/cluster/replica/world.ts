@@ -161,7 +161,6 @@ export class World {
         commandBytesMax: defaults.limits.commandBytesMax,
         replayedBytesMax: defaults.snapshots.chunkBytes,
         limitFactor: 1,
-        stampedFactor: () => 1,
         // Most tests expect one entry per write. Tests of batching enable it themselves.
         joinedBytesMax: 0,
         ...limits,

@@ -4,7 +4,6 @@ import { silentLogger } from '../../../src/base/logger.ts';
 import { sleep } from '../../../src/base/clock.ts';
 import type { GroupView, MemberProgress } from '../../../src/cluster/admin/group-members.ts';
 import type { Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
-import { giveUp } from '../../../src/cluster/split/give-up.ts';
 import { Leaderships, type Leadership, type LeadershipPorts } from '../../../src/cluster/split/leadership.ts';
 import { OldRows } from '../../../src/cluster/split/old-rows.ts';
 import { Parent, type ParentPorts } from '../../../src/cluster/split/parent.ts';
@@ -13,7 +12,7 @@ import { firstRow, readRows } from '../../../src/cluster/split/rows.ts';
 import { revisionOf } from '../../../src/core/kv/revision.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
-import { upper, valueRow, whole } from '../../core/kv/split-partition.ts';
+import { valueRow, whole } from '../../core/kv/split-partition.ts';
 import { receiving } from '../controller/controller-world.ts';
 import { viewOf } from '../controller/move-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
@@ -78,7 +77,7 @@ class Leader {
       limits: { stepTimeoutMs: 1000, entryBytesMax: 1000, pageBytes: 1000, pagesPerRead: 1 },
       farthestMs: () => 0,
       rate: { take: () => ({ granted: Promise.resolve() }) },
-      levels: { active: () => 5 },
+      levels: { active: () => 6 },
       map: { created: () => whole, partition: () => ({ replicas: [{ nodeId: 'n1' }] }) },
       space: { measure: () => this.#later(0), shortNode: () => (this.isDiskShort ? 'n1' : undefined) },
       members: { view: () => this.#later(this.childView()) },
@@ -220,12 +219,4 @@ describe('the wait for the voters of a child that has its rows at index 1000', (
     await leader.clock.advance(1000);
     expect(leader.ending).toBe('done');
   });
-});
-
-test('a copy that is given up does not empty a child to which an earlier attempt has handed the range', async () => {
-  const leader = new Leader();
-  leader.start((parent) => giveUp(parent, { partition: child, ...upper, revision: Infinity }));
-  leader.children = [{ partition: child }];
-  await leader.clock.advance(10);
-  expect(leader.ending).toBe('done');
 });

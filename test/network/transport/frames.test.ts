@@ -17,9 +17,9 @@ const unformed: Hello = helloFrom(nodeA, 'node-2' as NodeId, { clusterId: undefi
 
 describe('the bytes of each frame', () => {
   const helloHex =
-    '464c4f54 0004 0001 01 0123456789abcdef0123456789abcdef 01 61 01 62 0000000000000001 11112222333344445555666677778888 0000';
+    '464c4f54 0004 0001 01 0123456789abcdef0123456789abcdef 01 61 01 62 0000000000000001 11112222333344445555666677778888';
   const unformedHex =
-    '464c4f54 0004 0001 01 00000000000000000000000000000000 01 61 06 6e6f64652d32 0000000100000002 11112222333344445555666677778888 0000';
+    '464c4f54 0004 0001 01 00000000000000000000000000000000 01 61 06 6e6f64652d32 0000000100000002 11112222333344445555666677778888';
   const heartbeatHex =
     '07 00000007 00000001 00000002 0000000000000003 0000000000000004 0000000000000009 0000000000000005 0000000000000003 0000000000000004 00';
   const golden: readonly (readonly [string, Frame, Buffer, string])[] = [
@@ -27,19 +27,25 @@ describe('the bytes of each frame', () => {
       'hello',
       { type: 'hello', hello: helloFrom(nodeA, nodeB) },
       helloFrame(helloFrom(nodeA, nodeB)),
-      `00000038 4f1c5fcf 01 ${helloHex}`,
+      `00000039 2d359e92 01 ${helloHex} 0001 80`,
+    ],
+    [
+      'hello of a version before 0.8',
+      { type: 'hello', hello: helloFrom(nodeA, nodeB, { mayBeTooOld: true }) },
+      helloFrame(helloFrom(nodeA, nodeB, { mayBeTooOld: true })),
+      `00000038 4f1c5fcf 01 ${helloHex} 0000`,
     ],
     [
       'hello of a node not formed yet',
       { type: 'hello', hello: unformed },
       helloFrame(unformed),
-      `0000003d af91f239 01 ${unformedHex}`,
+      `0000003e 790b4416 01 ${unformedHex} 0001 80`,
     ],
     [
       'hello of a bulk connection',
       { type: 'hello', hello: helloFrom(nodeA, nodeB, { lane: 'bulk' }) },
       helloFrame(helloFrom(nodeA, nodeB, { lane: 'bulk' })),
-      `00000038 f4974260 01 ${helloHex.replace('0001 01', '0001 02')}`,
+      `00000039 6be7abf6 01 ${helloHex.replace('0001 01', '0001 02')} 0001 80`,
     ],
     [
       'refusal',
@@ -188,14 +194,14 @@ describe('the receiver refuses', () => {
     expect(() => received(changed(26, 0x20))).toThrow('node id');
     expect(() => received(changed(25, 0))).toThrow('node id');
     expect(() => received(changed(29, 0x20))).toThrow('2^53');
-    expect(() => received(changed(payload.length - 1, 1))).toThrow('truncated');
+    expect(() => received(changed(payload.length - 2, 2))).toThrow('truncated');
     expect(() => received(plainFrame(FrameType.hello, payload, Buffer.from([0])))).toThrow('trailing bytes');
     expect(received(changed(7, 9))).toHaveLength(1);
   });
 
   it('accepts a hello with an extension that it does not know', () => {
     const payload = helloFrame(helloFrom(nodeA, nodeB)).subarray(9);
-    const withBlob = Buffer.concat([payload.subarray(0, -2), Buffer.from([0, 3, 1, 2, 3])]);
+    const withBlob = Buffer.concat([payload.subarray(0, -3), Buffer.from([0, 3, 0x81, 2, 3])]);
     expect(received(plainFrame(FrameType.hello, withBlob))).toEqual([
       { type: 'hello', hello: helloFrom(nodeA, nodeB) },
     ]);

@@ -123,33 +123,24 @@ it('takes no receipt, and no pong of an earlier ping, for the response to a ping
   expect(a.roundTripMs(nodeB)).toBe(config.pingIntervalMs);
 });
 
-it.each([
-  { peer: 'sends no receipts', bytes: 160_000, seconds: 13 },
-  { peer: 'sends no receipts', bytes: 4_000_000, seconds: 63 },
-  { peer: 'sends no receipts', bytes: 0, seconds: 3 },
-  { peer: 'sends receipts', bytes: 160_000, seconds: 3 },
-  { peer: 'is dead', bytes: 160_000, seconds: 3 },
-])('waits $seconds s for a silent peer that $peer, after $bytes bytes', async ({ peer, bytes, seconds }) => {
+it('waits 3 s for a peer that stops reading, although its own connection is alive', async () => {
   const clock = beatingClock();
   const [a, listener] = await bed.startTowards(welcomes(nodeB, nodeA), { config, clock });
   const dialer = await RawPeer.shakeHands(a.port, helloFrom(nodeB, nodeA));
   await until('linked', () => a.linked(nodeB));
-  if (peer === 'sends receipts') listener.peers[0]?.sendReceipt();
   const response = a.request(nodeB, 'x', null, 60_000);
   listener.peers[0]?.sendResponse(1);
   await response;
   dialer.socket.setNoDelay(true);
   listener.peers[0]?.socket.pause();
-  a.send(nodeB, group, append(1, [Buffer.alloc(bytes)]));
+  a.send(nodeB, group, append(1, [Buffer.alloc(160_000)]));
   a.flush();
   let waited = 0;
   for (; a.connected(nodeB) && waited < 100; waited++) {
-    if (peer !== 'is dead') {
-      dialer.sendHeartbeat(1);
-      await until('it arrives', () => bed.witnessA.messages.length > waited);
-    }
+    dialer.sendHeartbeat(1);
+    await until('it arrives', () => bed.witnessA.messages.length > waited);
     clock.beat();
   }
   // The first beat finds the response.
-  expect(waited).toBe(seconds + 1);
+  expect(waited).toBe(4);
 });

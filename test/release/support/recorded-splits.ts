@@ -18,7 +18,7 @@ import { describeItem } from './record-level-3.js';
 import { stops } from './record-splits.js';
 import { bytes, corruption, hex, type Recording } from './recorded-cluster.ts';
 import { stoppableSplits } from './stoppable-splits.js';
-import { finalize, useRelease } from './upgrade.ts';
+import { useRelease } from './upgrade.ts';
 
 interface RecordedSplits extends Pick<Recording, 'configs' | 'batch'> {
   /** The hashes of each parent, by the step before which its split stopped. */
@@ -130,11 +130,6 @@ export function splitSuites(commit: string) {
     const nextStep = (stop: string) => (reversible.includes(stop) ? 'begin' : stop.replace('second ', ''));
     beforeAll(async () => void (splits = await runUntil(stops.map((stop) => [stop, nextStep(stop)]))));
 
-    test('is refused until the upgrade is finalized', async () => {
-      await expect(store.cluster.cancelSplits()).rejects.toMatchObject({ code: 'feature_not_enabled' });
-      await finalize(store);
-    });
-
     test.each(reversible)('ends a split that stopped before "%s"', async (stop) => {
       const partition = parents[stop]!;
       expect(await store.cluster.cancelSplits({ partition })).toMatchObject({ splits: [{ partition }] });
@@ -160,12 +155,11 @@ export function splitSuites(commit: string) {
   function upgradeOnFullDisks() {
     useRecording();
 
-    test('the splits past "narrow" finish, and the others are abandoned after finalizing', async (context) => {
+    test('the splits past "narrow" finish, and the others are abandoned', async (context) => {
       const disks = smallDisks(context, 700 * MiB);
       onTestFinished(killAll);
       await runOn(workingTree, disks.environment);
       for (const stop of irreversible) await expectParts(stop, 2);
-      await finalize(store);
       for (const stop of reversible) await expectParts(stop, 1);
       expect((await partitioning()).abandoned).toMatchObject(reversible.map(() => ({ cause: 'disk' })));
       expect(await entriesOf(store)).toEqual(recorded.entries);

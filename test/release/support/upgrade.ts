@@ -2,7 +2,6 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeAll, expect, onTestFinished } from 'vitest';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { connect, Store } from '../../../src/client/connect.ts';
 import type { ClusterOptions, startCluster, TestCluster, TestNode } from '../../../src/testing/cluster.ts';
 import type { NodeProcess } from '../../../src/testing/node-process.ts';
@@ -112,11 +111,4 @@ export async function splitAll(store: Store, keepWriting: () => Promise<unknown>
   await keepWriting();
   await expect.poll(() => store.cluster.partitioning(), { timeout: 120_000 }).toMatchObject({ count, splits: [] });
   await keepWriting();
-}
-
-/** Finalizing is refused while a restarted node still counts as down. */
-export async function finalize(store: Store) {
-  await expect
-    .poll(() => store.cluster.finalizeUpgrade(), { timeout: 60_000 })
-    .toMatchObject({ state: 'finalized', activeLevel: supportedLevel });
 }

@@ -140,7 +140,7 @@ describe('an increment', () => {
     expect(audit.slice(2)).toMatchObject(['started', 'done'].map((outcome) => ({ increment: true, outcome })));
   });
 
-  it('is refused for a position of another cluster, however long, and while a leader is of an older release', async () => {
+  it('is refused for a position of another cluster, however long', async () => {
     const { store, cuts } = await start();
     const { position: since = '' } = (await readBackup(store.backup())).header;
     const position = decodePosition(since)!;
@@ -150,9 +150,6 @@ describe('an increment', () => {
       code: 'cursor_expired',
       status: 410,
     });
-    cuts.isOld = true;
-    await expect(buffer(store.backup({ since }))).rejects.toMatchObject({ code: 'feature_not_enabled' });
-    expect((await readBackup(store.backup())).header).not.toHaveProperty('position');
     expect(cuts.open.size).toBe(0);
   });
 });

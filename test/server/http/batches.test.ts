@@ -197,11 +197,10 @@ describe('a session', () => {
     expectProblem(await post('/v1/txn', { then: [put('k')] }, as('0:1')), 'session_expired');
   });
 
-  test.each(['before the upgrade is finalized', 'from the future'])('%s never reaches the log', async (when) => {
+  test('from the future never reaches the log', async () => {
     const { request, post, node, as } = await started();
     const nowMs = node.wallMs();
-    if (when === 'from the future') node.wallMs = () => nowMs - 31_000;
-    else node.activeLevel = () => 1;
+    node.wallMs = () => nowMs - 31_000;
     const headers = as('0:1');
     expectProblem(await request({ method: 'PUT', path: '/v1/kv/k', body: 'v', headers }), 'session_expired');
     expectProblem(await post('/v1/batch', { ops: [put('k')] }, headers), 'session_expired');
@@ -209,11 +208,5 @@ describe('a session', () => {
     const batches = [{ ops: [put('k')], idempotencyKey: headers['Idempotency-Key'] }];
     expect(linesOf(await post('/v1/batches', { batches }))).toMatchObject([{ error: { code: 'session_expired' } }]);
     expect(node.seen).toEqual([]);
-  });
-
-  test('is not issued before the upgrade is finalized', async () => {
-    const { request, node } = await startServer();
-    node.activeLevel = () => 1;
-    expectProblem(await request({ method: 'POST', path: '/v1/sessions' }), 'feature_not_enabled');
   });
 });

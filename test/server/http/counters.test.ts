@@ -84,20 +84,6 @@ test.each([
   expect(await batch([get('first')])).toMatchObject([{ status: 404 }]);
 });
 
-test.each([increment('{t}n'), touch('{t}n', 5)])('$op waits for the upgrade to be finalized', async (operation) => {
-  const { batch, post, node } = await startServer();
-  node.activeLevel = () => 1;
-  const answers = [
-    await post('/v1/batch', { ops: [put('{t}first'), operation] }),
-    // The branch that would not run is in the log entry too.
-    await post('/v1/txn', { then: [put('{t}first')], else: [operation] }),
-  ];
-  for (const answer of answers) {
-    expect(expectProblem(answer, 'feature_not_enabled').detail).toContain('flotilla upgrade finalize');
-  }
-  expect(await batch([get('{t}first')])).toMatchObject([{ status: 404 }]);
-});
-
 test('in a transaction, an increment or touch may have a condition only if it is alone in its branch', async () => {
   const { batch, post } = await startServer();
   const create = increment('{t}n', { ifNoneMatch: '*' });

@@ -17,8 +17,6 @@ export class FakeBackups implements BackupBackend {
   successes = 0;
   storedAt = 0;
   isContinuous = false;
-  /** Like a leader of a release without increments. */
-  isOld = false;
   readonly holds: number[] = [];
 
   async takeCut(request: CutRequest): Promise<TakenCut | Refusal> {
@@ -28,9 +26,7 @@ export class FakeBackups implements BackupBackend {
     const cut: TakenCut = {
       id: 'b'.repeat(32),
       partitions: [{ partition: 1 as PartitionId, generation: 2, index: 7, keys, bytes: 0 }],
-      marks: this.isOld
-        ? undefined
-        : [{ partition: 1, hashFrom: 0, generation: 2, index: 7, fingerprint: 1, logTime: 1 }],
+      marks: [{ partition: 1, hashFrom: 0, generation: 2, index: 7, fingerprint: 1, logTime: 1 }],
       findChanges: async () => [{ partition: 1 as PartitionId, keys }],
       page: async (_, from) => (await this.beforePage(from.length)) ?? this.#page(from.length),
       release: () => void this.open.delete(cut),

@@ -230,10 +230,6 @@ export class FakeNode implements KvBackend, Admin {
     return { hash: 0x1234_5678, partition, leader: this.#leader, replicas: nodeIds };
   }
 
-  maySplit(): boolean {
-    return false;
-  }
-
   layout(): Layout {
     const partitions = this.partitions().map((id) => ({ id, from: id, to: id }) as PartitionDescriptor);
     const partition = (id: PartitionId) => partitions.find((one) => one.id === id);

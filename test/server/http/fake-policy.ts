@@ -5,7 +5,6 @@ import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
 import type { PolicyChangeResponse, ChangeRequest } from '../../../src/cluster/auth/policy-leader.ts';
 import { emptyPolicy, type Policy } from '../../../src/cluster/map/policy.ts';
 import { authLimits } from '../../../src/api/limits.ts';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { AuthBackend } from '../../../src/server/service/auth/auth-service.ts';
 
@@ -32,16 +31,12 @@ export class FakePolicy implements AuthBackend {
     this.#notify = notify;
   }
 
-  featureRefusal(): undefined {
-    return undefined;
-  }
-
   readPolicy(): Promise<Policy> {
     return Promise.resolve(this.policy);
   }
 
   changePolicy({ change, by }: ChangeRequest): Promise<PolicyChangeResponse> {
-    const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax, level: supportedLevel };
+    const context = { by, wallMs: this.#wallMs(), bytesMax: authLimits.policyBytesMax };
     const changed = changePolicy(this.policy, change, context);
     if (changed.type === 'refused') return Promise.resolve({ ...changed });
     this.policy = change.type === 'enable' ? { ...changed.policy, state: 'enabled' } : changed.policy;

@@ -19,20 +19,6 @@ test('it conflicts with a lease, and must be a boolean', async () => {
   }
 });
 
-test('it needs feature level 3', async () => {
-  const { batch, post, request, node } = await startServer();
-  node.activeLevel = () => 2;
-  const keeping = put('k', 'x', { keepLease: true, keepTtl: true });
-  for (const answer of [
-    await request({ method: 'PUT', path: '/v1/kv/k?keep_lease=true', body: 'x' }),
-    await post('/v1/batch', { ops: [keeping] }),
-    await post('/v1/txn', { then: [put('k')], else: [keeping] }),
-  ]) {
-    expect(expectProblem(answer, 'feature_not_enabled').detail).toMatch(/"keepLease".*flotilla upgrade/);
-  }
-  expect(await batch([put('k', 'x', { keepLease: false })])).toMatchObject([{ status: 201 }]);
-});
-
 test('on an increment it needs feature level 4', async () => {
   const { batch, post, node } = await startServer();
   node.activeLevel = () => 3;
@@ -42,7 +28,7 @@ test('on an increment it needs feature level 4', async () => {
     await post('/v1/txn', { then: [keeping] }),
     await post('/v1/txn', { then: [put('k')], else: [keeping] }),
   ]) {
-    expect(expectProblem(answer, 'feature_not_enabled').detail).toMatch(/"incrementKeepLease" needs feature level 4/);
+    expect(expectProblem(answer, 'feature_not_enabled').detail).toMatch(/needs feature level 4/);
   }
   const shared = await post('/v1/batches', { batches: [{ ops: [keeping] }, { txn: { then: [keeping] } }] });
   expect(String(shared.body).match(/"code":"feature_not_enabled"/g)).toHaveLength(2);
@@ -52,12 +38,10 @@ test('on an increment it needs feature level 4', async () => {
 });
 
 test.each([
-  [4, undefined, true],
-  [4, false, undefined],
-  [3, undefined, undefined],
-])('at feature level %d, an increment with keepLease %s is logged with %s', async (level, keepLease, logged) => {
+  [undefined, true],
+  [false, undefined],
+])('an increment with keepLease %s is logged with %s', async (keepLease, logged) => {
   const { batch, node } = await startServer();
-  node.activeLevel = () => level;
   expect(await batch([{ op: 'increment', key: 'k', keepLease }])).toMatchObject([{ value: '1' }]);
   const { request } = node.seen[0]!;
   const command = request.type === 'write' ? decodeCommand(request.body).command : undefined;
@@ -70,11 +54,11 @@ test.each([
   ['/v1/txn', 'then'],
   ['/v1/txn', 'else'],
 ])('a retry of %s with %s gets the first result, although the default has changed', async (path, field) => {
-  const { post, node } = await startServer();
+  const { post } = await startServer();
   const compare = field === 'else' ? [{ key: 'k', exists: true }] : undefined;
-  const send = () => post(path, { compare, [field]: [{ op: 'increment', key: 'k' }] }, { 'Idempotency-Key': 'once' });
-  node.activeLevel = () => 3;
-  await send();
-  node.activeLevel = () => 4;
+  const send = (keepLease?: false) =>
+    post(path, { compare, [field]: [{ op: 'increment', key: 'k', keepLease }] }, { 'Idempotency-Key': 'once' });
+  // This is what a node of 0.8 logs for the default.
+  await send(false);
   expect(resultsOf(await send())).toMatchObject([{ value: '1' }]);
 });

@@ -33,17 +33,3 @@ test('it is part of the request that an idempotency key names', async () => {
   expect((await request({ ...call, path: '/v1/kv/k?keep_ttl=false' })).status).toBe(201);
   expectProblem(await request({ ...call, path: '/v1/kv/k?keep_ttl=true' }), 'idempotency_key_reused');
 });
-
-test('it waits for the upgrade to be finalized', async () => {
-  const { batch, post, request, node } = await startServer();
-  node.activeLevel = () => 1;
-  const keeping = put('k', 'x', { keepTtl: true });
-  for (const answer of [
-    await request({ method: 'PUT', path: '/v1/kv/k?keep_ttl=true', body: 'x' }),
-    await post('/v1/batch', { ops: [keeping] }),
-    await post('/v1/txn', { then: [put('k')], else: [keeping] }),
-  ]) {
-    expect(expectProblem(answer, 'feature_not_enabled').detail).toContain('"keepTtl"');
-  }
-  expect(await batch([get('k'), put('k', 'x', { keepTtl: false })])).toMatchObject([{ status: 404 }, { status: 201 }]);
-});

@@ -299,21 +299,7 @@ describe('transaction', () => {
     front.node.answerNext(() => ({ type: 'not_leader', partition: localOrigin.partition, hint, http: 'http://h:1' }));
     const answer = await run({ then: [put('a')] });
     expectProblem(answer, 'not_leader');
-    expect(answer.headers.location).toBe('http://h:1/v1/txn');
-  });
-
-  it('across partitions is refused below feature level 2, and the error lists the remedies', async () => {
-    const { activeLevel } = front.node;
-    front.node.activeLevel = () => 1;
-    front.node.placement = (key) => (key.toString().startsWith('far') ? 2 : 1);
-    const problem = expectProblem(
-      await run({ compare: [{ key: 'far', exists: true }], then: [put('a')] }),
-      'cross_partition',
-    );
-    expect(problem.detail).toContain('{tag}');
-    expect(problem.detail).toContain('upgrade finalize');
-    front.node.activeLevel = activeLevel;
-    front.node.placement = () => 1;
+    expect(answer.headers.location).toBe('http://h:1/v1/txn?body_length=45');
   });
 
   it.each<[string, unknown, Parameters<typeof expectProblem>[1], string]>([

@@ -88,18 +88,6 @@ it('malformed, too many and too large marks are refused before anything is sent'
   expect(await compared(Array<string>(rangesMax).fill(mark))).toMatchObject({ succeeded: true });
 });
 
-it('below feature level 3, the error names the upgrade command', async () => {
-  const mark = await markOf('prefix=a/');
-  front.node.activeLevel = () => 2;
-  front.node.seen.length = 0;
-  const requests = [call('GET /v1/kv?mark=true'), call('GET /v1/kv?consistency=snapshot')];
-  for (const answer of await Promise.all([...requests, call('POST /v1/txn', { ranges: [mark] })])) {
-    expect(expectProblem(answer, 'feature_not_enabled').detail).toContain('flotilla upgrade');
-  }
-  expect(front.node.seen).toEqual([]);
-  expect(await compared([])).toMatchObject({ succeeded: true });
-});
-
 it('a mark names only keys of its scan, and needs read access to its whole range', async () => {
   const create = async (roles: string[]): Promise<string> =>
     (expectJson(await call('POST /v1/auth/tokens', { name: roles.join(), roles }), 'createdToken') as CreatedTokenBody)

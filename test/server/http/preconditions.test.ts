@@ -1,5 +1,5 @@
 /** Every route honours a precondition or refuses it. */
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { expectJson, expectProblem } from './expect-response.ts';
 import { send, type Answer } from './http-client.ts';
 import { operationCalls, startFiniteFront } from './operation-calls.ts';
@@ -82,21 +82,6 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
       expect(await read('once')).toMatchObject({ read: ['b/'] });
       expect((await put('once', 'd/', headers)).status).toBe(200);
       expect((await send(front.baseUrl, { method: 'DELETE', path: '/v1/auth/roles/once', headers })).status).toBe(200);
-    });
-
-    it('is not replaced if another request creates it after this node has looked', async () => {
-      const before = front.node.auth.policy;
-      await put('raced', 'first/', {});
-      vi.spyOn(front.node.auth, 'readPolicy').mockResolvedValueOnce(before);
-      expectProblem(await put('raced', 'second/', { 'If-None-Match': '*' }), 'precondition_failed');
-      expect(await read('raced')).toMatchObject({ read: ['first/'] });
-    });
-
-    it('is checked before a leader is asked, which may be too old to know conditions', async () => {
-      await put('old', 'first/', {});
-      const changePolicy = vi.spyOn(front.node.auth, 'changePolicy');
-      expectProblem(await put('old', 'second/', { 'If-None-Match': '*' }), 'precondition_failed');
-      expect(changePolicy).not.toHaveBeenCalled();
     });
   });
 });

@@ -74,7 +74,6 @@ it('counts a batch by its operations, and makes a large one pay afterwards', asy
 it('limits every request for data, but no renewal or release', async () => {
   const token = await start();
   await admitted(token);
-  front.node.activeLevel = () => 1;
   const limited = [
     'GET /v1/kv?prefix=k',
     'GET /v1/count?prefix=k',
@@ -86,7 +85,7 @@ it('limits every request for data, but no renewal or release', async () => {
     expect((await as(token, request)).status, request).toBe(429);
   }
   for (const request of ['POST /v1/leases/1-1/keepalive', 'DELETE /v1/leases/1-1', 'DELETE /v1/locks/l?lease=1-1']) {
-    expectProblem(await as(token, request), 'feature_not_enabled');
+    expect((await as(token, request)).status, request).not.toBe(429);
   }
 });
 

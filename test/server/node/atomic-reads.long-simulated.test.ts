@@ -191,11 +191,6 @@ describe('the log', () => {
     }
   });
 
-  test('serves a cluster with an older node', async () => {
-    const { nodes, x, y } = await twoKeys({ supportedLevels: { n2: 2 } });
-    expect(await entriesOf(nodes, async () => expect(await read(nodes, [x, y])).toBe('- -'))).toBeGreaterThan(0);
-  });
-
   test('decides about large reads, so the limit is the same', async () => {
     const { nodes, x, y } = await twoKeys();
     const large = 'v'.repeat(700_000);

@@ -157,9 +157,4 @@ describe('a lock', () => {
     expect([await admitted.done(), await refused.done()]).toEqual([expect.any(Number), 'overloaded']);
     expect(kv().locks.waiters).toBe(lockLimits.waitersMax - 1);
   });
-
-  test('is refused until the upgrade is finalized', async () => {
-    const { ask } = await start({ supportedLevels: { n3: 1 } });
-    expect(await ask({ ttlMs: 1000 }).done()).toBe('feature_not_enabled');
-  });
 });

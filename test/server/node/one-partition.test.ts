@@ -42,32 +42,6 @@ test('a transaction touches 6 MiB, before and after a split', async () => {
   expect(await touchLarge(world)).toBe(true);
 });
 
-test('the state machine keeps its earlier limits until level 6 is active', async () => {
-  const world = await start({ supportedLevels: { n1: 5 } });
-  await writeLarge(world);
-  expect(await touchLarge(world)).toBe('value_too_large');
-});
-
-test.each([
-  ['auto', 5, true],
-  ['auto', 6, false],
-  [1, 5, false],
-] as const)('with %s partitions at level %i, a limit advises finalizing: %s', async (partitions, level, advises) => {
-  const { client } = await start({ partitions, supportedLevels: { n1: level } });
-  const grant = () => client.kv.leases.grant({ ttlMs: 3000 }, context);
-  const transact = () =>
-    client.kv.transaction({ type: 'transaction', compare: [], then: [touch('k', 1)], otherwise: [] }, context);
-  for (const [call, result] of [
-    [grant, { type: 'rejected', reason: 'too_many_leases' }],
-    [transact, { type: 'rejected', reason: 'too_many_transactions' }],
-    [transact, { type: 'aborted', reason: 'touches_too_large', succeeded: true, position: 0 }],
-  ] as const) {
-    Object.assign(client.node.servicePorts()!.backend, { execute: () => Promise.resolve({ type: 'done', result }) });
-    const { detail } = (await client.done<unknown>(call())) as { detail: string };
-    expect.soft(detail.includes('flotilla upgrade finalize'), detail).toBe(advises);
-  }
-});
-
 test('3,000 keys are removed within half a second of their expiry', async () => {
   const world = await start();
   for (const prefix of ['a', 'b', 'c']) {
@@ -105,7 +79,7 @@ test('many keys get twelve times the space to wait for locks, but one key gets n
 test('running replicas share the sweeps and the log after splits, and keep the limits that refuse requests', () => {
   let changed = (): void => undefined;
   const map = { partitions: [] as never[], forming: [], onChange: (listener: () => void) => (changed = listener) };
-  const limits = partitionLimits({ config: defaults as Config, isAuto: true, map, activeLevel: () => 6 });
+  const limits = partitionLimits({ config: defaults as Config, isAuto: true, map, activeLevel: 6 });
   const kept = { pendingRequestsMax: 49_152, uncommittedBytesMax: 192 * MiB, idempotencyEntriesMax: 12_000_000 };
   for (const [count, shared] of [
     [1, { sweepItemsUnhurried: 1200, sweepPercent: 100, logKeepBytes: 192 * MiB, logBytesMax: 768 * MiB }],

@@ -5,7 +5,6 @@ import { withAutoLimits } from '../../../src/server/node/auto-limits.ts';
 import { put } from '../../core/kv/partition.ts';
 import { change, join, leaders, magnifySizes, restartController, status, untilCount } from './partitioning-world.ts';
 import { numbered, SplitWorld } from './split-world.ts';
-import { Client } from './transaction-world.ts';
 
 const keys = numbered('k/', 100);
 
@@ -94,24 +93,6 @@ test('auto splits a partition that is too large, keeps the leaders together, and
   await world.nodes.run(30_000);
   expect(await status(world)).toMatchObject({ count: 2, target: 2, splits: [] });
   expect(leaders(world).size).toBe(1);
-});
-
-test('auto raises a lower feature level once a split is due', async () => {
-  magnifySizes();
-  const world = await SplitWorld.start({
-    partitions: 'auto',
-    supportedLevels: { n1: 4 },
-  });
-  world.nodes.all[0]!.supportedLevel = 5;
-  await world.nodes.restart('n1');
-  world.client = new Client(world.nodes);
-  const activeLevel = async () => (await world.client.done(world.client.node.admin()!.upgradeStatus())).activeLevel;
-  await world.nodes.run(30_000);
-  expect(await activeLevel()).toBe(4);
-  await world.batch(numbered('k/', 250).map((key) => put(key, 'v'.repeat(1000))));
-  await world.nodes.run(40_000);
-  await world.untilOpen(true, 3_600_000);
-  expect(await activeLevel()).toBe(5);
 });
 
 test('auto raises the limits of a partition that have their defaults', () => {

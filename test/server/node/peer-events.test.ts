@@ -23,6 +23,7 @@ test('a node that reopens its port after its admission is not down, but one that
     map,
     events,
     levels: { refusalOf: () => undefined },
+    tooOldPeers: new Set(),
     parts: { identity, logger: { info: () => undefined } },
   };
   const { handlers, verifyHello } = transportBinding(base as unknown as NodeBase, () => undefined);

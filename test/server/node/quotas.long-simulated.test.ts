@@ -144,11 +144,8 @@ test('a token that floods locks with waiters leaves a queue to the others', asyn
   expect(refusals('lock_waiters')).toBe(205);
 });
 
-test('a rate needs feature level 3, and then reaches every node', async () => {
+test('a rate reaches every node', async () => {
   const terms = { read: [], write: [Buffer.from('k')], rate: 2 };
-  const old = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
-  const refused = await old.call('n1', old.admin, (auth, call) => auth.putRole('slow', terms, call));
-  expect(refused).toMatchObject({ code: 'feature_not_enabled' });
   const { world, burst } = await start();
   await world.must((auth, call) => auth.putRole('slow', terms, call));
   const token = await world.createToken('slow');

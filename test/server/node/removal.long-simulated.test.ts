@@ -139,12 +139,6 @@ test.each([
   expect(written).toBe(writes);
 });
 
-test('a certificate cannot be revoked while older nodes may be members', async () => {
-  const world = await AuthWorld.start({ required: true }, { supportedLevels: { n3: 2 } });
-  const outcome = await change(world, { type: 'revoke_certificate', serial: 'AB', force: true });
-  expect(outcome).toMatchObject({ type: 'feature_not_enabled' });
-});
-
 test('with a removal delay, a drained node is not ready but serves for that long', async () => {
   const nodes = await Nodes.start({
     nodes: 4,

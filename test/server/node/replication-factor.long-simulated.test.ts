@@ -89,11 +89,6 @@ test('a factor needs that many nodes up, and a drain respects the new factor', a
   });
 });
 
-test('the factor cannot change before the upgrade is finalized', async () => {
-  const nodes = await Nodes.start({ nodes: 3, replicationFactor: 1, supportedLevels: { n1: 1 } });
-  expect(await setFactor(nodes, 3)).toMatchObject({ type: 'feature_not_enabled' });
-});
-
 test.each(['n1', 'n2', 'n3'])('shrinking drops the replicas of %s, which is down', async (down) => {
   const nodes = await Nodes.start();
   nodes.node(down).kill();

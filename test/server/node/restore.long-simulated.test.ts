@@ -283,9 +283,4 @@ describe('a restore', () => {
       detail: expect.stringMatching(/^Partition \d cannot continue: .* Run the restore again, or abort it/) as string,
     });
   });
-
-  test('is refused until the upgrade is finalized', async () => {
-    const target = await Target.start({ supportedLevels: { n3: 1 } });
-    expect([await target.restore('n1', 'a'), await target.abort('n1')]).toEqual(Array(2).fill('feature_not_enabled'));
-  });
 });

@@ -79,22 +79,6 @@ describe('when a disk fills during a split', () => {
     expect(await world.scan('k/')).toEqual(keys);
   });
 
-  test('below level 6 the child is emptied, writes resume at the reserve, and the copy once it fits', async () => {
-    const world = await slowWorld({ supportedLevels: { n3: 5 } });
-    const { nodes } = world;
-    const { disk } = nodes.node('n2');
-    await beginCopy(world);
-    disk.setFreeBytes(reserve - 1);
-    await nodes.until(() => world.stored(2).join() === '0,0,0');
-    disk.setFreeBytes(reserve + 1);
-    await nodes.run(5000);
-    await world.write(put(moves, 'v'));
-    expect([world.stored(2), nodes.replica('n1').range().abandoned]).toEqual([[0, 0, 0], undefined]);
-    disk.setFreeBytes();
-    await world.untilDone();
-    expect(await world.scan('k/')).toEqual(keys);
-  });
-
   test('the old copies are no longer kept for a node that is down', async () => {
     const world = await SplitWorld.start();
     await world.fill(keys);

@@ -89,12 +89,6 @@ describe('a split', () => {
     expect(await world.begin(2)).toBe('n3 holds partition 2, and is not up');
   });
 
-  test('is refused below its feature level, and then writes nothing', async () => {
-    const world = await filled({ supportedLevels: { n3: 4 } });
-    expect(await world.begin()).toContain('feature level 5');
-    expect(world.nodes.world.splits!.map.splits).toEqual([]);
-  });
-
   test.each([5, 20, 40, 80, 160, 320])('continues when all nodes lose power after %i ms', async (afterMs) => {
     const world = await filled({ settings: { snapshots: { chunkBytes: 1024 } } });
     await world.begin();

@@ -1,6 +1,5 @@
 /** Transactions in two commit rounds on whole nodes, in virtual time. n1 leads the home, and n2 and n3 the others. */
 import { describe, expect, test } from 'vitest';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
 import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { formatTransactionId } from '../../../src/core/kv/intents.ts';
@@ -270,22 +269,6 @@ describe('beside transactions in three rounds', () => {
     await client.done(client.write(put(b, 'x'.repeat(40_000))));
     const outcome = await client.done(client.txn({ then: [put(a, 'x'.repeat(70_000)), get(b)] }));
     expect([outcome, client.steps.includes('commit 1')]).toMatchObject([committed, false]);
-  });
-
-  test('level 2 has only three, and one that is in flight at the upgrade ends normally', async () => {
-    const { nodes, client, keys, pair } = await start({ supportedLevels: { n3: 2 } });
-    const resume = await heldAt('decide 1', nodes, client, { then: increments(pair) }, 'once');
-    nodes.node('n3').supportedLevel = supportedLevel;
-    await nodes.restart('n3');
-    const admin = client.node.admin()!;
-    expect(await client.done(admin.finalizeUpgrade(admin.nowMs() + 3000))).toMatchObject({ type: 'finalized' });
-    const upgraded = new Client(nodes);
-    const retry = upgraded.txn({ then: increments(pair) }, 'once');
-    expect([await resume(), await upgraded.done(retry)]).toMatchObject([committed, committed]);
-    await lead(nodes, 3, n(3));
-    await upgraded.done(upgraded.txn({ then: increments([keys[0], keys[2]]) }));
-    expect(upgraded.steps).toContain('commit 1');
-    expect(await client.values(keys)).toEqual(['2', '1', '1']);
   });
 
   test('a burst of 1,000, most on their own keys and some on hot ones, commits each once', async () => {

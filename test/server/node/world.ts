@@ -41,7 +41,7 @@ export interface NodesOptions {
   readonly sockets?: boolean;
   /** The checkers follow splits. */
   readonly splits?: boolean;
-  /** Nodes that start with an older build, and its feature level. */
+  /** Nodes that start with a later build, and its feature level. */
   readonly supportedLevels?: Readonly<Record<string, number>>;
   /** The delay in one direction. Default: none. */
   readonly distanceMs?: (from: NodeId, to: NodeId) => number;

@@ -8,7 +8,6 @@ import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
-import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';
 import { allowAll, anonymous, type Authorize } from '../../../src/server/service/access.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';
@@ -17,9 +16,8 @@ import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';
 import { linearizable, type Consistency } from '../../../src/server/service/stale-reads.ts';
 import type { WatchTarget } from '../../../src/server/service/watch/cursor.ts';
-import { Partition } from '../../core/kv/partition.ts';
 import { FakeNode } from '../http/fake-node.ts';
-import { done, grant, noLeader, p1, scriptedPorts, unknown } from './scripted-ports.ts';
+import { done, noLeader, p1, scriptedPorts, unknown } from './scripted-ports.ts';
 
 type Call = (kv: KvService) => Promise<{ readonly type: string }> | { readonly type: string };
 
@@ -172,42 +170,19 @@ test.each<[string, string, Call]>([
   expect(await run(call)).toMatchObject({ outcome: { type: 'refused', code }, sent: 0 });
 });
 
-test.each<[string, (leases: KvService['leases'], id: LeaseId) => Promise<unknown>]>([
-  ['granted', (leases) => leases.grant({ ttlMs: 10_000 }, context)],
-  ['renewed', (leases, id) => leases.keepAlive([id], context)],
-  ['revoked', (leases, id) => leases.revoke(id, context)],
-])('a lease is not %s at feature level 1', async (_, call) => {
-  const ports = scriptedPorts(() => expect.unreachable('A command was proposed.'), { activeLevel: () => 1 });
-  const { leases } = new KvService(ports, allowAll);
-  expect(await call(leases, grant(new Partition()))).toMatchObject({ code: 'feature_not_enabled' });
-});
-
-test.each([
-  [1, false],
-  [2, true],
-])("at feature level %i, a watch follows only its tag's partition: %s", async (level, byTag) => {
-  const node = new FakeNode();
-  node.activeLevel = () => level;
-  await watch('prefix', '{a}')(node.service(defaults));
-  expect(node.watches).toMatchObject([{ call: { byTag } }]);
-});
-
 test('a key and a value at their limits are accepted', async () => {
   expect(await run(write(put('1234', '1234')))).toMatchObject({ outcome: { type: 'done' }, sent: 1 });
 });
 
-describe.each<[string, Operation, number]>([
-  ['a touch', { ...remove('a'), type: 'touch', ttlMs: 1000 }, 1],
-  ['a put that keeps the TTL', { ...put('a'), keepTtl: true }, 1],
-  ['a put that keeps the TTL and the lease', { ...put('a'), keepTtl: true, keepLease: true }, 2],
-  ['an increment that keeps the lease', { ...remove('a'), type: 'increment', by: 1n, ttlMs: 0, keepLease: true }, 3],
-])('%s', (_, operation, level) => {
+describe('an increment that keeps the lease', () => {
+  const operation: Operation = { ...remove('a'), type: 'increment', by: 1n, ttlMs: 0, keepLease: true };
+
   test.each([
     ['a batch', batch([put('b'), operation])],
     ['the first branch', transaction({ then: [put('b'), operation] })],
     ['the second branch', transaction({ otherwise: [put('b'), operation] })],
-  ])(`is refused in %s at feature level ${level}`, async (_where, call) => {
-    const ports = scriptedPorts(() => noLeader, { activeLevel: () => level });
+  ])('is refused in %s at feature level 3', async (_where, call) => {
+    const ports = scriptedPorts(() => noLeader, { activeLevel: () => 3 });
     expect(await call(new KvService(ports, allowAll))).toMatchObject({ code: 'feature_not_enabled' });
   });
 });

@@ -36,7 +36,6 @@ export function scriptedPorts(
     layout: () => layout,
     partitions: () => [p1, p2],
     partitionOf: () => p1,
-    maySplit: () => false,
     leads: () => true,
     ...more,
   };

@@ -1,11 +1,10 @@
 /** A transaction at a further position of a session request, which nodes of an earlier version record elsewhere. */
 import { expect, test } from 'vitest';
 import { positionKey, sessionId, sessionKey } from '../../../src/api/session-keys.ts';
-import { unknownLevel } from '../../../src/base/feature-levels.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';
-import { checkSession, withBoundedSession } from '../../../src/server/service/sessions.ts';
+import { withBoundedSession } from '../../../src/server/service/sessions.ts';
 import { clientContext } from '../../../src/testing/sim/workload/context.ts';
 import { increment } from '../../core/kv/partition.ts';
 import { keyThat } from '../../core/kv/split-partition.ts';
@@ -63,12 +62,4 @@ test('its position is filled in the partition of its lowest hash, where an earli
   );
   await withBoundedSession(ports, { ...transaction, then }, clientContext(5000, key), () => Promise.resolve());
   expect(requests).toMatchObject([{ partition: p1 }]);
-});
-
-test.each([
-  [unknownLevel, 'no_leader'],
-  [1, 'session_expired'],
-])('at feature level %i, it is refused with %s', (level, code) => {
-  const ports = scriptedPorts(() => unknown, { activeLevel: () => level });
-  expect(checkSession(ports, key)).toMatchObject({ code });
 });

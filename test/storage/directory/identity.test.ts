@@ -25,13 +25,16 @@ afterEach(async () => {
   fs.rmSync(path.dirname(directory), { recursive: true });
 });
 
-async function start(overrides: { nodeId?: string; clusterName?: string } = {}): Promise<OpenIdentity> {
+async function start(
+  overrides: { nodeId?: string; clusterName?: string; levelMin?: number } = {},
+): Promise<OpenIdentity> {
   await identity?.close();
   identity = undefined;
   identity = await openIdentity({
     directory,
     nodeId: (overrides.nodeId ?? nodeId) as NodeId,
     clusterName: overrides.clusterName ?? 'dev',
+    levelMin: overrides.levelMin,
   });
   return identity;
 }
@@ -97,13 +100,21 @@ describe('identity', () => {
       return [featureLevel, activeLevel];
     };
     (await start()).saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding: '{}' });
-    expect(stored()).toEqual([1, undefined]);
+    expect(stored()).toEqual([1, 1]);
     (await start()).saveLevels({ promised: 2, active: 1 });
-    expect(stored()).toEqual([2, undefined]);
+    expect(stored()).toEqual([2, 1]);
     const promised = await start();
     expect(promised.levels()).toEqual({ promised: 2, active: 1 });
     promised.saveLevels({ promised: 2, active: 2 });
     expect((await start()).levels()).toEqual({ promised: 2, active: 2 });
+  });
+
+  test('a node raises the level as it opens the directory, and an admission at a lower one keeps it', async () => {
+    (await start()).saveLevels({ promised: 3, active: 3 });
+    const node = await start({ levelMin: 6 });
+    expect(JSON.parse(stored())).toMatchObject({ content: { featureLevel: 6, activeLevel: 6 } });
+    node.admit({ phase: 'formed', clusterId: 'c'.repeat(32), founding: '{}' }, 2, { promised: 3, active: 3 }, false);
+    expect((await start()).levels()).toEqual({ promised: 6, active: 6 });
   });
 
   test.runIf(canSyncDirectories)('a promised level is synced before and after it replaces the old one', async () => {
@@ -133,13 +144,13 @@ describe('identity', () => {
       [() => undefined, { nodeId: 'n2' }, 'wrong_node', /belongs to node n1, not to n2$/],
       [() => undefined, { clusterName: 'prod' }, 'wrong_cluster', /belongs to cluster dev, not to prod$/],
       [
-        () => rewrite((content) => (content['formatVersion'] = 1)),
+        () => rewrite((content) => (content['formatVersion'] = 3)),
         {},
         'unsupported_format',
-        /has format 1, but this version supports formats 2 to 5$/,
+        /has format 3, but this version supports formats 4 to 5$/,
       ],
       [
-        () => rewrite((content) => Object.assign(content, { formatVersion: 2, featureLevel: 9 })),
+        () => rewrite((content) => Object.assign(content, { featureLevel: 9 })),
         {},
         'unsupported_format',
         new RegExp(`is at feature level 9, but this version supports up to ${supportedLevel}$`),

@@ -27,7 +27,6 @@ import { type EncodedRecord } from '../../../src/storage/format/sealing.ts';
 import {
   decodeConfigurationRecord,
   decodeStateHeaders,
-  decodeOldStateHeader,
   decodeStagedSnapshot,
   decodeUnswept,
   encodeConfigurationRecord,
@@ -80,7 +79,7 @@ const machineState = {
   remembered: 3,
 };
 
-/** As u64 fields: a record of its own up to format 3, and a row of a shared record since. */
+/** A machine state, as u64 fields. */
 const goldenHead =
   '0000000000000102 0000000000000007 0000018bcfe56800 0000000000000002 001fffffffffffff' +
   '0000000000000001 0000000000000003 0000000000000001 0000000000000001 0000000000000011';
@@ -364,26 +363,14 @@ describe.each(Object.entries(written))('%s', (_name, golden) => {
   });
 });
 
-test('a machine state of format 3 is still readable', () => {
-  const key = fromHex('01020304 03');
-  const head = decodeOldStateHeader(key, sealed(key, fromHex(`01 ${goldenHead}`)));
-  expect(head).toEqual({ machineState, area: 1, configurationIndex: 17 });
-});
-
-test('the state marker uses the key of the old machine state', () => {
+test('the state marker has fixed bytes', () => {
   const key = fromHex('01020304 03');
   const mark = encodeStateMarker(scratch, partition);
   expect([mark.key, mark.value]).toEqual([key, sealed(key, fromHex('02'))]);
-  expect(decodeOldStateHeader(mark.key, mark.value)).toBeUndefined();
 });
 
 test.each([
   ['value of key "h" has fields beyond its end', '01020304 05 03 68', '01 02 0000000000000102 00000001 ffff 61'],
-  [
-    'machine state has the invalid flag 2: expected 0 or 1',
-    '01020304 03',
-    `01 ${'0000000000000000'.repeat(7)} 0000000000000002 ${'0000000000000000'.repeat(2)}`,
-  ],
   [
     'machine states has the invalid flag 2: expected 0 or 1',
     'ffffffff 0e 0000000000000000',
@@ -396,9 +383,7 @@ test.each([
   ],
 ])('%s: a valid checksum is not enough', (message, hexKey, hex) => {
   const key = fromHex(hexKey);
-  const decode = { 3: decodeOldStateHeader, 5: decodeValue, 8: decodeStagedSnapshot, 14: decodeStateHeaders }[
-    key[4] as 3 | 5 | 8 | 14
-  ];
+  const decode = { 5: decodeValue, 8: decodeStagedSnapshot, 14: decodeStateHeaders }[key[4] as 5 | 8 | 14];
   expect(() => decode(key, sealed(key, fromHex(hex)))).toThrow(message);
 });
 

@@ -7,7 +7,7 @@ import type { StorageConfig } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { unquarantine } from '../../../src/server/recovery/unquarantine.ts';
 import type { LogStoreName } from '../../../src/storage/database.ts';
-import { readChecked, writeChecked } from '../../../src/storage/directory/checked-file.ts';
+import { readChecked } from '../../../src/storage/directory/checked-file.ts';
 import { openIdentity, storedLogStore } from '../../../src/storage/directory/identity.ts';
 import { quarantineDirectory } from '../../../src/storage/directory/quarantine-directory.ts';
 import { openLevelStorage, type LevelStorage } from '../../../src/storage/level-storage.ts';
@@ -77,16 +77,6 @@ test('only a leveldb directory has a new format', async () => {
   expect(readChecked(identityFile())).toMatchObject({ formatVersion: 5, logStore: 'leveldb' });
   await run('wal');
   expect(readChecked(identityFile()), 'after a start with the other setting').toMatchObject({ formatVersion: 5 });
-});
-
-test.each([
-  ['format 2', 2],
-  ['format 2 whose upgrade was interrupted', 4],
-])('the LevelDB log of %s becomes a write-ahead log, whatever the setting', async (_, formatVersion) => {
-  await run('leveldb', write);
-  writeChecked(identityFile(), { ...(readChecked(identityFile()) as object), formatVersion, logStore: undefined });
-  await run('leveldb', expectWritten);
-  expect([storedLogStore(directory), logStoreIn(directory)]).toEqual(['wal', 'wal']);
 });
 
 test('no LevelDB is created among the files of a write-ahead log', async () => {

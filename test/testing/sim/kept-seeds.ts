@@ -40,7 +40,6 @@ export const plainSplits = {
   heavyWriters: 0,
   cancelsSplits: false,
   fillsSplitDisks: false,
-  cannotAbandon: false,
 } as const;
 
 export const keptSeeds: readonly KeptSeed[] = [

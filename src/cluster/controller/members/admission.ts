@@ -141,7 +141,7 @@ export class Admission {
   #refusal({ nodeId, peer }: NodeAddition, state: JoinState): string | undefined {
     const { map, cluster } = this.#ports;
     if (state.phase === 'joining') {
-      if (state.clusterName === cluster.clusterName) return this.#levelRefusal(nodeId, state);
+      if (state.clusterName === cluster.clusterName) return this.#versionRefusal(nodeId, state);
       return `${nodeId} is configured for cluster ${state.clusterName}, but this cluster is ${cluster.clusterName}`;
     }
     if (state.clusterId !== cluster.clusterId()) {
@@ -153,7 +153,9 @@ export class Admission {
     return taken(nodeId);
   }
 
-  #levelRefusal(nodeId: NodeId, { levels: { supported } }: JoinState): string | undefined {
+  #versionRefusal(nodeId: NodeId, { levels, space }: JoinState & { phase: 'joining' }): string | undefined {
+    if (space === undefined) return `${nodeId} runs a version before 0.8: install this version on it`;
+    const { supported } = levels;
     const required = this.#requiredLevel();
     return supported < required ? tooOld(nodeId, { supported, required }) : undefined;
   }
@@ -243,7 +245,7 @@ export class Admission {
     }
     const tombstones = wasHere ? await this.#tombstones(nodeId, deadlineAt) : [];
     // The node may have restarted with an older build, or a raise may have begun, since it was checked.
-    const tooOldDetail = this.#levelRefusal(nodeId, state);
+    const tooOldDetail = this.#versionRefusal(nodeId, state);
     if (tooOldDetail !== undefined) return { cause: 'other', detail: tooOldDetail, remedy: `Upgrade ${nodeId}.` };
     if ('cause' in tombstones) return tombstones;
     if (!(await this.#admit(record, tombstones, deadlineAt)))

@@ -107,7 +107,6 @@ export const authRoutes = [
   route('/v1/auth/tokens', 'admin', 'auth', { GET: listTokens, POST: createToken }),
   route('/v1/auth/tokens/{id}/rotate', 'admin', 'auth', { POST: rotateToken }),
   route('/v1/auth/tokens/', 'admin', 'auth', { GET: getToken, DELETE: revokeToken }),
-  // Not below the token's path, where an older node would report an unknown token instead of an unknown route.
   route('/v1/auth/limits/', 'admin', 'auth', { PUT: limitToken, DELETE: liftLimit }),
 ];
 

@@ -52,8 +52,8 @@ const count = endpoint({ query: countParameters, timed: true }, async ({ kv, exc
 
 /** Issues the id with which a client makes its writes exactly-once cheaply. */
 const issueSession = endpoint({}, ({ kv }) => {
-  const session = kv.issueSession();
-  return session.type === 'refused' ? session : json('session', { id: session.id, ttlMs: session.ttlMs });
+  const { id, ttlMs } = kv.issueSession();
+  return json('session', { id, ttlMs });
 });
 
 export const sessionRoute = route('/v1/sessions', 'token', 'session', { POST: issueSession });

@@ -56,8 +56,7 @@ function logDifferences({ config, setsLabels, logger }: OwnLabelsInput, recorded
   if (edited !== undefined) {
     logger.info(
       { labels: edited, recorded },
-      `the labels of this node have changed. They apply about ${labelsSettleMs / 1000} s after the last change on any ` +
-        'member, provided that the leader of the metadata group has been upgraded',
+      `the labels of this node have changed. They apply about ${labelsSettleMs / 1000} s after the last change on any member`,
     );
   }
   const labels = edited ?? recorded;

@@ -5,6 +5,7 @@
  * down, and commits only in groups of which it is the sole voter. It refuses a member's directory all the same, because
  * its calls would hang, and it never bootstraps in a directory that has waited to join.
  */
+import { lowestServedLevel } from '../../../base/feature-levels.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 import { requestFailure } from '../../../network/transport/requests.ts';
@@ -21,9 +22,19 @@ export function checkStandalone(directory: string, identity: IdentityStore): voi
   const isRejoining =
     identity.identity().formation.phase !== 'formed' &&
     (rebuildNote(directory) !== undefined || quarantinedDirectories(directory).length > 0);
-  if (others.length === 0 && !isRejoining) return;
+  if (others.length === 0 && !isRejoining) return checkLevel(directory, identity);
   const state = others.length > 0 ? `belongs to a cluster with ${others.join(', ')}` : 'is waiting to join a cluster';
   throw new NotStandalone(`data directory ${directory} ${state}. Run it with "flotilla start", and use connect()`);
+}
+
+/** A command leaves the level as it is, and the directory of a single server may be older than any embedded store. */
+function checkLevel(directory: string, identity: IdentityStore): void {
+  const { active } = identity.levels();
+  if (active >= lowestServedLevel || identity.identity().formation.phase !== 'formed') return;
+  throw new NotStandalone(
+    `data directory ${directory} is at feature level ${active}, which a command does not raise. Open it once with ` +
+      'this version of Flotilla, as with "flotilla start"',
+  );
 }
 
 export const noPeers: NodeTransport = {

@@ -57,6 +57,8 @@ export interface NodeBase {
   readonly levels: NodeLevels;
   readonly events: EventLog;
   readonly otherClusters: OtherClusters;
+  /** The peers that the latest dial found running, and refused for their version. */
+  readonly tooOldPeers: Set<NodeId>;
   readonly replicaLimits: ReplicaOptions['limits'];
 }
 
@@ -241,7 +243,16 @@ export function buildControl(base: Routing, readiness: () => Readiness) {
     space,
     samples,
   });
-  const stopGuard = new StopGuard({ nodeId, map, transport: relayed, reports, statusTimeoutMs, clock, logger });
+  const stopGuard = new StopGuard({
+    nodeId,
+    map,
+    transport: relayed,
+    tooOldPeers: base.tooOldPeers,
+    reports,
+    statusTimeoutMs,
+    clock,
+    logger,
+  });
   const dialer = new Dialer(base);
   const audit = new AuditLog({ logger: parts.auditLogger ?? logger, clock, linesMax: config.auth.auditLinesMax });
   const metadata: MetadataHost = new MetadataHost({

@@ -1,6 +1,7 @@
 /** Takes cuts for the backups that this node serves, with retries, and announces successful backups to the members. */
 import type { PartitionMark } from '../../../api/backup/position.ts';
 import { backupLimits } from '../../../api/limits.ts';
+import { assert } from '../../../base/assert.ts';
 import { farthestMs, type DistancePorts } from '../../../cluster/map/distance.ts';
 import { memberNodes, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { Router } from '../../../cluster/routing/router.ts';
@@ -149,14 +150,12 @@ export class BackupCoordinator implements BackupBackend {
     }
   }
 
-  #marksOf(partitions: readonly PartitionCut[]): readonly PartitionMark[] | undefined {
-    const marks: PartitionMark[] = [];
-    for (const { partition, generation, mark } of partitions) {
+  #marksOf(partitions: readonly PartitionCut[]): readonly PartitionMark[] {
+    return partitions.map(({ partition, generation, mark }) => {
       const hashFrom = this.#ports.map.partition(partition)?.from;
-      if (mark === undefined || hashFrom === undefined) return undefined;
-      marks.push({ ...mark, partition, hashFrom, generation });
-    }
-    return marks;
+      assert(hashFrom !== undefined, 'a cut has only partitions of the map, which are never removed');
+      return { ...mark, partition, hashFrom, generation };
+    });
   }
 
   /** Reads each partition linearizably first, so that no writes are paused while some partition has no leader. */

@@ -29,8 +29,7 @@ export interface PartitionCut {
   readonly bytes: number;
   /** The partitions that were split from it. Absent if there are none. */
   readonly children?: readonly PartitionId[];
-  /** Absent from a release without increments. */
-  readonly mark?: LogMark;
+  readonly mark: LogMark;
 }
 
 /** The part of a position that only the partition's leader knows. */
@@ -230,7 +229,7 @@ function isShare(share: unknown): share is CommittedShare {
 
 function isPartitionCut(value: unknown): value is PartitionCut {
   const { partition, generation, index, keys, bytes, children = [], mark } = fieldsOf(value);
-  if (mark !== undefined && !isLogMark(mark)) return false;
+  if (!isLogMark(mark)) return false;
   return (
     isPartitionId(partition) && isListOf(children, isPartitionId) && [generation, index, keys, bytes].every(isCount)
   );

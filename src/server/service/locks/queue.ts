@@ -59,7 +59,6 @@ export class ContenderQueue {
       owner,
       from: undefined,
       list,
-      byTag: true,
       fromLeader: true,
       deadlineAt: deadlineOf(ports, context),
     };

@@ -73,11 +73,6 @@ export interface WatchCall {
   readonly cursorOnly?: true;
   /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
   readonly list?: ReadListingPage | undefined;
-  /**
-   * If set, a new watch of a prefix that contains a tag follows only the tag's partition. Nodes of an earlier
-   * version refuse the cursors of such a watch. A resumed watch ignores this, and keeps the partitions of its cursor.
-   */
-  readonly byTag?: boolean;
   /** Reads the changes from the leader, because a follower learns of a commit at least one message later. */
   readonly fromLeader?: boolean;
 }
@@ -162,9 +157,10 @@ export class WatchHub {
   }
 
   async #begin(call: WatchCall): Promise<WatchOutcome> {
-    const { target, from, begin, cursorOnly, list, byTag, fromLeader = false } = call;
+    const { target, from, begin, cursorOnly, list, fromLeader = false } = call;
     const { clock } = this.#options;
-    const hash = soleHashOf(target, from === undefined ? byTag === true : from.positions.size === 1);
+    // A resumed watch keeps the partitions of its cursor.
+    const hash = soleHashOf(target, from === undefined || from.positions.size === 1);
     if (cursorOnly !== true && !fromLeader) this.#requestNotices(call, hash);
     const points = await this.#pointsFor(call, hash);
     const partitions = [...points.keys()];

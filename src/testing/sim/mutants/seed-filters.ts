@@ -59,7 +59,7 @@ const transactional: Filter = (swarm) => swarm.transactional && swarm.partitions
 /** Every transaction with ranges first tries to commit as one entry. */
 const oneEntry: Filter = (swarm) => swarm.transactional && swarm.partitions === 1;
 const slowCopies: Filter = (swarm) => swarm.snapshotBytesPerSecondMax < 8000;
-const cancelling: Filter = (swarm) => swarm.cancelsSplits && !swarm.cannotAbandon;
+const cancelling: Filter = (swarm) => swarm.cancelsSplits;
 const runs =
   (protocol: string): Filter =>
   ({ protocols }) =>
@@ -184,7 +184,6 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'restore-opens-coordinator-first': [runs('restore'), severalPartitions],
   'stop-checked-unmarked': [runs('stops'), fewFaults, ({ replicationFactor }) => replicationFactor === 3],
   'level-without-absent-member': [runs('upgrade'), fewFaults],
-  'increment-flag-at-old-level': [runs('upgrade'), (swarm) => !swarm.transactional],
 };
 
 /** Only faults that aim find these. The filters of the other bugs were tuned without them. */

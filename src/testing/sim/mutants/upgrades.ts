@@ -16,10 +16,4 @@ export const upgradeMutants = {
       },
     ],
   },
-  'increment-flag-at-old-level': {
-    description: 'An increment with keepLease needs only the feature level of a plain increment.',
-    edits: [
-      { file: 'server/service/kv-service', find: "return 'incrementKeepLease';", replace: "return 'increment';" },
-    ],
-  },
 } satisfies Record<string, Mutant>;

@@ -33,8 +33,6 @@ export interface AttemptOptions {
   /** All nodes of the simulation. */
   readonly nodes: readonly SimNode[];
   readonly timeoutMs: number;
-  /** Whether the cluster may be below the feature level of a request. */
-  readonly mayLackFeatures?: boolean;
 }
 
 export class RetriedRequest {
@@ -114,10 +112,6 @@ export class RetriedRequest {
         return this.#retry();
       case 'refused':
       case 'empty':
-        // A node that has not joined yet does not know which features are enabled.
-        if (outcome.type === 'refused' && outcome.code === 'no_leader') return this.#retry();
-        if (outcome.type === 'refused' && outcome.code === 'feature_not_enabled' && this.#options.mayLackFeatures)
-          return this.#finish({ type: this.#retries === 0 ? 'failed' : 'unknown' });
         throw new Error(`a valid request was not sent: ${JSON.stringify(outcome)}`);
       default:
         return this.#retry();

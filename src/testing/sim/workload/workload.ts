@@ -87,8 +87,7 @@ export class Workload {
       everyMs: swarm.data.scanEveryMs === 0 ? 0 : sharedGetEveryMs,
       focus: () => this.#currentFocus(),
     });
-    const mayLackFeatures = swarm.protocols.includes('upgrade');
-    this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs, mayLackFeatures });
+    this.#counters = new Counters({ ...options, timeoutMs: swarm.requestTimeoutMs });
     this.#prefixDeletes = new PrefixDeletes({
       ...options,
       // Faults that aim need steps to aim at, and leave some waiting after their request has ended.

@@ -6,7 +6,7 @@ import type {
   StoredLevels,
 } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { baseLevel } from '../../../base/feature-levels.ts';
+import { floorLevel } from '../../../base/feature-levels.ts';
 
 /** The content of identity.json, except the nonce, which is new at each start. */
 export interface IdentityContent {
@@ -22,7 +22,7 @@ export interface IdentityContent {
 export const newIdentity: IdentityContent = {
   incarnation: 0,
   formation: { phase: 'unformed' },
-  levels: { promised: baseLevel, active: baseLevel },
+  levels: { promised: floorLevel, active: floorLevel },
   authPromised: false,
   peers: new Map(),
   map: undefined,
@@ -94,7 +94,9 @@ export class SimIdentity implements IdentityStore {
   }
 
   #change(change: Partial<IdentityContent>): void {
-    this.#content = { ...this.#content, ...change };
+    const { levels } = { ...this.#content, ...change };
+    const floored = { promised: Math.max(levels.promised, floorLevel), active: Math.max(levels.active, floorLevel) };
+    this.#content = { ...this.#content, ...change, levels: floored };
     this.#save(this.#content);
   }
 }

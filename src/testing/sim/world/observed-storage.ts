@@ -125,7 +125,6 @@ export function observedStorage(
       if (write.compactThrough !== undefined)
         raftChecker.stateDurable(key, storage.durableAppliedIndex(write.partition));
       raftChecker.appended(key, write);
-      for (const observer of observers) observer.appended?.(nodeId, write);
       if (write.install !== undefined) installing(key.nodeId);
       storage.appendLog(write, () => {
         try {

@@ -4,7 +4,6 @@ import type { Config } from '../../../config/config.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import type { LogWrite } from '../../../core/ports/storage.ts';
 import type { PrefetchOptions } from '../../../storage/state/prefetcher.ts';
 import type { DigestChecker } from '../checkers/digest-checker.ts';
 import type { MomentChecker } from '../checkers/moment-checker.ts';
@@ -20,7 +19,6 @@ import type { WatchChecker } from '../checkers/watch-checker.ts';
 
 /** Sees what the nodes pass to their storage, and may throw a `Violation`. */
 export interface StorageObserver {
-  appended?(nodeId: NodeId, write: LogWrite): void;
   /** Called for each replica that applies the entry, and again after a restart. The first calls are in log order. */
   applied?(partition: PartitionId, state: MachineState, writes: readonly StateWrite[]): void;
 }

@@ -27,13 +27,13 @@ function remember({ name, at }: RememberedAt, value = Buffer.alloc(0)): StateWri
   };
 }
 
-function leader(limitFactor = 1, stampedFactor = limitFactor) {
+function leader(limitFactor = 1) {
   const leases = new Usage();
   const machineState = { ...emptyMachineState };
   const quotas = new OwnerQuotas({
     quotas: new Quotas(() => true),
     state: { remembered: () => undefined, lease: () => undefined, leaseCount: () => leases.total },
-    limits: { idempotencyEntriesMax: 1_000_000, limitFactor, stampedFactor: () => stampedFactor },
+    limits: { idempotencyEntriesMax: 1_000_000, limitFactor },
     machineState: () => machineState,
     lastIndex: () => 7,
     leases: () => leases,
@@ -47,16 +47,6 @@ test('the quota of leases grows with their limit', () => {
   leases.add('ada', 1_079_999);
   expect(admit(grant)).toBeTypeOf('function');
   expect(admit(grant)).toContain('has 1080000 leases');
-});
-
-test.each([
-  [12, true],
-  [1, false],
-])('with a factor of %i that is not active, the quota of leases advises finalizing: %s', (factor, advises) => {
-  const { leases, admit } = leader(factor, 1);
-  leases.add('ada', 90_000);
-  const detail = admit(encodeCommand({ type: 'lease', step: 'grant', home: 1, ttlMs: 1000, owner: 'ada' })) as string;
-  expect(detail.includes('flotilla upgrade finalize')).toBe(advises);
 });
 
 test('a grant that timed out in the log keeps its reservation until its entry is applied', () => {

@@ -74,7 +74,7 @@ class World {
     const config = { ...defaults, dataDir: '/none', nodeId: n1, bootstrap: founding } as unknown as Config;
     world.host = new GroupHost({
       config,
-      replicaLimits: partitionLimits({ config, isAuto: false, map: world.map, activeLevel: () => 1 }),
+      replicaLimits: partitionLimits({ config, isAuto: false, map: world.map, activeLevel: 6 }),
       map: world.map,
       nodeId: n1,
       incarnation: 1,

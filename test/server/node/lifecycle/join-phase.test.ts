@@ -16,13 +16,13 @@ describe('while it waits', () => {
       incarnation: 1,
       nonce: 'first',
       clusterId: undefined,
-      featureLevel: 2,
+      featureLevel: 7,
     });
     expect(await world.ask('join.state', null)).toEqual({
       phase: 'joining',
       nonce: 'first',
       clusterName: 'demo',
-      levels: { supported: 2, promised: 1, active: 1 },
+      levels: { supported: 7, promised: 6, active: 6 },
       space: expect.objectContaining({ availableBytes: 5 }) as unknown,
     });
     for (const kind of ['forward', 'formation.state', 'group.view']) {
@@ -79,7 +79,7 @@ describe('once admitted', () => {
       phase: 'member',
       clusterId,
       incarnation: incarnationOf(2) + 1,
-      levels: { supported: 2, promised: 2, active: 2 },
+      levels: { supported: 7, promised: 7, active: 7 },
     });
     await world.clock.advance(1000);
     expect(world.ended).toEqual(['listening', 'closed', 'member']);

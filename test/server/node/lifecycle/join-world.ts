@@ -32,7 +32,7 @@ export const admission: Admission = {
   founding,
   stay: 2,
   authPromised: false,
-  levels: { promised: 2, active: 2 },
+  levels: { promised: 7, active: 7 },
   map: ofNodes([nodeRecord('n4', { standing: 'joining', stay: 2 }), 9]),
   tombstones: [
     { partition: p1, configuration: without(5) },
@@ -76,7 +76,7 @@ export class JoinWorld {
     awaitAdmission({
       config: { clusterName: 'demo', storage: defaults.storage },
       disk: { measure: (then) => then(defaults.storage.diskFreeBytesMin + 5) },
-      supportedLevel: 2,
+      supportedLevel: 7,
       identity: world.identity,
       storage: world.storage,
       onAnnounced: (addresses) => (world.announced = addresses),

@@ -59,10 +59,13 @@ test('a partition that does not respond does not delay the cleanup in another', 
   home.apply({ type: 'lease', step: 'end', ids: [grant(home)], owner: undefined });
   const ended = Array.from(home.leases.values(), (lease) => ({ ...lease, stubs: [2, 3] }));
   const asked = new Set<number>();
-  const ports = scriptedPorts((request) => {
-    if ('partition' in request) asked.add(request.partition);
-    return new Promise(() => undefined);
-  });
+  const ports = scriptedPorts(
+    (request) => {
+      if ('partition' in request) asked.add(request.partition);
+      return new Promise(() => undefined);
+    },
+    { partitions: () => [1, 2, 3] as never },
+  );
   void cleanUp(new LeasePartitions(ports, Infinity), p1, ended);
   await settle();
   expect(asked).toEqual(new Set([1, 2, 3]));

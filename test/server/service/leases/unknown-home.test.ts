@@ -32,7 +32,7 @@ test.each([
   ['has abandoned the split', 'lease_not_found', recorded('abandoned')],
   ['knows no such split', 'lease_not_found', recorded()],
 ])('if the metadata group %s, every call gets %s', async (_, code, response) => {
-  const ports = scriptedPorts(() => response, { maySplit: () => true });
+  const ports = scriptedPorts(() => response);
   const leases = new Leases(ports, allowAll);
   const id = { home: child, revision: 7 };
   const context = clientContext(5000);
@@ -45,14 +45,14 @@ test.each([
   ['waits for a child that the metadata group knows', recorded('prune'), 'no_leader'],
   ['names no lease that a later child could grant', recorded(), unknownLease],
 ])('a put %s', async (_, response, expected) => {
-  const ports = scriptedPorts(() => response, { maySplit: () => true });
+  const ports = scriptedPorts(() => response);
   const leased = put('k', 'v', { lease: { home: child, revision: 7 } });
   const prepared = await new Leases(ports, allowAll).prepare([leased], clientContext(5000));
   expect(prepared.type === 'prepared' ? prepared.checked(leased).lease : prepared.code).toEqual(expected);
 });
 
 test('a stub in an unknown child does not count as closed while the metadata group does not respond', async () => {
-  const ports = scriptedPorts(() => noLeader, { maySplit: () => true });
+  const ports = scriptedPorts(() => noLeader);
   const failure = await closeStubs(new LeasePartitions(ports, Infinity), child, [{ id: { home: 1, revision: 7 } }]);
   expect(failure).toMatchObject({ code: 'no_leader' });
 });

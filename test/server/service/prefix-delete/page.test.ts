@@ -1,12 +1,11 @@
 /** A page that a leader deletes for a peer, which may have given up on it and completed a retry by then. */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { LogEnd } from '../../../../src/cluster/replica/options.ts';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import type { PeerStamp } from '../../../../src/cluster/stamps/confirmers.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { provesNoEffect } from '../../../../src/server/service/prefix-delete/lost-page.ts';
 import { deletePage, deletePageForPeer } from '../../../../src/server/service/prefix-delete/page.ts';
-import { deleteRewritten } from '../../../../src/server/service/prefix-delete/rewritten-keys.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { applyTo, noLeader, origin, p1, scriptedPorts, serve } from '../scripted-ports.ts';
 
@@ -112,12 +111,4 @@ describe('the listing of a deposed leader', () => {
       expect(deleted).toEqual({ deleted: 1, page: undefined, rewritten: [] });
     },
   );
-});
-
-test('rewritten keys are kept in a cluster that cannot lock them yet', async () => {
-  const run = vi.fn<() => Promise<KvOutcome>>(() => Promise.resolve(noLeader));
-  const ports = scriptedPorts(run, { activeLevel: () => 1 });
-  const rewritten = { partition: p1, keys: [Buffer.from('a')], deadlineAt: Infinity, account: undefined };
-  expect(await deleteRewritten(ports, { run }, rewritten)).toBe(0);
-  expect(run).not.toHaveBeenCalled();
 });

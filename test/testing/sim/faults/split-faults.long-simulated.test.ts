@@ -18,8 +18,8 @@ test('cancels both win and lose their race with a split', async () => {
   expect(lateCancels).toBeGreaterThan(0);
 });
 
-test.each([false, true])('disks fill during splits, at feature level 5: %s', async (cannotAbandon) => {
-  const { lowDisks, yieldedSplits } = await countersOf({ fillsSplitDisks: true, cannotAbandon });
+test('disks fill during splits', async () => {
+  const { lowDisks, yieldedSplits } = await countersOf({ fillsSplitDisks: true });
   expect(lowDisks).toBeGreaterThan(0);
-  expect(yieldedSplits > 0).toBe(!cannotAbandon);
+  expect(yieldedSplits).toBeGreaterThan(0);
 });

@@ -46,7 +46,7 @@ class SplitCancels implements FaultHooks {
   onSplit(split: SplitRecord, moment: SplitMoment): void {
     const { world, swarm, random } = this.#context;
     if (!swarm.cancelsSplits) return;
-    if (moment === 'narrowed' && !swarm.cannotAbandon && this.#raced.has(split.child)) this.#lost += 1;
+    if (moment === 'narrowed' && this.#raced.has(split.child)) this.#lost += 1;
     const cancels = random.chance(cancelChances[moment]);
     if ((cancels || moment === 'abandoned') && random.chance(disturbedShare)) this.#soon(() => this.#disturb(split));
     if (!cancels) return;

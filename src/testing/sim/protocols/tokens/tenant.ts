@@ -59,7 +59,7 @@ export class Tenant {
     if (random.chance(0.2)) await this.#limit(secret);
     if (random.chance(0.5)) await this.#narrow();
     if (ttlMs > 0) await sleep(this.#options.simulation.world.scheduler, ttlMs);
-    else if (random.chance(0.4) && this.#options.calls.isEnabled('tokenRotation')) await this.#rotate(secret);
+    else if (random.chance(0.4)) await this.#rotate(secret);
     if (random.chance(0.2)) await this.#deleteRole();
     await this.#revoke(secret);
     if (hasLongLease) await this.#revokeLeases(secret);

@@ -1,5 +1,4 @@
 /** Calls of a node's real services with a token. Like the HTTP server, they admit the caller first. */
-import { featureLevels, type Feature } from '../../../../base/feature-levels.ts';
 import type { Permission } from '../../../../server/service/access.ts';
 import type { AuthCall } from '../../../../server/service/auth/auth-service.ts';
 import type { RequestContext } from '../../../../server/service/context.ts';
@@ -63,11 +62,6 @@ export class TokenCalls {
       return outcome;
     };
     return call({ ...world, random: this.#random }, { node, waitMs: 2 * timeoutMs + notifyMs, run });
-  }
-
-  /** A cluster that is being upgraded may lack a feature until its end. */
-  isEnabled(feature: Feature): boolean {
-    return this.#simulation.nodes.some((node) => (node.activeLevel() ?? 0) >= featureLevels[feature]);
   }
 
   /** One attempt by the administrator, through a ready node. */

@@ -6,7 +6,6 @@
  * This file checks that no member serves a request without a token once enabling has been acknowledged. After the faults,
  * every member must come to accept the valid token and refuse the others, and no lease of a revoked token may remain.
  */
-import { featureLevels } from '../../../../base/feature-levels.ts';
 import type { NodeId } from '../../../../core/ports/ids.ts';
 import type { AccessControl } from '../../../../server/service/auth/access-control.ts';
 import { isRefusal } from '../../../../server/service/refusal.ts';
@@ -73,12 +72,10 @@ class TokenClients implements ProtocolHooks {
 
   start(): void {
     const { simulation, calls } = this.#options;
-    const { world, nodes } = simulation;
+    const { world } = simulation;
     this.#phase = 'running';
-    // The first policy of every node holds the bootstrap tokens, unless the feature level does not allow tokens yet.
-    if (nodes.every(({ supportedLevel }) => supportedLevel >= featureLevels.auth)) {
-      for (const { creation } of [calls.admin, this.#joinSecret]) creation.acknowledgedAt = -Infinity;
-    }
+    // The first policy of every node holds the bootstrap tokens.
+    for (const { creation } of [calls.admin, this.#joinSecret]) creation.acknowledgedAt = -Infinity;
     this.#administration = this.#administer().catch(world.violated);
     for (const loop of [this.#enable(), this.#sample(), this.#use()]) loop.catch(world.violated);
   }
@@ -223,7 +220,6 @@ class TokenClients implements ProtocolHooks {
 
   async #findOutdatedMember(): Promise<string | undefined> {
     const { simulation, calls } = this.#options;
-    if (!calls.isEnabled('auth')) return undefined;
     const status = await calls.insist(({ auth }, call) => auth.status(call));
     for (const node of simulation.nodes) {
       const access = node.services()?.access;

@@ -1,23 +1,15 @@
 /**
  * No node meets a command above its feature level, and a node can be rolled back until the upgrade is finalized
- * (docs/operations/upgrade.md). A simulated build of a lower level would still apply any command, so the checker
- * requires the following:
+ * (docs/operations/upgrade.md). The checker therefore requires the following:
  *
- * - A node stores a command only if it has promised that command's level, so that neither its build nor any other that
- *   accepts its directory lacks the command. The same holds for a snapshot of a group that has had the command.
  * - A level is recorded as active only once every member's directory refuses the older builds.
  * - No directory refuses the older build while every call to finalize has been refused.
  */
-import { asBuffer } from '../../../../base/bytes.ts';
-import { baseLevel } from '../../../../base/feature-levels.ts';
 import { decodeRecord, metadataPartition } from '../../../../cluster/map/records.ts';
 import type { MachineState, StateWrite } from '../../../../core/kv/types.ts';
 import type { NodeId, PartitionId } from '../../../../core/ports/ids.ts';
-import type { LogWrite } from '../../../../core/ports/storage.ts';
-import { EntryKind } from '../../../../core/raft/types.ts';
 import { Violation } from '../../violation.ts';
 import type { SimNode } from '../../world/sim-node.ts';
-import { levelOfEntry } from './command-levels.ts';
 
 const rule = 'feature levels';
 
@@ -28,8 +20,6 @@ export class LevelChecker {
   /** According to the applied entries of the metadata group. */
   readonly #members: Set<NodeId>;
   #metadataIndex = 0;
-  /** The highest level of a command in each group. */
-  readonly #groupLevels = new Map<PartitionId, number>();
 
   constructor(nodes: readonly SimNode[], initialMembers: readonly NodeId[]) {
     this.#nodes = new Map(nodes.map((node) => [node.nodeId, node]));
@@ -38,20 +28,6 @@ export class LevelChecker {
 
   members(): readonly SimNode[] {
     return [...this.#nodes.values()].filter(({ nodeId }) => this.#members.has(nodeId));
-  }
-
-  appended(nodeId: NodeId, { partition, install, entries }: LogWrite): void {
-    const groupLevel = this.#groupLevels.get(partition) ?? baseLevel;
-    let level = install === undefined ? baseLevel : groupLevel;
-    for (const { kind, body } of entries) {
-      if (kind === EntryKind.command) level = Math.max(level, levelOfEntry(asBuffer(body)));
-    }
-    if (level === baseLevel) return;
-    this.#groupLevels.set(partition, Math.max(groupLevel, level));
-    const { supportedLevel, disk } = this.#nodes.get(nodeId) as SimNode;
-    if (level <= disk.promisedLevel()) return;
-    const why = level > supportedLevel ? `its build supports ${supportedLevel}` : 'it can still be rolled back';
-    throw new Violation(rule, `${nodeId} stores a command of level ${level}, but ${why}`, partition);
   }
 
   applied(partition: PartitionId, { appliedIndex }: MachineState, writes: readonly StateWrite[]): void {
