@@ -312,7 +312,7 @@ export const clusterSchemas = {
       partitioning,
       waiting: {
         ...list(waitingChange),
-        description: 'The changes that are getting nowhere. Earlier releases omit it.',
+        description: 'The changes that are getting nowhere.',
       },
     },
   ),

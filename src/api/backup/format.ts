@@ -44,7 +44,7 @@ export interface BackupHeader {
   readonly bytesMax: number;
   /** Present only if the backup was requested with credentials. */
   readonly credentials?: BackupCredentials;
-  /** The instant of the cut (`position.ts`). Absent if a leader runs a release without increments. */
+  /** The instant of the cut (`position.ts`). Absent in the files of releases before 0.5. */
   readonly position?: string;
   /** Present exactly in an increment: the position after which it holds all changes. */
   readonly since?: string;

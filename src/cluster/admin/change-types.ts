@@ -179,9 +179,8 @@ export interface AbandonedSplit {
 
 export type Operations = {
   readonly operations: readonly OperationStatus[];
-  /** Undefined if the controller runs a release without splits. */
+  /** This field and the next are undefined if a peer's report of them is malformed. */
   readonly partitioning: PartitioningStatus | undefined;
-  /** Undefined if the controller runs a release that neither reports this nor cancels drains. */
   readonly waiting?: readonly WaitingChange[] | undefined;
 };
 

@@ -10,8 +10,7 @@ import { compareText } from '../placement/ring.ts';
 const formatVersion = 1;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 /**
- * `auto` is stored as one partition and this label on the first member, so that version 0.3 can still host a shared
- * embedded store. No configured label can have this name.
+ * `auto` is stored as one partition and this label on the first member. No configured label can have this name.
  */
 const autoLabel = '_auto';
 /**

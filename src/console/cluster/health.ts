@@ -17,7 +17,7 @@ export interface Health {
 export interface HealthInput {
   readonly nodes: readonly Member[];
   readonly partitions: readonly Partition[];
-  /** Partition 0. A node of an earlier release omits it. */
+  /** Partition 0. */
   readonly metadata?: Partition | undefined;
   /** Empty for a token that may not read them. */
   readonly stats: readonly NodeStats[];

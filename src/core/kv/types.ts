@@ -87,15 +87,15 @@ export interface KeyRange {
   readonly bytesMax: number;
   /** Returns empty values, and without `markLeased` also empty content types. */
   readonly keysOnly: boolean;
-  /** Returns `valueBytes` and empty values. A node of an earlier version returns the values. */
+  /** Returns `valueBytes` and empty values. */
   readonly sizesOnly?: true;
-  /** Only the first key of each folder is needed, without its value. A node of an earlier version returns them all. */
+  /** Only the first key of each folder is needed, without its value. */
   readonly folding?: Folding | undefined;
-  /** Sets `leased` on the values. A node of an earlier version ignores it, and has no leases. */
+  /** Sets `leased` on the values. */
   readonly markLeased?: true;
-  /** The page ends before a locked key instead of waiting for it. A node of an earlier version waits anyway. */
+  /** The page ends before a locked key instead of waiting for it. */
   readonly stopsAtLock?: true;
-  /** With `keysOnly`: returns `counted` instead of the values. A node of an earlier version returns the values. */
+  /** With `keysOnly`: returns `counted` instead of the values. */
   readonly countOnly?: true;
   /** Sets `point` on the page. Nodes below feature level 3 ignore it. */
   readonly reportsPoint?: true;

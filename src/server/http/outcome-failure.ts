@@ -22,7 +22,7 @@ export function outcomeFailure(outcome: KeyOutcome, kind: 'read' | 'write', targ
     case 'disk_full':
       return unavailable(outcome.type, outcome.detail, outcome.partition);
     case 'conflict': {
-      // Clients of the first release retry reads only on the codes that they know.
+      // The API gives a read no `txn_conflict` for a locked key, and clients retry this code.
       const code = kind === 'read' ? 'no_leader' : 'txn_conflict';
       const locked = unavailable(code, lockedDetailOf(outcome.key), outcome.partition);
       return outcome.stalled === true ? { ...locked, stalled: true } : locked;
