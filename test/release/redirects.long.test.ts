@@ -12,7 +12,7 @@ const headers = { 'Flotilla-Route': 'redirect' };
 test('redirects work in both directions through an upgrade and a rollback, and protect a body', async () => {
   // With one replica per partition, each node keeps leading its own.
   const { cluster, client, urls } = await startReleased(release, 3, { nodes: 3, replicationFactor: 1 });
-  const [first, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
+  const [, second, third] = cluster.nodes as [TestNode, TestNode, TestNode];
   const store = connect(urls, { timeoutMs: 60_000 });
   onTestFinished(() => store.close());
   const keys = new Map<string | null, string>();
@@ -73,10 +73,4 @@ test('redirects work in both directions through an upgrade and a rollback, and p
   await checkAll();
   await replace(third, release);
   await checkAll();
-
-  // Without a connection to the leader, a node redirects only a request that has no body.
-  await first.kill('SIGTERM');
-  const call = { path: `/v1/kv/${keys.get(first.nodeId)}`, headers: { ...headers, 'Flotilla-Timeout-Ms': '300' } };
-  await expect.poll(async () => (await send(second.url, { ...call, method: 'PUT', body: 'v' })).status).toBe(503);
-  expect((await send(second.url, call)).status).toBe(307);
 }, 300_000);

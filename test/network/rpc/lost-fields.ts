@@ -9,6 +9,8 @@ const unneeded = [
   /\.previous\.isUnchanged$/,
   // The caller's transport turns a table back into a list, before the decoder sees it.
   / response\.(columns|rows)\./,
+  // Only a node of 0.8 reads it.
+  /^status request\.table$/,
 ];
 
 /** Fails the surrounding suite if a field is lost. It applies to the nodes that start after its `beforeAll`. */
