@@ -537,7 +537,7 @@ export interface NodeStatus {
   readonly leads: number;
   readonly replicas: number;
   /** The node has a replica of the metadata group, which `replicas` does not count. */
-  readonly holdsMetadata: boolean;
+  readonly holdsMetadata?: boolean;
   /** The node runs an embedded store, so nothing listens at its addresses. */
   readonly embedded?: boolean;
 }
@@ -608,18 +608,21 @@ export interface ZoneSurvival {
   readonly stops: { readonly partitions: number; readonly metadata: boolean };
 }
 
-/** One node's view of the cluster. */
+/**
+ * One node's view of the cluster. `replication`, `metadata` and `survival` are always present. They are optional so that
+ * a store with the types of version 0.8 can be passed wherever one of this version can.
+ */
 export interface StoreStatus {
   readonly clusterId: string;
   readonly name: string;
   readonly nodes: readonly NodeStatus[];
   readonly partitions: readonly PartitionStatus[];
-  readonly replication: ReplicationStatus;
+  readonly replication?: ReplicationStatus;
   /** The responding node's setting `placement.leaderZones`, unless it is empty. */
   readonly leaderZones?: readonly string[];
   /** The metadata group, which is partition 0. */
-  readonly metadata: PartitionStatus;
-  readonly survival: Survival;
+  readonly metadata?: PartitionStatus;
+  readonly survival?: Survival;
 }
 
 export interface BackupOptions extends CallOptions {

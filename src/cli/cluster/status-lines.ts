@@ -1,13 +1,14 @@
 /** Formats the output of `flotilla status`. */
 import { describeLink, type BrokenLink } from '../../base/broken-links.ts';
 import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
-import type { NodeStatus, ReplicationStatus, StoreStatus } from '../../client/connect.ts';
+import type { NodeStatus, ReplicationStatus } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';
+import type { FullStatus } from './read-status.ts';
 import { describeOutOfSync } from './groups.ts';
 import { metadataLines } from './lines.ts';
 
-export interface MeasuredStatus extends StoreStatus {
+export interface MeasuredStatus extends FullStatus {
   readonly nodes: readonly (NodeStatus & { readonly roundTripsMs?: Readonly<Record<string, number>> | undefined })[];
 }
 
@@ -59,10 +60,10 @@ function nodeTable({ nodes }: MeasuredStatus): string[] {
 }
 
 /** The table counts only partitions, so a node with 0 replicas may still be needed. No line if every node has one. */
-function metadataSummary({ nodes, metadata }: StoreStatus): string[] {
+function metadataSummary({ nodes, metadata }: FullStatus): string[] {
   const problems = metadataLines(metadata);
   const members = nodes.filter(({ state }) => state !== 'removed');
-  const holders = members.filter(({ holdsMetadata }) => holdsMetadata).map(({ nodeId }) => nodeId);
+  const holders = members.filter(({ holdsMetadata }) => holdsMetadata === true).map(({ nodeId }) => nodeId);
   if (problems.length > 0 || holders.length === members.length) return problems;
   return [`replicas of the metadata group: ${holders.join(', ')}`];
 }
@@ -72,14 +73,14 @@ export function haveNoData(nodeIds: readonly string[]): string {
 }
 
 /** Names the nodes that the partitions without a leader wait for, except the `running` ones. No line if there are none. */
-export function missingNodes(partitions: StoreStatus['partitions'], running: readonly string[] = []): string[] {
+export function missingNodes(partitions: FullStatus['partitions'], running: readonly string[] = []): string[] {
   const replicas = partitions.flatMap((partition) => (partition.leader === null ? partition.replicas : []));
   const ids = new Set(replicas.filter(({ state }) => state === 'unreachable').map(({ nodeId }) => nodeId));
   for (const nodeId of running) ids.delete(nodeId);
   return ids.size === 0 ? [] : [`${[...ids].sort().join(', ')} ${ids.size === 1 ? 'is' : 'are'} unreachable`];
 }
 
-function restoreLines(closed: StoreStatus['partitions']): string[] {
+function restoreLines(closed: FullStatus['partitions']): string[] {
   const isCounted = closed.every(({ keys }) => keys !== undefined);
   const imported = isCounted ? `, ${closed.reduce((sum, { keys = 0 }) => sum + keys, 0)} keys imported` : '';
   return [
@@ -94,7 +95,7 @@ export function replicationLine({ target, achieved, pending }: ReplicationStatus
 }
 
 /** A second node adds no copy, and neither does a third if the factor was chosen. That is easy to overlook. */
-export function singleCopyWarning(status: StoreStatus): string[] {
+export function singleCopyWarning(status: FullStatus): string[] {
   const { nodes, replication } = status;
   const up = nodes.filter(({ state }) => state === 'up').length;
   if (replication.target !== 1 || up < 2) return [];
@@ -102,7 +103,7 @@ export function singleCopyWarning(status: StoreStatus): string[] {
 }
 
 /** How a cluster with the replication factor 1 gets three copies. */
-export function threeCopiesAdvice({ nodes, replication }: StoreStatus): string {
+export function threeCopiesAdvice({ nodes, replication }: FullStatus): string {
   const staying = nodes.filter(({ state }) => state !== 'removed' && state !== 'draining');
   const up = staying.filter(({ state }) => state === 'up');
   const grow = staying.length === 2 ? 'Add a third node' : 'Grow to three nodes';

@@ -6,8 +6,9 @@
  * any node with space to waiting.
  */
 import { hostsOf, minority, spansEnoughHosts } from '../../base/hosts.ts';
-import { FlotillaError, type NodeStats, type PartitionStatus, type StoreStatus } from '../../client/connect.ts';
+import { FlotillaError, type NodeStats, type PartitionStatus } from '../../client/connect.ts';
 import { copyBytesOf, plainBytesOf, type StateTotals } from '../../cluster/snapshot/copy-size.ts';
+import type { FullStatus } from '../cluster/read-status.ts';
 import { note, type Finding } from './finding.ts';
 import type { Observation } from './observe.ts';
 
@@ -59,7 +60,7 @@ export function repairSpace({ status, stats, progress }: Observation): Finding[]
   ];
 }
 
-function disksOf({ partitions }: StoreStatus, stats: readonly NodeStats[]): Disks {
+function disksOf({ partitions }: FullStatus, stats: readonly NodeStats[]): Disks {
   return new Map(
     stats.flatMap(({ id, space, disk }) => {
       if (space === undefined) return [];
@@ -74,7 +75,7 @@ function disksOf({ partitions }: StoreStatus, stats: readonly NodeStats[]): Disk
 }
 
 /** Omits the replicas that no amount of space would bring back: those without a majority, or without a candidate. */
-function missingWithout({ nodes, partitions, replication }: StoreStatus, lost: string): MissingReplica[] {
+function missingWithout({ nodes, partitions, replication }: FullStatus, lost: string): MissingReplica[] {
   const factor = replication.target;
   const members = nodes.filter(({ state }) => state !== 'removed');
   const hostOf = hostsOf(members);
