@@ -31,7 +31,7 @@ export async function clusterStore(options: ClusterOptions): Promise<{ store: St
 function isHealthy({ nodes, partitions, metadata }: StoreStatus): boolean {
   const isInSync = ({ quorum, replicas }: PartitionStatus): boolean =>
     quorum === undefined && replicas.every(({ state }) => state === 'ok');
-  return nodes.every(({ state }) => state === 'up') && [...partitions, metadata!].every(isInSync);
+  return nodes.every(({ state }) => state === 'up') && [...partitions, metadata].every(isInSync);
 }
 
 /** Starts a node that waits to be added to a cluster, and returns its addresses. */

@@ -25,7 +25,7 @@ test('the other zones serve meanwhile, and the leaders return', { timeout: 240_0
   };
   const leaders = async () => {
     const { metadata, partitions } = await store.status();
-    return [metadata, ...partitions].map((group) => group?.leader);
+    return [metadata, ...partitions].map((group) => group.leader);
   };
   const load = await startLoad({
     cluster,

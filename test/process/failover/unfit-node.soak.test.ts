@@ -16,7 +16,7 @@ test('leaders stay off it, doctor says why, and they return once it is well', { 
   onTestFinished(() => store.close());
   const ledBySick = async (): Promise<number> => {
     const { metadata, partitions } = await store.status();
-    return [metadata, ...partitions].filter((group) => group?.leader === sick!.nodeId).length;
+    return [metadata, ...partitions].filter((group) => group.leader === sick!.nodeId).length;
   };
   await expect.poll(ledBySick, patience).toBe(4);
 

@@ -23,7 +23,7 @@ async function awaitHealthy(count = 3): Promise<void> {
   await expect.poll(ready, patience).toEqual(Array(count).fill(true));
   const states = async () => (await status()).nodes.map(({ state }) => state).filter((state) => state !== 'removed');
   await expect.poll(states, patience).toEqual(Array(count).fill('up'));
-  await expect.poll(async () => (await status()).survival?.nodes, patience).toBe(1);
+  await expect.poll(async () => (await status()).survival.nodes, patience).toBe(1);
 }
 
 async function awaitWrites(count: number): Promise<void> {

@@ -94,7 +94,7 @@ export async function readCut(
   const cut = await backend.takeCut({ pauseMs: 200, deadlineAt, isWanted: () => true });
   if (isRefusal(cut)) return cut;
   try {
-    const { marks = [], partitions } = cut;
+    const { marks, partitions } = cut;
     backend.holdLog(marks, holdMs);
     const counts = since && (await cut.findChanges(since.marks));
     const changes = counts === undefined || isRefusal(counts) ? counts : await readAll(cut, counts, true);
