@@ -57,9 +57,9 @@ const member = object(
     state: { enum: ['up', 'down', 'joining', 'draining', 'removed'] },
     leads: count,
     replicas: count,
+    holdsMetadata: { ...flag, description: 'It has a replica of the metadata group, which `replicas` does not count.' },
   },
   {
-    holdsMetadata: { ...flag, description: 'It has a replica of the metadata group, which `replicas` does not count.' },
     embedded: { ...flag, description: 'The node runs an embedded store, so nothing listens at its addresses.' },
   },
 );
@@ -131,14 +131,14 @@ const cluster = object(
     partitions: count,
     replication,
     epoch: count,
-  },
-  {
-    leaderZones: { ...list(text), description: 'The responding node’s `placement.leaderZones`, unless it is empty.' },
     metadata: { ...partition, description: 'The metadata group, which is partition 0.' },
     survival: {
       ...survival,
       description: 'The failures that every partition and the metadata group would survive now.',
     },
+  },
+  {
+    leaderZones: { ...list(text), description: 'The responding node’s `placement.leaderZones`, unless it is empty.' },
   },
 );
 

@@ -358,10 +358,7 @@ it.each(['replicas 3 --wait', 'replicas --wait'])('"%s" outlasts a node that is 
 
 it('all cluster commands work against the real HTTP server', async () => {
   const front = await startFront();
-  const status = clusterBody(await front.node.clusterStatus());
-  const [metadata] = await front.node.partitionStatus();
   const partitioning = { count: 1, target: 1, auto: false, splits: [] };
-  front.node.clusterStatus = () => Promise.resolve({ ...status, metadata }) as never;
   front.node.operationsOutcome = () => ({ type: 'operations', operations: [], partitioning, waiting: [] });
   const at = (...words: string[]): Promise<Finished> => run([...words, '--server', front.baseUrl]);
   const ran = await Promise.all([

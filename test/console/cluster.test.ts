@@ -23,7 +23,8 @@ describe('health', () => {
     });
     const counters = { epoch: 1, incarnation: 1, term: 1, commitIndex: 1, appliedIndex: 1 };
     const partition: Partition = { id: 1, range: [0, 1], leader: 'n1', ...counters, replicas };
-    const { label, reason } = healthOf({ nodes, partitions: [partition], stats, nowMs: 0 });
+    const metadata = { ...partition, id: 0, replicas: replicas.slice(0, 1) };
+    const { label, reason } = healthOf({ nodes, partitions: [partition], metadata, stats, nowMs: 0 });
     return `${label}: ${reason}`;
   }
   const up: Member['state'][] = ['up', 'up', 'up'];

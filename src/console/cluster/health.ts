@@ -18,7 +18,7 @@ export interface HealthInput {
   readonly nodes: readonly Member[];
   readonly partitions: readonly Partition[];
   /** Partition 0. */
-  readonly metadata?: Partition | undefined;
+  readonly metadata: Partition;
   /** Empty for a token that may not read them. */
   readonly stats: readonly NodeStats[];
   readonly nowMs: number;
@@ -54,7 +54,7 @@ function hasFailure(input: HealthInput): boolean {
 }
 
 function allGroups({ partitions, metadata }: HealthInput): readonly Partition[] {
-  return metadata === undefined ? partitions : [...partitions, metadata];
+  return [...partitions, metadata];
 }
 
 function allReplicas(input: HealthInput): Replica[] {
@@ -127,7 +127,7 @@ function replicationProblems(input: HealthInput): string[] {
   };
   return [
     ...nodeProblems(input),
-    ...(metadata?.leader === null ? ['the metadata group has no leader'] : []),
+    ...(metadata.leader === null ? ['the metadata group has no leader'] : []),
     ...describe('quarantined', ({ state }) => state === 'in_doubt'),
     ...describe('not running', ({ state }) => state === 'stopped' || state === 'unreachable'),
     // A learner is expected to lag: it is the new copy of a replica that is being moved.

@@ -88,7 +88,7 @@ function NodeRow({ node, hasRoundTrips, rowAction }: NodeRowProps) {
       <td class="number">{formatCount(node.leads)}</td>
       <td class="number wide">
         {formatCount(node.replicas)}
-        {node.holdsMetadata === true && <small class="nowrap"> + metadata</small>}
+        {node.holdsMetadata && <small class="nowrap"> + metadata</small>}
       </td>
       {hasRoundTrips && <RoundTripCell stats={own} />}
       {isMonitor && <ResourceCells stats={own} />}

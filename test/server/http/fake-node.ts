@@ -240,19 +240,28 @@ export class FakeNode implements KvBackend, Admin {
     return [onePartition];
   }
 
-  clusterStatus(): Promise<ClusterStatus> {
+  async clusterStatus(): Promise<ClusterStatus> {
+    const { keys: _keys, ...partition } = (await this.partitionStatus())[0]!;
     const nodes = nodeIds.map((nodeId) => {
       const node = { nodeId, http: 'http://127.0.0.1:1', peer: '127.0.0.1:2', labels: { zone: 'a' } };
-      return { ...node, state: 'up', leads: nodeId === this.#leader ? 1 : 0, replicas: 1 } as const;
+      return {
+        ...node,
+        state: 'up',
+        leads: nodeId === this.#leader ? 1 : 0,
+        replicas: 1,
+        holdsMetadata: true,
+      } as const;
     });
-    return Promise.resolve({
+    return {
       clusterId: this.clusterId() ?? '',
       name: 'test',
       epoch: 1,
       partitions: 1,
       replication: { target: 3, achieved: 3, pending: 0 },
       nodes,
-    });
+      metadata: { ...partition, id: 0 },
+      survival: { nodes: 0, zones: [], summary: 'no node may fail' },
+    };
   }
 
   partitionStatus(): Promise<readonly PartitionStatus[]> {
