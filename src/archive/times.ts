@@ -1,7 +1,8 @@
 import { parseTtl } from '../api/ttl.ts';
 import { parseIsoTime } from '../base/iso-time.ts';
 
-export const timeHelp = 'Use ISO 8601 with a zone, such as 2030-01-31T12:00:00Z, or a duration such as "10m ago".';
+export const timeHelp =
+  'Use a date that exists, in ISO 8601 with a zone, such as 2030-01-31T12:00:00Z, or a duration such as "10m ago".';
 
 /** Returns ms since 1970, or undefined. */
 export function parseTime(text: string, nowMs: number): number | undefined {

@@ -53,7 +53,7 @@ export function readConfigFile(file: string): ConfigFile {
     return { type: 'ok', content: content as Record<string, unknown> };
   } catch (error) {
     if (error instanceof SyntaxProblem) return bad(error.message, error.found, `${file}, ${error.position}`);
-    if (error instanceof EncodingError) return bad(encodings, 'other bytes');
+    if (error instanceof EncodingError) return bad(encodings, 'another encoding');
     return bad('a readable JSON file', errorMessage(error));
   }
 }

@@ -1,8 +1,17 @@
 import { editDistance } from '../base/edit-distance.ts';
 import { configKeys, configSchema } from './schema.ts';
 
+/** The setting with the nearest name would do something else. */
+const removedKeys: ReadonlySet<string> = new Set([
+  'watch.sharedQuestionMs',
+  'raft.rangeReadsMax',
+  'limits.loopLagMsMax',
+  'scrub.timeoutMs',
+]);
+
 /** A "did you mean" clause naming the closest setting. Empty if none is similar. */
 export function suggestion(name: string): string {
+  if (removedKeys.has(name)) return ', because 0.9 has removed it. Delete it';
   const lastPart = (path: string): string => path.slice(path.lastIndexOf('.') + 1);
   const distance = (path: string): number => {
     const fullPath = editDistance(name.toLowerCase(), path.toLowerCase());

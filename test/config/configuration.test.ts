@@ -173,6 +173,11 @@ describe('one clear line for each mistake', () => {
       'raft.tickMS (file /node.json): unknown setting, did you mean raft.tickMs?',
     ],
     [
+      'a removed key',
+      { ...good, scrub: { timeoutMs: 1 } },
+      'scrub.timeoutMs (file /node.json): unknown setting, because 0.9 has removed it. Delete it',
+    ],
+    [
       'a key in the wrong section',
       { ...good, http: { port: 7001, keyBytesMax: 9 } },
       'http.keyBytesMax (file /node.json): unknown setting, did you mean limits.keyBytesMax?',

@@ -26,6 +26,10 @@ const refusingUndefined = [
 
 export const deliberateBreaks: readonly string[] = [
   ...refusingUndefined.map((path) => `${path}: refuses undefined`),
+  // Settings that only served mechanisms which are gone.
+  ...['watch.sharedQuestionMs', 'raft.rangeReadsMax', 'limits.loopLagMsMax', 'scrub.timeoutMs'].map(
+    (path) => `.${path}: removed`,
+  ),
   // `console.log` shows the error that stopped a mirror, in place of its outdated entries.
   '.__@custom(): was ReadonlyMap<Key, MirrorEntry>, is Error | ReadonlyMap<Key, MirrorEntry>',
   // `resetAll` deletes only the counters, so a store that is passed in needs `scan` in place of `deletePrefix`.
