@@ -128,6 +128,7 @@ it.each<[Changes, RegExp]>([
   [{ pending: 2 }, /^warn redundancy: .*not reached in 2 partitions.*flotilla ops/],
   [{ stats: { leaders: 'together' } }, /^warn leaders: .*"together" on n2, but "spread" on n1, n3 .*same value/],
   [{ stats: { version: '0.9.0' } }, /^warn versions: 0\.8\.0 on n1, n3; 0\.9\.0 on n2/],
+  [{ stats: { version: '0.7.0' } }, /^warn versions: .*cannot run beside one before 0\.8/],
   [{ all: { upgrade: { state: 'pending' } as UpgradeStatus } }, /^warn versions: .*upgrade finalize/],
   [{ stats: { certificate: expiring(13.5) } }, /^warn certificates: n2: expires in 13 days.*cert renew/],
   [{ stats: { certificate: expiring(-1) } }, /^fail certificates: n2: expired/],

@@ -37,7 +37,7 @@ it('does not warn of a split that waits for the application, cancels it, and spl
 it('changes no partition of a store whose level only the application may raise', async () => {
   const directory = unpackRecorded('2c9f3268', 'shared');
   const cancel = () => run(['partition', 'cancel', '--data', directory, '--timeout', '30s']);
-  expect((await cancel()).stderr).toMatch(/needs feature level 6, but the store is at level 4.*Open the store once/);
+  expect((await cancel()).stderr).toMatch(/needs feature level 6, but the store is at level 4.*A program that opens/);
   await (await open(directory, { shared: true, timeoutMs: 30_000 })).close();
   expect((await cancel()).stderr).not.toContain('feature level');
 });

@@ -35,6 +35,8 @@ test('a rolling upgrade and a join are refused, and a restart loses nothing', { 
   const alone = await upgrade(first);
   await expect.poll(() => alone.node.stderr()).toMatch(remedy);
   await expect.poll(() => others[0].stderr()).toMatch(remedy);
+  const readiness = async () => (await (await fetch(`${first.url}/readyz`)).json()) as { reasons: string[] };
+  await expect.poll(async () => (await readiness()).reasons[0]).toMatch(remedy);
   await using store = connect(first.url, { timeoutMs: 60_000 });
   await expect(store.cluster.prepareStop('n1', { dryRun: true })).rejects.toThrow(remedy);
   await oldStore.set('meanwhile', '2');
@@ -47,7 +49,9 @@ test('a rolling upgrade and a join are refused, and a restart loses nothing', { 
 
   const [http, peer] = (await freePorts(2)).map((port) => ({ host: '127.0.0.1', port }));
   const joining = await start(oldBuild, { nodeId: 'n4', http, peer, join: urls });
-  await expect.poll(() => joining.node.stderr()).toContain('n4 runs a version before 0.8: install this version on it');
+  await expect
+    .poll(() => joining.node.stderr())
+    .toContain('n4 runs a version before 0.8: upgrade it, and let it join again');
   expect(await store.cluster.stats()).toMatchObject(Array(3).fill({ version: version() }));
   for (const { node } of upgraded) expect(node.stderr()).not.toMatch(corruption);
 });

@@ -1,4 +1,5 @@
 /** Decides whether the node is ready, and explains why not. */
+import { tooOldVersion } from '../../base/oldest-peer.ts';
 import type { Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { DiskStall } from './admission/storage-watch.ts';
@@ -12,6 +13,8 @@ export interface NodeHealthOptions {
   readonly reachesAnyPartition: () => boolean;
   /** Problems with peer connections. They explain a node that is not ready, but do not make it so. */
   readonly connectivity: () => readonly string[];
+  /** A peer that is refused for its version. It comes first among the reasons, and replaces the advice on links. */
+  readonly tooOldPeer: () => string | undefined;
   readonly host: GroupHost;
   readonly disks: Pick<DiskWatch, 'low'>;
   readonly diskStall?: (() => DiskStall | undefined) | undefined;
@@ -33,13 +36,13 @@ export class NodeHealth {
 
   readiness(scope: ReadinessScope = 'hosted'): Readiness {
     if (this.#leaving !== undefined) return { ready: false, reasons: [this.#leaving] };
-    const { unfit, connectivity, disks, diskStall } = this.#options;
+    const { unfit, disks, diskStall } = this.#options;
     const stall = diskStall?.();
     const reasons = [stall?.reason, ...this.#partitionReasons(scope), ...unfit()].filter((one) => one !== undefined);
     const warnings = [...disks.low.values()];
     return {
       ready: reasons.length === 0,
-      reasons: reasons.length === 0 ? reasons : [...reasons, ...connectivity()],
+      reasons: reasons.length === 0 ? reasons : this.#explained(reasons),
       ...(warnings.length === 0 ? {} : { warnings }),
       ...(stall === undefined ? {} : { diskStalledMs: stall.stalledMs }),
     };
@@ -54,6 +57,11 @@ export class NodeHealth {
   shutDown(): void {
     this.leave();
     this.#isShutDown = true;
+  }
+
+  #explained(reasons: readonly string[]): readonly string[] {
+    const tooOld = this.#options.tooOldPeer();
+    return tooOld === undefined ? [...reasons, ...this.#options.connectivity()] : [tooOldVersion(tooOld), ...reasons];
   }
 
   #partitionReasons(scope: ReadinessScope): readonly (string | undefined)[] {

@@ -23,7 +23,7 @@ describe('the check before admission', () => {
   test('refuses a node before 0.8, which reports no disk space', async () => {
     const joiner = world.join('n4');
     joiner.state = { ...joiner.state, space: undefined } as never;
-    expect(await world.check(addition('n4'))).toBe('n4 runs a version before 0.8: install this version on it');
+    expect(await world.check(addition('n4'))).toBe('n4 runs a version before 0.8: upgrade it, and let it join again');
   });
 
   test('waits a while for the node', async () => {

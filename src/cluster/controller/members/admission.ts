@@ -154,7 +154,7 @@ export class Admission {
   }
 
   #versionRefusal(nodeId: NodeId, { levels, space }: JoinState & { phase: 'joining' }): string | undefined {
-    if (space === undefined) return `${nodeId} runs a version before 0.8: install this version on it`;
+    if (space === undefined) return `${nodeId} runs a version before 0.8: upgrade it, and let it join again`;
     const { supported } = levels;
     const required = this.#requiredLevel();
     return supported < required ? tooOld(nodeId, { supported, required }) : undefined;
