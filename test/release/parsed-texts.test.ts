@@ -72,7 +72,6 @@ test('a peer recognizes a call that this node does not know', async () => {
   const refused = new RpcServer().onRequest('n2' as NodeId, 'later.call', null, 'main');
   const reason = await refused.catch((error: unknown) => (error as Error).message);
   expect(reason).toMatch(/^unknown request kind/);
-  expect(remoteFailureKind(reason as string)).toBe('unknown_call');
 });
 
 test('a peer recognizes a quota refusal', () => {
@@ -82,7 +81,6 @@ test('a peer recognizes a quota refusal', () => {
 test.each([
   ['too many requests from this peer are in flight', 'congested'],
   ['too many responses are queued for this peer', 'congested'],
-  ['unknown request kind "read.many"', 'unknown_call'],
   ['too many open files', undefined],
 ])('the failure "%s" of a released peer is of kind %s', (reason, kind) => {
   expect(remoteFailureKind(reason)).toBe(kind);

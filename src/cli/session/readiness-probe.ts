@@ -75,7 +75,7 @@ function parseReadiness(body: string): Probe | undefined {
     const { nodeId, reasons, warnings = [], diskStalledMs } = fields;
     if (typeof nodeId !== 'string' || !Array.isArray(reasons) || !Array.isArray(warnings)) return undefined;
     const stall = typeof diskStalledMs === 'number' ? { diskStalledMs } : {};
-    const noData = parseNoData(fields['noData'], String(reasons[0]));
+    const noData = parseNoData(fields['noData']);
     return {
       nodeId,
       reasons: reasons.map(String),
@@ -88,11 +88,7 @@ function parseReadiness(body: string): Probe | undefined {
   }
 }
 
-/** Released nodes lack the field, and show that state only in their reason. */
-function parseNoData(field: unknown, reason: string): NoData | undefined {
-  if (isRecord(field) && Array.isArray(field['members'])) {
-    return { members: field['members'].map(String), quarantined: field['quarantined'] === true };
-  }
-  if (!/^waiting to (re)?join/.test(reason)) return undefined;
-  return { members: [], quarantined: reason.includes('Its data is quarantined') };
+function parseNoData(field: unknown): NoData | undefined {
+  if (!isRecord(field) || !Array.isArray(field['members'])) return undefined;
+  return { members: field['members'].map(String), quarantined: field['quarantined'] === true };
 }

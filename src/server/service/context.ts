@@ -22,8 +22,6 @@ export interface RequestContext {
    * and linearizable gets. Everything else is forwarded, which is also the default.
    */
   readonly route?: 'redirect' | 'forward';
-  /** How many times the request has been forwarded. The default is 0. */
-  readonly hops?: number;
   /** Fails as soon as a stalled transaction holds one of the keys, for a client that prefers to wait by itself. */
   readonly failOnStall?: boolean | undefined;
 }
@@ -39,13 +37,13 @@ export function deadlineOf(ports: ServicePorts, context: RequestContext): number
 
 /** The routing options of a request to one leader that starts now. */
 export function routed(ports: ServicePorts, context: RequestContext): RequestOptions {
-  const { route = 'forward', hops = 0, account } = context;
-  return { route, hops, deadlineAt: deadlineOf(ports, context), account };
+  const { route = 'forward', account } = context;
+  return { route, hops: 0, deadlineAt: deadlineOf(ports, context), account };
 }
 
 /** The routing options of a request that cannot be redirected, such as one of several to different leaders. */
 export function forwarded(context: RequestContext, deadlineAt: number): RequestOptions {
-  return { route: 'forward', hops: context.hops ?? 0, deadlineAt, account: context.account };
+  return { route: 'forward', hops: 0, deadlineAt, account: context.account };
 }
 
 /** The context for the rest of a request that must end by `deadlineAt`. */

@@ -185,7 +185,10 @@ export const samples: readonly Sample[] = [
   samplesOf(
     backup.confirmRpc,
     { cut: 'c', shares: [share] },
-    { type: 'confirmed', partitions: [{ partition, generation: 1, index: 4, ...totals }] },
+    {
+      type: 'confirmed',
+      partitions: [{ partition, generation: 1, index: 4, ...totals, mark: { index: 4, fingerprint: 5, logTime: 6 } }],
+    },
     backup.failed('busy'),
   ),
   samplesOf(

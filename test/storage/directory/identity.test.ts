@@ -150,7 +150,7 @@ describe('identity', () => {
         /has format 3, but this version supports formats 4 to 5$/,
       ],
       [
-        () => rewrite((content) => Object.assign(content, { featureLevel: 9 })),
+        () => rewrite((content) => Object.assign(content, { formatVersion: 4, featureLevel: 9 })),
         {},
         'unsupported_format',
         new RegExp(`is at feature level 9, but this version supports up to ${supportedLevel}$`),

@@ -12,6 +12,8 @@ import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { del, put } from '../../../core/kv/partition.ts';
 import { origin, p1, p2 } from '../scripted-ports.ts';
 
+const mark = { index: 10, fingerprint: 7, logTime: 0 };
+
 const point = { incarnation: 1, index: 10 };
 const held = {
   point,
@@ -25,7 +27,7 @@ test.each([
   ['succeeds', 'before', [p1, p2], undefined],
   ['fails', 'after', [p1], 'A partition was split while the cut was taken.'],
 ])('a cut %s if a child was split off %s the leaders were looked up', async (_result, _when, led, detail) => {
-  const cuts = led.map((partition) => ({ partition, generation: 1, index: 10, keys: 0, bytes: 0 }));
+  const cuts = led.map((partition) => ({ partition, generation: 1, index: 10, keys: 0, bytes: 0, mark }));
   const confirmed = { type: 'confirmed', partitions: [{ ...cuts[0], children: [p2] }, ...cuts.slice(1)] };
   const request = (_: string, name: string) =>
     Promise.resolve(name === holdRpc.name ? { type: 'held', shares: [] } : confirmed);
@@ -35,7 +37,7 @@ test.each([
 });
 
 test('a cut fails if a partition with an earlier child was split again after the leaders were looked up', async () => {
-  const cutOf = (partition: number) => ({ partition, generation: 1, index: 10, keys: 0, bytes: 0 });
+  const cutOf = (partition: number) => ({ partition, generation: 1, index: 10, keys: 0, bytes: 0, mark });
   const confirmed = { type: 'confirmed', partitions: [{ ...cutOf(p1), children: [p2, 3] }, cutOf(p2)] };
   const request = (_: string, name: string) =>
     Promise.resolve(name === holdRpc.name ? { type: 'held', shares: [] } : confirmed);
@@ -82,7 +84,7 @@ describe('a cut across two nodes', () => {
       if (name !== confirmRpc.name) return Promise.resolve({ type: 'changes', counts: [{ partition, keys: 1 }] });
       confirmed.set(node, payload);
       const children = partition === p2 ? childrenOfSecond : [];
-      const partitions = [{ partition, generation: 1, index: 10, keys: 0, bytes: 0, children }];
+      const partitions = [{ partition, generation: 1, index: 10, keys: 0, bytes: 0, mark, children }];
       return Promise.resolve({ type: 'confirmed', partitions });
     };
     const leaders = new Map([

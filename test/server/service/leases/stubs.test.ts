@@ -64,7 +64,7 @@ test('a partition that does not respond does not delay the cleanup in another', 
       if ('partition' in request) asked.add(request.partition);
       return new Promise(() => undefined);
     },
-    { partitions: () => [1, 2, 3] as never },
+    { layout: () => ({ partition: (id: number) => ({ id }) }) as never },
   );
   void cleanUp(new LeasePartitions(ports, Infinity), p1, ended);
   await settle();
