@@ -80,6 +80,7 @@ describe('the events of a watch', () => {
   });
 });
 
+// The other node must pass its identity check within the pause before the next attempt, so the clock runs in steps.
 describe('a watch resumes on another node', () => {
   it.each<[string, ReturnType<Script>]>([
     ['breaks off', watched([bookmark('c0'), put('k', '1', 'c1')], breaks)],
@@ -97,6 +98,7 @@ describe('a watch resumes on another node', () => {
     ['is ended by a node that stops', watched([put('k', '1', 'c1'), ended('shutting_down')], ends)],
     ['is ended by a node without a leader', watched([put('k', '1', 'c1'), ended('no_leader')])],
   ])('when it %s', async (_, first) => {
+    useFakeTimersInSteps();
     const { store, asked } = await pair(first, watched([bookmark('c1'), put('k', '2', 'c2'), put('k', '3', 'c3')]));
     expect(cursorsOf(await take(store.watch(), 3))).toEqual(['c1', 'c2', 'c3']);
     expect(asked()).toEqual([undefined, 'c1', '2 nodes']);
@@ -111,6 +113,7 @@ describe('a watch resumes on another node', () => {
   });
 
   it('from a bookmark, even if bookmarks were not requested', async () => {
+    useFakeTimersInSteps();
     const { store, asked } = await pair(
       watched([bookmark('c0'), put('k', '1', 'c1'), bookmark('c5')], breaks),
       watched([bookmark('c5'), put('k', '2', 'c6')]),
@@ -164,7 +167,8 @@ describe('a watch resumes on another node', () => {
     expect(asked()).toEqual([undefined, '1 nodes']);
     vi.advanceTimersByTime(1);
     vi.useRealTimers();
-    // The pause before the next attempt starts in a later turn, and so on the real clock.
+    // The pause before the next attempt starts in a later turn, and so on this clock.
+    useFakeTimersInSteps();
     expect((await third).value).toMatchObject({ cursor: 'c3' });
     expect(asked()).toEqual([undefined, 'c2', '2 nodes']);
     await events.return?.();
