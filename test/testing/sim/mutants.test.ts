@@ -2,19 +2,13 @@
  * The patches in `src/testing/sim/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
  * they do.
  */
-import ts from 'typescript';
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { mutants, seededBugs } from '../../../src/testing/sim/mutants/mutants.ts';
-import { patchModules, readModule, type Edit, type Mutant } from '../../../src/testing/sim/mutants/patch.ts';
+import { patchModules, type Edit, type Mutant } from '../../../src/testing/sim/mutants/patch.ts';
 
-const compilerOptions = { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true };
-const compiled = new Map<string, string>();
-
-function readCompiled(file: string): string {
-  const text = compiled.get(file) ?? ts.transpileModule(readModule(file), { compilerOptions }).outputText;
-  compiled.set(file, text);
-  return text;
-}
+const readCompiled = (file: string): string =>
+  readFileSync(new URL(`../../../dist/${file}.js`, import.meta.url), 'utf8');
 
 test.each(seededBugs)('the patch of %s applies to the sources and to the compiled modules', (bug) => {
   const mutant: Mutant = mutants[bug];
