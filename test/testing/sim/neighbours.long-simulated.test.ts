@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import type { LoadName } from '../../../src/testing/sim/neighbours/loads.ts';
 import { simulate } from '../../../src/testing/sim/simulation.ts';
+import { run } from '../../cli/program.ts';
 import { besideNeighbour } from './kept-seeds.ts';
 
 const seeds: Record<LoadName, readonly number[]> = {
@@ -26,7 +27,13 @@ for (const [load, ofLoad] of Object.entries(seeds) as [LoadName, readonly number
   });
 }
 
+test('the command reports that a prefix delete does not hurt the neighbour', async () => {
+  const { code, stdout, stderr } = await run(['sim', '--seed', '2', '--neighbours', 'delete', '--partitions', '1']);
+  expect(code, stdout + stderr).toBe(0);
+  expect(stdout).toMatch(/^seed 2: delete by \w+, 1 partitions, .*; [1-9]\d+ calls .*\nno violations found\n$/);
+});
+
 test('a seed produces the same run twice', async () => {
-  const run = () => simulate({ seed: 2, swarm: { ...besideNeighbour, neighbours: 'delete', partitions: 1 } });
-  expect((await run()).traceHash).toBe((await run()).traceHash);
+  const once = () => simulate({ seed: 2, swarm: { ...besideNeighbour, neighbours: 'delete', partitions: 1 } });
+  expect((await once()).traceHash).toBe((await once()).traceHash);
 });

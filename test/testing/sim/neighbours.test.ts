@@ -1,4 +1,4 @@
-/** The model of costs, and one short run beside a neighbour. `neighbours.long-simulated.test.ts` runs every load. */
+/** The model of costs. `neighbours.long-simulated.test.ts` runs every load beside a neighbour. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
@@ -7,17 +7,10 @@ import { calls, type Call } from '../../../src/testing/sim/neighbours/calls.ts';
 import { keysOf } from '../../../src/testing/sim/neighbours/loads.ts';
 import { poolThreads, Processor } from '../../../src/testing/sim/world/machine/processor.ts';
 import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
-import { run } from '../../cli/program.ts';
 
 function processorOn(scheduler: SimScheduler): Processor {
   return new Processor({ scheduler, setting: { rate: 1, wallOffsetMs: 0 }, deliver: (event) => event() });
 }
-
-test('a prefix delete does not hurt the neighbour', async () => {
-  const { code, stdout, stderr } = await run(['sim', '--seed', '2', '--neighbours', 'delete', '--partitions', '1']);
-  expect(code, stdout + stderr).toBe(0);
-  expect(stdout).toMatch(/^seed 2: delete by \w+, 1 partitions, .*; [1-9]\d+ calls .*\nno violations found\n$/);
-});
 
 test('timers, input and immediates wait for a busy processor, and immediates run after pending input', async () => {
   const scheduler = new SimScheduler();
