@@ -28,12 +28,6 @@ const suffixOptions = {
   soak: {},
 };
 
-/** The part of `npm test` that `npm run test:unit` runs. These need no build. */
-const unitFolders = [
-  ...['api', 'base', 'cluster', 'config', 'console', 'core', 'server/metrics', 'server/service'],
-  ...['directory', 'format', 'log', 'snapshot', 'state', 'system-tables', 'wal'].map((name) => `storage/${name}`),
-];
-
 /**
  * Tests in these folders leave child processes or changed modules behind, so each file gets a process of its own. The
  * others share workers, which saves loading and compiling the sources again, and must undo what they change in their
@@ -46,10 +40,8 @@ function projectOf(file: string): string {
   const suffix = suffixes.join('.');
   if (suffix !== '' && !(suffix in suffixOptions))
     throw new Error(`test/${file}: the suffix must be one of ${Object.keys(suffixOptions).join(', ')}`);
-  const isIn = (folder: string): boolean => file.startsWith(`${folder}/`);
-  const isIsolated = isolatedFolders.some(isIn) || needsOwnProcess(file);
-  const suite = suffix || (unitFolders.some(isIn) ? 'unit' : 'short');
-  return `${suite}-${isIsolated ? 'isolated' : 'shared'}`;
+  const isIsolated = isolatedFolders.some((folder) => file.startsWith(`${folder}/`)) || needsOwnProcess(file);
+  return `${suffix || 'short'}-${isIsolated ? 'isolated' : 'shared'}`;
 }
 
 /**
@@ -71,7 +63,10 @@ const sources = join(root, 'src/').replaceAll(sep, '/').replaceAll(/\W/g, '\\$&'
 const nativeSources = { server: { deps: { external: [new RegExp(`${sources}(?!console/).*\\.ts$`)] } } };
 const stripsTypes = Boolean(Reflect.get(process.features, 'typescript'));
 
-const projects = Object.entries({ unit: {}, short: {}, ...suffixOptions }).flatMap(([suite, options]) => [
+/** Short files seldom run the same code for long, so V8 spends more time on inlining than it saves. */
+const short = { execArgv: ['--no-turbo-inlining'] };
+
+const projects = Object.entries({ short, ...suffixOptions }).flatMap(([suite, options]) => [
   ...project(`${suite}-isolated`, options),
   ...project(`${suite}-shared`, {
     ...options,
@@ -124,8 +119,8 @@ export default defineConfig({
     experimental: { fsModuleCache: true },
     // Builds, also those of releases, run as they are. Transformed, they would load and run more slowly.
     server: { deps: { external: [/\/dist\/.*\.js$/] } },
-    // Many files start a cluster, which keeps a second core busy.
-    maxWorkers: Math.max(2, Math.floor(availableParallelism() / 2)),
+    // Many files start a cluster, which keeps a second core busy. Others wait, so two workers would not fill two cores.
+    maxWorkers: Math.max(3, Math.floor(availableParallelism() / 2)),
     sequence: { sequencer: Sequencer },
     reporters: ['default', new StuckReporter(), new SeedReporter(), new LogReporter(), new SummaryReporter()],
     projects,
