@@ -78,7 +78,7 @@ export const stories: readonly Story[] = [
       nodes.network.block(other, one, new Set([one, other]));
       await nodes.run(3000);
       const { outcome } = await nodes.done(nodes.node(leader).admin()!.clusterStatus());
-      if (outcome.survival?.nodes === 1) nodes.node(leader).kill();
+      if (outcome.survival.nodes === 1) nodes.node(leader).kill();
       return (await nodes.done(nodes.get(one))).outcome.type;
     },
     without: 'value',

@@ -130,8 +130,8 @@ test('the cluster status shows the metadata group and its nodes, but not its siz
     map,
     reports([leader('n1', 0)], [replica('n2', 0)]),
   );
-  expect(metadata?.replicas.filter(({ state }) => state !== 'ok')).toMatchObject([{ nodeId: 'n3' }]);
-  expect([metadata?.leader, metadata?.keys, metadata?.bytes]).toEqual(['n1', undefined, undefined]);
+  expect(metadata.replicas.filter(({ state }) => state !== 'ok')).toMatchObject([{ nodeId: 'n3' }]);
+  expect([metadata.leader, metadata.keys, metadata.bytes]).toEqual(['n1', undefined, undefined]);
   expect(nodes.map(({ holdsMetadata }) => holdsMetadata)).toEqual([true, true, true]);
 });
 
@@ -189,7 +189,7 @@ describe('the nodes that may fail', () => {
       [0, 1, 2].map((group) => (nodeId === n1 ? leader : replica)(nodeId, group, group === 0 ? changes[nodeId] : {})),
     );
     const all = changes[n4] === undefined ? groups : [...groups, [replica(n4, 0, changes[n4])]];
-    return clusterStatus({ clusterId: 'c', name: 'dev' }, map, reports(...all)).survival?.nodes;
+    return clusterStatus({ clusterId: 'c', name: 'dev' }, map, reports(...all)).survival.nodes;
   }
 
   test.each<[string, number, Changes]>([

@@ -23,7 +23,7 @@ async function statusAt(nodes: Nodes, name: string): Promise<ClusterStatus> {
   return (await nodes.done(adminOf(nodes, name).clusterStatus())).outcome;
 }
 
-const toleratedAt = async (nodes: Nodes, name: string) => (await statusAt(nodes, name)).survival?.nodes;
+const toleratedAt = async (nodes: Nodes, name: string) => (await statusAt(nodes, name)).survival.nodes;
 const reasonsAt = (nodes: Nodes, name: string) => adminOf(nodes, name).readiness().reasons;
 
 function cut(nodes: Nodes, one: NodeId, other: NodeId): void {
@@ -145,7 +145,7 @@ describe('a node that cannot reach the leader, while another node reaches both',
     await nodes.run(settleMs);
     const status = await statusAt(nodes, n1);
     expect(status.nodes.map(({ state, leads }) => `${state} ${leads}`)).toEqual(['up 0', 'up 0', 'up 1']);
-    expect(status.metadata?.quorum).toEqual({ voters: [n1, n2, n3], inSync: [n2, n3], cuts: [[n1, n3]] });
+    expect(status.metadata.quorum).toEqual({ voters: [n1, n2, n3], inSync: [n2, n3], cuts: [[n1, n3]] });
     for (const name of [n2, n3]) expect(await statusAt(nodes, name)).toEqual(status);
     const admin = adminOf(nodes, n1);
     expect((await nodes.done(admin.operations(admin.nowMs() + 2000))).outcome.type).toBe('operations');
