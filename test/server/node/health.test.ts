@@ -9,6 +9,7 @@ function healthWith(changes: Partial<NodeHealthOptions> = {}): NodeHealth {
     unfit: () => [undefined],
     reachesAnyPartition: () => true,
     connectivity: () => [],
+    tooOldPeer: () => undefined,
     host: { readiness: { check: () => ({ ready: false, reasons: ['no leader'] }) } } as unknown as GroupHost,
     disks: { low: new Map() },
     ...changes,
