@@ -31,7 +31,7 @@
  * which its metrics do not tell apart. For etcd, they are the changes of leader.
  *
  * --baseline adds the target `baseline`: the server and client of another checkout, which must be built.
- * --node-options sets NODE_OPTIONS for Flotilla's nodes, which then stop cleanly. On Node.js 24, this writes profiles:
+ * --node-options sets NODE_OPTIONS for Flotilla's nodes, which then stop cleanly. This writes profiles:
  * --node-options='--cpu-prof --cpu-prof-dir=DIR'. Exits with 1 if a goal is missed.
  */
 import { resolve } from 'node:path';

@@ -56,12 +56,11 @@ function needsOwnProcess(file: string): boolean {
 }
 
 /**
- * Where Node.js can strip types, the shared workers of the long suite let it load the sources. They then run a fifth
+ * The shared workers of the long suite let Node.js load the sources. They then run a fifth
  * faster than in Vitest's form, in which every use of an import calls a getter.
  */
 const sources = join(root, 'src/').replaceAll(sep, '/').replaceAll(/\W/g, '\\$&');
 const nativeSources = { server: { deps: { external: [new RegExp(`${sources}(?!console/).*\\.ts$`)] } } };
-const stripsTypes = Boolean(Reflect.get(process.features, 'typescript'));
 
 /** Short files seldom run the same code for long, so V8 spends more time on inlining than it saves. */
 const short = { execArgv: ['--no-turbo-inlining'] };
@@ -71,7 +70,7 @@ const projects = Object.entries({ short, ...suffixOptions }).flatMap(([suite, op
   ...project(`${suite}-shared`, {
     ...options,
     isolate: false,
-    ...(stripsTypes && suite in suffixOptions && nativeSources),
+    ...(suite in suffixOptions && nativeSources),
   }),
 ]);
 
@@ -116,7 +115,7 @@ export default defineConfig({
     // Workers run whole nodes too, and collect garbage less often with a node's flags.
     execArgv: nodeFlags,
     // Otherwise each project transforms the sources again. The key includes a module's id, which holds any patch.
-    experimental: { fsModuleCache: true },
+    fsModuleCache: true,
     // Builds, also those of releases, run as they are. Transformed, they would load and run more slowly.
     server: { deps: { external: [/\/dist\/.*\.js$/] } },
     // Many files start a cluster, which keeps a second core busy. Others wait, so two workers would not fill two cores.

@@ -33,15 +33,13 @@ function needsRestart() {
  * have them, but the process id that a supervisor watches, stops and kills must be the node's.
  */
 function restart() {
-  let reason = 'that needs Node.js 22.15';
   try {
-    process.execve?.(process.execPath, [process.execPath, ...nodeFlags, ...process.argv.slice(1)], nodeEnvironment);
+    process.execve(process.execPath, [process.execPath, ...nodeFlags, ...process.argv.slice(1)], nodeEnvironment);
   } catch (error) {
-    reason = error.message;
+    const launcher = fileURLToPath(new URL('flotilla.js', import.meta.url));
+    // `main.ts` logs it, so that it has the format of the node's other lines.
+    globalThis.flotillaLaunchNotice =
+      `the node runs without its memory settings, because the command cannot replace its process (${error.message}). ` +
+      `To apply them, run ${launcher} in place of the flotilla command`;
   }
-  const launcher = fileURLToPath(new URL('flotilla.js', import.meta.url));
-  // `main.ts` logs it, so that it has the format of the node's other lines.
-  globalThis.flotillaLaunchNotice =
-    `the node runs without its memory settings, because the command cannot replace its process (${reason}). ` +
-    `To apply them, run ${launcher} in place of the flotilla command`;
 }

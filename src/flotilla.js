@@ -27,9 +27,8 @@ await import(pathToFileURL(existsSync(bundle) ? bundle : entry).href);
 
 /** The range is that of `engines` in package.json. */
 function checkNodeVersion() {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return;
-  fail(`Flotilla needs Node 20 from 20.19, or 22.12 or newer; this is ${process.versions.node} (${process.execPath})`);
+  if (Number.parseInt(process.versions.node) >= 26) return;
+  fail(`Flotilla needs Node.js 26 or later; this is ${process.versions.node} (${process.execPath})`);
 }
 
 /** True when every source has an output at least as new. Without sources or a compiler, any build counts. */

@@ -20,13 +20,8 @@ it.skipIf(!existsSync(join(root, '.git')))('core.autocrlf changes no file', () =
   expect(files.filter((line, at) => line.split(' ')[1] !== hashes[at]).slice(0, 5)).toEqual([]);
 });
 
-it('requires the Node.js versions that its strictest dependency does', () => {
-  const rangeOf = (path: string): unknown =>
-    (JSON.parse(readFileSync(join(root, path, 'package.json'), 'utf8')) as { engines: { node: string } }).engines.node;
-  expect(rangeOf('.')).toBe(rangeOf('node_modules/@peculiar/asn1-cms'));
-});
-
-it.each(['20.19.0', '22.12.0', '24.0.0'])('npm ci warns of no engine on Node.js %s', (version) => {
+it('npm ci warns of no engine on the oldest supported Node.js', () => {
+  const version = '26.0.0';
   const semver = createRequire(import.meta.url)('semver') as { satisfies(version: string, range: string): boolean };
   const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
     packages: Record<string, { optional?: true; engines?: { node?: string } }>;
@@ -34,10 +29,10 @@ it.each(['20.19.0', '22.12.0', '24.0.0'])('npm ci warns of no engine on Node.js 
   const warned = Object.entries(packages)
     .filter(([, { optional, engines }]) => !optional && !semver.satisfies(version, engines?.node ?? '*'))
     .map(([path]) => path);
-  expect(warned, 'see "engines" in docs/internals/contributing.md').toEqual([]);
+  expect(warned).toEqual([]);
 });
 
-it.each(['20.18.3', '21.7.3', '22.11.0'])('the launcher refuses Node.js %s', (version) => {
+it.each(['20.20.2', '25.9.0'])('the launcher refuses Node.js %s', (version) => {
   const pretend = `data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '${version}' })`;
   const { status, stderr } = spawnSync(process.execPath, ['--import', pretend, join(root, 'src/flotilla.js'), '-v']);
   expect([status, stderr.toString()]).toEqual([1, expect.stringContaining(`this is ${version}`)]);

@@ -1,7 +1,7 @@
 /** Runs before each test file, steadies distances, and makes fast-check and `Math.random` follow the seed. */
 import { basename } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, expect } from 'vitest';
 import { seed, seededRandom } from './seed.ts';
 import './steady-distances.ts';

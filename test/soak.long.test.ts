@@ -12,14 +12,14 @@ const root = fileURLToPath(new URL('..', import.meta.url));
 let project: string;
 
 const failingTest = `
-  import fc from "fast-check";
+  import * as fc from "fast-check";
   import { test } from "vitest";
   import { seededRandom } from "./seed.ts";
-  test("draws", () => {
-    const drawn = [fc.sample(fc.noBias(fc.nat()), 1), Math["random"](), seededRandom("own").next()];
+  test("draws", async () => {
+    const drawn = [await fc.sample(fc.noBias(fc.nat()), { numRuns: 1 }), Math["random"](), seededRandom("own").next()];
     throw new Error("drew " + drawn.join());
   });`;
-const passingTest = 'import fc from "fast-check"; import { test } from "vitest"; test("passes", () => fc.nat());';
+const passingTest = 'import * as fc from "fast-check"; import { test } from "vitest"; test("passes", () => fc.nat());';
 
 beforeAll(() => {
   project = mkdtempSync(join(tmpdir(), 'flotilla-soak-'));

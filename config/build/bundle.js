@@ -41,7 +41,7 @@ const common = {
 const { output } = await build({
   ...common,
   input: { flotilla: `${directory}/main.js`, 'bundle/embedded-worker': `${directory}/embedded/launcher.js` },
-  // An import reads every export of a built-in module, and since Node 22 those of this one load a WebSocket client.
+  // An import reads every export of a built-in module, and those of this one load a WebSocket client.
   plugins: [...common.plugins, requiredOnDemand(['node:http'])],
   output: {
     dir: directory,

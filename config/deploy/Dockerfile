@@ -1,6 +1,6 @@
 # From the repository root: docker build -f config/deploy/Dockerfile -t flotilla:0.9.0 .
 # The image is Debian's, because LevelDB has no prebuilt binary for Alpine on ARM.
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /source
 COPY . .
 # Unpack the npm package, then install its dependencies at the locked versions. Native modules come prebuilt.
@@ -11,7 +11,7 @@ RUN npm ci \
  && node config/deploy/add-aws-sdk.js package \
  && npm ci --prefix package --omit=dev --ignore-scripts
 
-FROM node:24-slim
+FROM node:26-slim
 COPY --from=build /source/package /opt/flotilla
 RUN ln -s /opt/flotilla/src/flotilla.js /usr/local/bin/flotilla \
  && install -d -o node -g node -m 0700 /var/lib/flotilla

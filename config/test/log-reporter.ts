@@ -34,7 +34,7 @@ export default class LogReporter implements Reporter {
 
 function append(name: string, result: object): void {
   const log = process.env['TEST_LOG'];
-  if (log) appendFileSync(log, `${JSON.stringify({ name: `${name} (Node ${process.versions.node})`, ...result })}\n`);
+  if (log) appendFileSync(log, `${JSON.stringify({ name, ...result })}\n`);
 }
 
 /** An assertion's message abbreviates the value that it rejected, so the value follows in full. */

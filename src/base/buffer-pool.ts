@@ -5,11 +5,11 @@
 
 const pageBytesMax = 8 * 1024;
 
-/** Node 26 allocates up to this much more, to align a page. */
+/** Node allocates up to this much more, to align a page. */
 const alignmentBytes = 64;
 
 /**
- * Limits the calling thread's future pages to 8 KiB, where Node 26 has 64 KiB. Call it only on a thread that runs a
+ * Limits the calling thread's future pages to 8 KiB, from 64 KiB. Call it only on a thread that runs a
  * node: the pool of an application's thread belongs to the application.
  */
 export function limitBufferPool(): void {

@@ -9,7 +9,5 @@ const vectorBytesMin = 512;
  * `previous` continues a checksum. For 100 kB, Node's function took three to five times as long as the package's.
  */
 export function crc32(bytes: Uint8Array, previous = 0): number {
-  // Node 20 returns 0 for a view of an empty buffer.
-  if (bytes.length === 0) return previous;
   return bytes.length < vectorBytesMin ? zlibCrc32(bytes, previous) : vectorCrc32(bytes, previous);
 }

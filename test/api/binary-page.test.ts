@@ -1,5 +1,5 @@
 /** The binary form of a scan page: its bytes, and what its parser does with any input. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeBinaryPage, encodeBinaryPage } from '../../src/api/binary-page.ts';
 
@@ -31,22 +31,22 @@ test('a page has the documented bytes', () => {
   expect(body.toString('hex')).toBe(`00000002 7b7d 00000001 ${head} 6b 7676 612f62`.replaceAll(' ', ''));
 });
 
-test('a page decodes to what was encoded', () => {
+test('a page decodes to what was encoded', async () => {
   const check = fc.property(page, (one) => {
     expect(decodeBinaryPage(encodeBinaryPage(one.fields, one.items))).toEqual(one);
   });
-  fc.assert(check, runs);
+  await fc.assert(check, runs);
 });
 
-test('a page that is cut short or extended is refused, whatever follows it in memory', () => {
+test('a page that is cut short or extended is refused, whatever follows it in memory', async () => {
   const check = fc.property(encoded, fc.nat(), (body, length) => {
     expect(decodeBinaryPage(body.subarray(0, length % body.length))).toBeUndefined();
     expect(decodeBinaryPage(Buffer.concat([body, Buffer.of(0)]))).toBeUndefined();
   });
-  fc.assert(check, runs);
+  await fc.assert(check, runs);
 });
 
-test('a corrupt page is refused, or yields only bytes of its own', () => {
+test('a corrupt page is refused, or yields only bytes of its own', async () => {
   const check = fc.property(encoded, fc.nat(), fc.nat(255), (body, at, byte) => {
     body[at % body.length] = byte;
     for (const { key, value } of decodeBinaryPage(body)?.items ?? []) {
@@ -54,5 +54,5 @@ test('a corrupt page is refused, or yields only bytes of its own', () => {
       expect(value.byteOffset + value.length).toBeLessThanOrEqual(body.byteOffset + body.length);
     }
   });
-  fc.assert(check, { ...runs, numRuns: 3000 });
+  await fc.assert(check, { ...runs, numRuns: 3000 });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseTtl, ttlMsMax } from '../../src/api/ttl.ts';
 
@@ -64,30 +64,30 @@ test('a bound that is rounded down to zero is refused', () => {
   expect(parseTtl('500µs', Math.floor)).toBeUndefined();
 });
 
-test('all spellings of a duration agree', () => {
+test('all spellings of a duration agree', async () => {
   const parts = fc.tuple(fc.nat(3000), fc.nat(99), fc.nat(99), fc.integer({ min: 1, max: 99 }));
   const property = fc.property(parts, ([d, h, m, s]) => {
     const spellings = [`${d}d${h}h${m}m${s}s`, `${d} days ${h} HRS ${m} min ${s} S`, `P${d}DT${h}H${m}M${s}S`];
     for (const text of spellings) expect(parseTtl(text)).toBe((((d * 24 + h) * 60 + m) * 60 + s) * 1000);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-test('a fraction of a millisecond is rounded up, and the error of a float is not', () => {
+test('a fraction of a millisecond is rounded up, and the error of a float is not', async () => {
   const property = fc.property(fc.integer({ min: 1, max: ttlMsMax - 1 }), fc.nat(999), (ms, micros) => {
     const seconds = (ms * 1000 + micros) / 1e6;
     for (const text of [`${seconds}`, `${seconds}s`, `PT${seconds}S`])
       expect(parseTtl(text)).toBe(ms + Math.sign(micros));
     expect(parseTtl(String(ms / 1000))).toBe(ms);
   });
-  fc.assert(property, { numRuns: 1000 });
+  await fc.assert(property, { numRuns: 1000 });
 });
 
-test('any text is refused or gives whole milliseconds within the range', () => {
+test('any text is refused or gives whole milliseconds within the range', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'0159. PTmMsShdw'.split('')), maxLength: 6 });
   const property = fc.property(text, (one) => {
     const ms = parseTtl(one) ?? 1;
     return Number.isInteger(ms) && ms >= 1 && ms <= ttlMsMax;
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });

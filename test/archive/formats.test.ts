@@ -1,5 +1,5 @@
 /** Positions, file names, times and the pace of bases. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { decodePosition, encodePosition } from '../../src/api/backup/position.ts';
 import { nameFile, parseName } from '../../src/archive/names.ts';
@@ -16,14 +16,14 @@ describe('a position', () => {
     { noNullPrototype: true },
   );
 
-  test('decodes to what was encoded, and no other text does', () => {
+  test('decodes to what was encoded, and no other text does', async () => {
     const position = fc.record({ clusterId: id, takenAtMs: count, marks: fc.array(mark, { minLength: 1 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(position, (one) => {
         expect(decodePosition(encodePosition(one))).toEqual(one);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(position, fc.nat(), fc.string({ maxLength: 3 }), (one, at, inserted) => {
         const whole = encodePosition(one);
         const text = whole.slice(0, at % whole.length) + inserted + whole.slice((at % whole.length) + 1);
@@ -49,7 +49,7 @@ describe('a position', () => {
   });
 });
 
-test('a name parses to the file that it names, and no other name does', () => {
+test('a name parses to the file that it names, and no other name does', async () => {
   const timeMs = fc.integer({ min: 0, max: 2 ** 44 });
   const file = fc.oneof(
     fc.record({
@@ -69,7 +69,7 @@ test('a name parses to the file that it names, and no other name does', () => {
       base: fc.option(id, { nil: undefined }),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(file, (fields) => {
       const { name } = nameFile(fields);
       expect(parseName(name)).toEqual({ ...fields, name });
@@ -99,11 +99,11 @@ describe('a time', () => {
     ...['2030-01-31T12:00+25:00', '10m', '10 ago', '-5m ago', '1 month ago', 'yesterday'],
   ])('%j is refused', (text) => expect(parseTime(text, noon)).toBeUndefined());
 
-  test('in ISO 8601 keeps its milliseconds, and no text throws', () => {
-    fc.assert(
+  test('in ISO 8601 keeps its milliseconds, and no text throws', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2 ** 44 }), (ms) => parseTime(new Date(ms).toISOString(), 0) === ms),
     );
-    fc.assert(fc.property(fc.string(), (text) => !Number.isNaN(parseTime(text, 0))));
+    await fc.assert(fc.property(fc.string(), (text) => !Number.isNaN(parseTime(text, 0))));
   });
 });
 

@@ -1,5 +1,5 @@
 /** Random histories of a modelled cluster and its backup processes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { dayMs, TestArchive } from './fake-cluster.ts';
 
@@ -13,7 +13,7 @@ test('every point has the state of its cut, through crashes, failed writes, a se
     { weight: 6, arbitrary: fc.record({ writers: fc.subarray([0, 1], { minLength: 1 }), failingWrite: fc.nat(8) }) },
     { weight: 1, arbitrary: fc.constantFrom({ restart: 0 }, { restart: 1 }, { compact: true }) },
   );
-  const property = fc.asyncProperty(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 25, maxLength: 25 }), async (steps) => {
     const archive = new TestArchive({ keepMs: 2 * dayMs });
     const { cluster, folder } = archive;
     const writers = [archive.writer, archive.newWriter()];

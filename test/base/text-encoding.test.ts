@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeStream, decodeText } from '../../src/base/text-encoding.ts';
 import { encodings, refusedEncodings } from '../cli/encodings.ts';
 
 it.each(encodings)('decodes a stream of %s in chunks of any size', async (_, encode) => {
-  const property = fc.asyncProperty(fc.json(), fc.integer({ min: 1, max: 5 }), async (json, size) => {
+  const property = fc.property(fc.json(), fc.integer({ min: 1, max: 5 }), async (json, size) => {
     const text = `["é😀", ${json}]`;
     const bytes = encode(text);
     const chunks = [];

@@ -37,10 +37,10 @@ test('every saved result is shown, and no table of figures is written by hand', 
   for (const page of pages) expect(page.replaceAll(generatedPart, '')).not.toContain('--:|');
 });
 
-test.each(Object.keys(results))('the figures of %s come from its default method, on Node.js 24', (name) => {
+test.each(Object.keys(results))('the figures of %s come from its default method, on Node.js 24 or later', (name) => {
   // The queue's section shows only a part of its benchmark.
   expect(results[name]?.command).toBe(`npm run bench -- ${name === 'queue' ? 'queue --parts worker' : name}`);
-  expect(results[name]?.machine.node).toMatch(/^v24\./);
+  expect(results[name]?.machine.node).toMatch(/^v2[4-9]\./);
 });
 
 describe('a comparison', () => {

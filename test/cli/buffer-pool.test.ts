@@ -1,4 +1,4 @@
-/** Every thread that runs a node limits its Buffer pool. Each starts here with the 64 KiB of Node 26. */
+/** Every thread that runs a node limits its Buffer pool. Each starts here with Node's 64 KiB. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { nodeEnvironment, nodeFlags } from '../../src/testing/node-process.ts';
-import { expectRestartOfHungNode, nodeWords, start, withoutExecve } from './supervisor.ts';
+import { expectRestartOfHungNode, nodeWords, start } from './supervisor.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const realCommand = join(root, manifest.bin.flotilla);
@@ -49,14 +49,13 @@ test.each([[['get', 'start']], [['start', '--config', '/dev/fd/3']]])('%j runs w
   expect(seen).toMatchObject({ pid, execArgv: [], words: [command, ...words] });
 });
 
-test.runIf('execve' in process)('a node gets its variables, but keeps its own thread pool size', () => {
+test('a node gets its variables, but keeps its own thread pool size', () => {
   expect(run(['start']).seen.env).toMatchObject(nodeEnvironment);
   expect(run(['start'], { UV_THREADPOOL_SIZE: '3' }).seen.env['UV_THREADPOOL_SIZE']).toBe('3');
 });
 
 describe.each([
-  ['on this Node.js', {}, 'execve' in process],
-  ['on a Node.js that cannot replace its process', withoutExecve, false],
+  ['on this Node.js', {}, true],
   ['on a Node.js that refuses to replace its process', failingExecve, false],
 ])('%s', (_, environment, hasSettings) => {
   test('the process that was started is the node, with its arguments and exit code', () => {

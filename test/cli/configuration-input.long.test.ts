@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { loadConfiguration, type ConfigurationResult } from '../../src/config/configuration.ts';
 import { encodings } from './encodings.ts';
@@ -64,7 +64,7 @@ describe('the configuration file', () => {
     expect(problems(withMembers('"raft.tickMs": 20'))).toContain('like { "raft": { "tickMs": 20 } }');
   });
 
-  it('preserves strings that look like comments or syntax', () => {
+  it('preserves strings that look like comments or syntax', async () => {
     const text = fc.string({ unit: fc.constantFrom('//', '/*', '*/', ',}', '"', '\\', '\n', 'é', '😀', '\u2028') });
     const property = fc.property(text, fc.constantFrom(...encodings), (inner, [, encode]) => {
       // The white space around a label is dropped.
@@ -72,7 +72,7 @@ describe('the configuration file', () => {
       const content = encode(withMembers(`/* c */ "labels": ${JSON.stringify({ zone })}`));
       expect(accepted(content).config.labels).toStrictEqual({ zone });
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 
   it('rejects every truncation with a position', () => {

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { curlCommand } from '../../src/console/keys/curl.ts';
 import { skipWithout } from '../system.ts';
@@ -36,7 +36,7 @@ const textOf = (parts: string[]) => fc.array(fc.constantFrom(...parts), { maxLen
 
 it.each(['sh', 'bash'])('passes shell syntax in a value or a content type through %s as text', async (shell) => {
   skipWithout('a POSIX shell', 'bash', 'curl');
-  const property = fc.asyncProperty(textOf(syntax), textOf([...syntax, '\n', '\r', '\t', '\0', '\x1b']), (type, text) =>
+  const property = fc.property(textOf(syntax), textOf([...syntax, '\n', '\r', '\t', '\0', '\x1b']), (type, text) =>
     expectSent(shell, `a/${type}`, Buffer.from(text)),
   );
   await fc.assert(property, {

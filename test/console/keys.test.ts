@@ -1,5 +1,5 @@
 /** The console's conversions of keys and values lose no byte. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { findJsonError, jsonProblem } from '../../src/console/keys/json-check.ts';
 import { formatJson } from '../../src/console/keys/json-format.ts';
@@ -27,22 +27,22 @@ const keys = fc.oneof(
 const resolved = (reference: string): URL => new URL(reference, 'http://node/');
 
 describe('a key', () => {
-  it('comes back from its URL in the console', () => {
+  it('comes back from its URL in the console', async () => {
     const property = fc.property(keys, (key) => {
       expect(parseRoute(resolved(keyHref(key)).hash)).toEqual({ view: 'key', key, delimiter: '/' });
       const options = { delimiter: slash, flat: true, cursor: 'a+b&c' };
       expect(parseRoute(resolved(folderHref(key, options)).hash)).toEqual({ view: 'keys', prefix: key, ...options });
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
-  it('reaches the node unchanged by its path in the API', () => {
+  it('reaches the node unchanged by its path in the API', async () => {
     const property = fc.property(keys, (key) => {
       const [, route, rest = ''] = /^\/v1\/(kv|kv64)\/(.*)$/.exec(resolved(keyPath(key)).pathname) ?? [];
       const parse = route === 'kv' ? parsePathKey : parseBase64UrlKey;
       expect(parse(rest, 1024)).toEqual({ type: 'key', bytes: Buffer.from(key, 'latin1') });
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('may be typed into the address bar unencoded', () => {
@@ -71,7 +71,7 @@ describe('a delimiter', () => {
     }
   });
 
-  it('comes back from the URL of every view of keys', () => {
+  it('comes back from the URL of every view of keys', async () => {
     const parts = fc.constantFrom(':', '&', '+', '#', '?', '%', '=', ' ', '/', 'é');
     const delimiters = fc.array(parts, { minLength: 1, maxLength: 3 }).map((some) => keyFromText(some.join('')));
     const property = fc.property(keys, delimiters, (key, delimiter) => {
@@ -79,7 +79,7 @@ describe('a delimiter', () => {
         expect(parseRoute(resolved(href).hash)).toMatchObject({ delimiter });
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
     expect(parseRoute('#/keys/a?delimiter=')).toMatchObject({ delimiter: '/' });
   });
 
@@ -101,7 +101,7 @@ describe('checking JSON', () => {
     ['', 'Line 1, column 1: expected a value.'],
   ])('locates the error in %j', (text, message) => expect(findJsonError(text)?.message).toBe(message));
 
-  it('locates an error in exactly the texts that JSON.parse refuses', () => {
+  it('locates an error in exactly the texts that JSON.parse refuses', async () => {
     const inserted = fc.constantFrom('', ',', '"', '\\', '}', '0', '-', '.', '\n', '\t', '\u00a0', '\u2028', '/');
     const property = fc.property(fc.json(), fc.nat(), inserted, (json, at, insert) => {
       const text = json.slice(0, at % json.length) + insert + json.slice((at % json.length) + 1);
@@ -110,7 +110,7 @@ describe('checking JSON', () => {
       expect(() => void JSON.parse(text)).toThrow(SyntaxError);
       expect(error.message).not.toContain('nested');
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
     expect(findJsonError('['.repeat(1_000_000))?.message).toContain('nested too deeply');
   });
 
@@ -142,14 +142,14 @@ describe('an edited value', () => {
 });
 
 describe('formatting JSON', () => {
-  it('indents as JSON.stringify does', () => {
+  it('indents as JSON.stringify does', async () => {
     const property = fc.property(fc.json(), (json) => {
       const value: unknown = JSON.parse(json);
       for (const indent of [0, '\t']) {
         expect(formatJson(JSON.stringify(value, null, indent))).toBe(JSON.stringify(value, null, 2));
       }
     });
-    fc.assert(property, runs);
+    await fc.assert(property, runs);
   });
 
   it('keeps numbers, escapes, repeated names, their order and a byte order mark', () => {

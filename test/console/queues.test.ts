@@ -1,5 +1,5 @@
 /** The URLs of queues, the search for them, and the cells of a table of records. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { findQueues } from '../../src/client/queue/jobs/discovery.ts';
 import { folders, QueueKeys } from '../../src/client/queue/jobs/layout.ts';
@@ -10,14 +10,14 @@ import { jobStates, parseRoute, queueHref } from '../../src/console/route.ts';
 
 const runs = { numRuns: 500 };
 
-it('a queue comes back from its URL, whatever its namespace', () => {
+it('a queue comes back from its URL, whatever its namespace', async () => {
   const namespaces = fc.tuple(fc.uint8Array(), fc.constantFrom('', '/', ':'));
   const names = fc.stringMatching(/^[\w.:-]{1,8}$/);
   const property = fc.property(namespaces, names, fc.constantFrom(...jobStates), ([bytes, end], name, state) => {
     const queue = { namespace: (binaryOf(bytes) + end) as Key, name };
     expect(parseRoute(new URL(queueHref(queue, state), 'http://node/').hash)).toEqual({ view: 'queue', queue, state });
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
 });
 
 it('a bounded search for queues ends among keys without folders, and says so', async () => {
@@ -29,13 +29,13 @@ it('a bounded search for queues ends among keys without folders, and says so', a
   expect([await findQueues({ keys }, { pagesMax: 3 }), pages]).toEqual([{ queues: [], skipped: [''] }, 3]);
 });
 
-it('a JSON object has a cell for each field, and any other text has none', () => {
+it('a JSON object has a cell for each field, and any other text has none', async () => {
   const property = fc.property(fc.oneof(fc.json(), fc.string()), (text) => {
     const cells = cellsOf(text);
     if (cells === undefined) expect(text).not.toMatch(/^\{".*":.*\}$/);
     else expect([...cells.keys()].sort()).toEqual(Object.keys(JSON.parse(text) as object).sort());
   });
-  fc.assert(property, runs);
+  await fc.assert(property, runs);
   expect(() => cellsOf(`{"deep":${'['.repeat(100_000)}${']'.repeat(100_000)}}`)).not.toThrow();
 });
 

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { MessageChannel } from 'node:worker_threads';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PortSocket } from '../../src/embedded/port-socket.ts';
 
@@ -12,7 +12,7 @@ function pair(): [PortSocket, PortSocket] {
 
 it('delivers writes of any size in order, even if the writer closes at once', async () => {
   const sizes = fc.array(fc.oneof(fc.nat(10), fc.nat(600_000)), { maxLength: 8 });
-  const property = fc.asyncProperty(sizes, async (lengths) => {
+  const property = fc.property(sizes, async (lengths) => {
     const [writer, reader] = pair();
     const chunks = lengths.map((length, index) => Buffer.alloc(length, index));
     for (const chunk of chunks) writer.write(chunk);

@@ -1,7 +1,7 @@
 /** A bit flips in a table of an open LevelDB, and the file system does not show it. */
 import fs from 'node:fs';
 import path from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { StorageConfig } from '../../src/config/config.ts';
 import { StorageCorruption } from '../../src/storage/corruption.ts';
@@ -195,7 +195,7 @@ function corruptionTests({ isMapped }: { readonly isMapped: boolean }): void {
     });
 
     test.each([false, true])('of any stored key verifies a block (compression: %s)', async (compression) => {
-      const keys = fc.sample(fc.uint8Array({ minLength: 1, maxLength: 40 }), { numRuns: 1000 });
+      const keys = await fc.sample(fc.uint8Array({ minLength: 1, maxLength: 40 }), { numRuns: 1000 });
       const batch = database.batch();
       for (const key of keys) batch.put(Buffer.from(key), Buffer.alloc(100));
       await batch.write();

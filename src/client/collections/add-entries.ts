@@ -14,7 +14,6 @@ import type { Definition } from './definition.ts';
 import { entryExpiry, entryGraceMs } from './expiry.ts';
 import { afterTerminator } from './key-parts.ts';
 import { compareKeys, type IndexKeys } from './layout.ts';
-import { collect } from './scope.ts';
 import { recordsOfEntries } from './sweep.ts';
 
 export interface BuildStep {
@@ -76,7 +75,7 @@ export async function readAgain({ definition, call }: BuildStep, records: readon
   const [start] = keys;
   if (start === undefined) return [];
   const end = (keys.at(-1) ?? start) + afterTerminator;
-  const found = await collect(definition.store.scan({ ...call, start, end, metadata: true }));
+  const found = await Array.fromAsync(definition.store.scan({ ...call, start, end, metadata: true }));
   return found.filter(({ keyText }) => keys.includes(keyText));
 }
 

@@ -2,7 +2,6 @@
 import { ttlMsMax } from '../../api/ttl.ts';
 import type { CallOptions, Entry, ScanEntry, ScanKey, Tx } from '../connect.ts';
 import type { Definition } from './definition.ts';
-import { collect } from './scope.ts';
 
 /**
  * An entry outlives its record by this much, because each partition expires keys by its own clock. An entry without its
@@ -70,15 +69,15 @@ class KnownTtls {
   }
 
   async #scanInside(key: string): Promise<ScanKey | undefined> {
-    const [found] = await collect(this.#tx.scan(key, { limit: 1, keysOnly: true, metadata: true }));
+    const [found] = await Array.fromAsync(this.#tx.scan(key, { limit: 1, keysOnly: true, metadata: true }));
     return found;
   }
 
   async #scanAround({ store, records }: Definition, key: string): Promise<void> {
     const range = { prefix: records.prefix, limit: neighbours, keysOnly: true, metadata: true } as const;
     const sides = await Promise.all([
-      store.outsideTransaction(() => collect(store.scan({ ...range, start: key }))),
-      store.outsideTransaction(() => collect(store.scan({ ...range, end: key, reverse: true }))),
+      store.outsideTransaction(() => Array.fromAsync(store.scan({ ...range, start: key }))),
+      store.outsideTransaction(() => Array.fromAsync(store.scan({ ...range, end: key, reverse: true }))),
     ]);
     for (const found of sides.flat()) this.#scanned.set(found.keyText, found);
   }

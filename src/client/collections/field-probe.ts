@@ -10,7 +10,6 @@ import { fieldValues, withValue } from './fields.ts';
 import { maybePartOf, terminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
 import { perCollection } from './per-collection.ts';
-import { collect } from './scope.ts';
 import { recordsOfEntries } from './sweep.ts';
 
 export interface Sample {
@@ -51,7 +50,7 @@ export async function sampleOf(
 }
 
 async function readSample(definition: Definition, index: IndexKeys, deadline: Deadline): Promise<Sample | undefined> {
-  const entries = await collect(
+  const entries = await Array.fromAsync(
     definition.store.scan({ ...deadline.rest(), prefix: index.prefix, limit: candidatesMax }),
   );
   if (entries[0] === undefined) return undefined;

@@ -15,7 +15,6 @@ import type { Store } from '../connect.ts';
 import { maybeJson } from '../library/json.ts';
 import { buildsPrefix, maybeIndexOf, type IndexKeys } from './layout.ts';
 import { perCollection } from './per-collection.ts';
-import { collect } from './scope.ts';
 
 export interface ListedIndex {
   readonly index: IndexKeys;
@@ -69,7 +68,7 @@ export class IndexList {
   }
 
   async #read(store: Store, name: string, requestedAtMs: number): Promise<void> {
-    const keys = await collect(store.scan({ prefix: buildsPrefix(name) })).finally(() => {
+    const keys = await Array.fromAsync(store.scan({ prefix: buildsPrefix(name) })).finally(() => {
       if (this.#pending?.requestedAtMs === requestedAtMs) this.#pending = undefined;
     });
     if (requestedAtMs < this.#requestedAtMs) return;

@@ -11,7 +11,7 @@ import { isAmbiguous } from './fields.ts';
 import { compareKeys, isInRange, type IndexKeys, type KeyRange, type Query } from './layout.ts';
 import { convertedQuery } from './lookup-values.ts';
 import { countCall, listCall, pageCall } from './options.ts';
-import { collect, type Reader, type Scope } from './scope.ts';
+import type { Reader, Scope } from './scope.ts';
 import type { Item, Listings, ListOptions } from './types.ts';
 
 export interface Lookup {
@@ -69,7 +69,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       return;
     }
     const limit = Math.min(wanted, recordsPerRead);
-    const first = await collect(reader.scan({ ...range, reverse, limit }));
+    const first = await Array.fromAsync(reader.scan({ ...range, reverse, limit }));
     yield* first;
     const last = first[limit - 1];
     if (last !== undefined) yield* reader.scan({ ...range, reverse, after: last.key });

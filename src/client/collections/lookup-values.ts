@@ -11,7 +11,6 @@ import type { Definition } from './definition.ts';
 import { isUntyped, maybeStoredValue, sampleOf, type FieldProbe } from './field-probe.ts';
 import { maybePartOf, typeOfPart } from './key-parts.ts';
 import type { IndexKeys, Query } from './layout.ts';
-import { collect } from './scope.ts';
 
 interface LookupField extends FieldProbe {
   /** The converted values of the fields before this one. */
@@ -85,7 +84,7 @@ function prefixOf({ index }: LookupField, equals: readonly unknown[]): string {
 
 async function hasEntry({ definition: { store }, deadline }: LookupField, prefix: string): Promise<boolean> {
   const range = { ...deadline.rest(), prefix, limit: 1, keysOnly: true } as const;
-  return (await store.outsideTransaction(() => collect(store.scan(range)))).length > 0;
+  return (await store.outsideTransaction(() => Array.fromAsync(store.scan(range)))).length > 0;
 }
 
 /** Takes a time with its zone, or a year, month or day, which begins at midnight UTC. */

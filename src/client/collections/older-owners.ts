@@ -18,7 +18,6 @@ import type { EntryReader } from './draft.ts';
 import { afterTerminator } from './key-parts.ts';
 import type { IndexKeys } from './layout.ts';
 import { perCollection } from './per-collection.ts';
-import { collect } from './scope.ts';
 
 /** The hashes of the entries that the records from `start` to before `end` should have. */
 interface CensusPage {
@@ -60,7 +59,7 @@ export async function olderOwnerOf(
   const hash = hashOf(entry);
   const pages = (await censusOf(definition, index).pages).filter(({ hashes }) => hashes.includes(hash));
   for (const { start, end } of pages) {
-    for (const found of await store.outsideTransaction(() => collect(store.scan({ start, end })))) {
+    for (const found of await store.outsideTransaction(() => Array.fromAsync(store.scan({ start, end })))) {
       const id = records.idOf(found.keyText);
       if (!records.isKey(found.keyText) || !owns(id, found.text())) continue;
       const text = (await reader.get(found.keyText))?.text();

@@ -65,9 +65,3 @@ function transactionReader(tx: Tx, call: CallOptions): Reader {
     },
   };
 }
-
-export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const list: Item[] = [];
-  for await (const item of items) list.push(item);
-  return list;
-}

@@ -13,7 +13,6 @@ import { flexibleSize } from '../library-hooks.ts';
 import type { Definition, StoredRecord } from './definition.ts';
 import type { GroupPace } from './groups.ts';
 import type { IndexKeys } from './layout.ts';
-import { collect } from './scope.ts';
 
 interface Sweep {
   readonly definition: Definition;
@@ -36,7 +35,9 @@ export async function sweepEntries(sweep: Sweep, pace: GroupPace, after: string 
   const { definition, index, call } = sweep;
   const limit = pace.count;
   const range = { prefix: index.prefix, ...(after !== undefined && { after }) };
-  const entries = await collect(definition.store.scan({ ...range, ...call, limit, pageSize: limit, ...flexibleSize }));
+  const entries = await Array.fromAsync(
+    definition.store.scan({ ...range, ...call, limit, pageSize: limit, ...flexibleSize }),
+  );
   const records = await recordsOfEntries(definition, entries, call);
   pace.hasRead(records);
 

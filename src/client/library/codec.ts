@@ -61,10 +61,14 @@ export async function maybeDecode<Value>(schema: Schema<unknown, Value>, text: s
 }
 
 function copyOf(key: string, value: unknown): Encoded<unknown> {
+  let text: string | undefined;
   try {
-    return { text: JSON.stringify(value), value: structuredClone(value) };
+    text = JSON.stringify(value);
+    return { text, value: structuredClone(value) };
   } catch (error) {
-    throw invalid('invalid_value', key, [{ path: [], message: `It is not JSON: ${errorMessage(error)}` }]);
+    // A value that has a text has no cycle, so it can be searched for the object that cannot be cloned.
+    const path = (text === undefined ? undefined : firstOpaque(value)) ?? [];
+    throw invalid('invalid_value', key, [{ path, message: `It is not JSON: ${errorMessage(error)}` }]);
   }
 }
 
@@ -88,7 +92,7 @@ function firstPromise(input: unknown, output: unknown, path: Path): Path | undef
   return undefined;
 }
 
-/** A copy of an object with only private content, such as `URLSearchParams`, is `{}`, so no comparison shows the loss. */
+/** A copy of an object with only private content, such as private fields, is `{}`, so no comparison shows the loss. */
 function firstOpaque(value: unknown): Path | undefined {
   if (!isObject(value) || isDate(value)) return undefined;
   const isArray = Array.isArray(value);

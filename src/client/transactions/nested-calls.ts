@@ -2,8 +2,7 @@
  * Refuses a call on the store from inside a transaction's function. Such a read is not validated at the commit, and such
  * a write outlives a rollback and is repeated when the function runs again.
  *
- * The function runs in an async context, which everything that it starts inherits. On Node.js 20 and 22 an enabled
- * `AsyncLocalStorage` slows every promise of the process, so it is enabled only while a function runs.
+ * The function runs in an async context, which everything that it starts inherits.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { invalidArgument } from '../flotilla-error.ts';
@@ -17,7 +16,6 @@ interface FunctionRun {
 
 export class NestedCalls {
   readonly #context = new AsyncLocalStorage<FunctionRun | undefined>();
-  #running = 0;
 
   /**
    * Runs a transaction's function. Safety: it fails with a refusal even if the function has caught that, because the
@@ -25,15 +23,12 @@ export class NestedCalls {
    */
   async run<Result>(work: () => Result | PromiseLike<Result>): Promise<Result> {
     const run: FunctionRun = { hasSettled: false };
-    this.#running += 1;
     try {
       const result = await this.#context.run(run, work);
       if (run.refusal !== undefined) throw run.refusal;
       return result;
     } finally {
       run.hasSettled = true;
-      this.#running -= 1;
-      if (this.#running === 0) this.#context.disable();
     }
   }
 
@@ -56,7 +51,7 @@ export class NestedCalls {
   }
 
   #currentRun(): FunctionRun | undefined {
-    const run = this.#running === 0 ? undefined : this.#context.getStore();
+    const run = this.#context.getStore();
     return run?.hasSettled === false ? run : undefined;
   }
 }

@@ -28,10 +28,7 @@ export class LeaderWatch {
   }
 
   #createWaiters(partition: PartitionId): Waiters {
-    let release: () => void = () => undefined;
-    const woken = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: woken, resolve: release }: PromiseWithResolvers<void> = Promise.withResolvers();
     const wake = (): void => {
       cancel();
       this.#waiters.delete(partition);

@@ -31,8 +31,8 @@ export class OneAtATime {
     failed: (reason: string) => T,
   ): Promise<T> {
     assert(!this.#inFlight.has(partition), () => `partition ${partition}: another operation is in flight`);
-    let settle: () => void = () => undefined;
-    this.#inFlight.set(partition, new Promise<void>((resolve) => (settle = resolve)));
+    const { promise: settled, resolve: settle }: PromiseWithResolvers<void> = Promise.withResolvers();
+    this.#inFlight.set(partition, settled);
     try {
       return await work(() => this.#stepped(partition));
     } catch (error) {

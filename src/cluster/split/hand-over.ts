@@ -127,8 +127,7 @@ interface Pause {
 
 /** It ends by itself after `pauseMs`, when the parent or the child loses its leader, and at once during a backup's hold. */
 function pauseWrites({ leadership, ports }: Parent, child: PartitionId, pauseMs: number, onEnd: () => void): Pause {
-  let settle: (isApplied: boolean) => void = () => undefined;
-  const applied = new Promise<boolean>((resolve) => (settle = resolve));
+  const { promise: applied, resolve: settle } = Promise.withResolvers<boolean>();
   const resume = leadership.replica.writeHold.begin((held) => {
     held?.view.close();
     settle(held !== undefined);

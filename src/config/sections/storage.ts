@@ -111,8 +111,7 @@ export const storage = section(description, {
     public: true,
     description:
       'Cache of record headers, which speeds up gets and writes. It grows with the keys, and the default ' +
-      'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it. ' +
-      'On Node.js 20 it uses at most 16 GiB.',
+      'covers about 5 million. A server raises the default to an eighth of its memory, up to 1 GiB. 0 disables it.',
   }),
   headerReadPauseMs: milliseconds({
     // At this pace, 5 million keys take two minutes.

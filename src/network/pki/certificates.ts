@@ -95,5 +95,5 @@ function validity({ notBefore, notAfter }: Validity, days: number): Required<Val
 }
 
 function credentials(cert: string, key: webcrypto.CryptoKey): Credentials {
-  return { cert: `${cert}\n`, key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString() };
+  return { cert: `${cert}\n`, key: KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }) };
 }

@@ -4,7 +4,7 @@
  *
  * The next read on any socket overwrites the buffer, so a receiver must copy what it keeps before it returns.
  */
-import { Server, Socket, type OnReadOpts } from 'node:net';
+import { Server, Socket, type OnReadOpts, type SocketConstructorOpts } from 'node:net';
 
 export type OnBytes = (bytes: Buffer) => void;
 
@@ -47,8 +47,8 @@ function moveHandle(accepted: Socket & PrivateFields, onBytes: OnBytes): Socket 
   const { _handle: handle, _server: server } = accepted;
   if (typeof handle?.useUserBuffer !== 'function' || !(server instanceof Server)) return undefined;
   const options = { handle, allowHalfOpen: accepted.allowHalfOpen, onread: sharedBufferReader(onBytes) };
-  const socket: Socket & PrivateFields = new Socket(options);
-  // The `handle` option is undocumented too. A socket that ignored it holds no resources.
+  const socket: Socket & PrivateFields = new Socket(options as SocketConstructorOpts);
+  // The `handle` option is documented only for a `BoundSocket`. A socket that ignored it holds no resources.
   if (socket._handle !== handle) return undefined;
   socket._server = server;
   socket.server = server;

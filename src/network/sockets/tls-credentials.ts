@@ -45,7 +45,7 @@ export async function buildCredentials(files: TlsFiles, requirements: Requiremen
   if (problem !== undefined) throw new TlsFileError(files.cert, problem);
   const pem = {
     cert: [certificate, ...intermediates].join(''),
-    key: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: key.export({ type: 'pkcs8', format: 'pem' }),
     ...(authorities && { ca: authorities.map(asTrustAnchor).join('') }),
   };
   const context = contextOf(pem, files);

@@ -4,7 +4,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { defaults, type Config, type StorageConfig } from '../../config/config.ts';
-import { cacheBytesMax } from '../../storage/cache-limits.ts';
+import { blockCacheBytesMax } from '../../storage/leveldb/cache-limit.ts';
 import type { FittedConfig } from './descriptor-budget.ts';
 import { memoryLimit } from './memory-limit.ts';
 
@@ -60,18 +60,11 @@ export function fitToMemory(config: Config, { processBytes, heapBytes }: MemoryL
 }
 
 function withPossibleSizes(given: StorageConfig): { storage: StorageConfig; notices: string[] } {
-  const limitedBy = { blockCacheBytes: 'LevelDB', headerCacheBytes: 'this version of Node.js' };
-  const notices: string[] = [];
-  let storage = given;
-  for (const name of ['blockCacheBytes', 'headerCacheBytes'] as const) {
-    const bytesMax = cacheBytesMax[name];
-    if (given[name] <= bytesMax) continue;
-    storage = { ...storage, [name]: bytesMax };
-    notices.push(
-      `storage.${name} is ${given[name]}, but ${limitedBy[name]} allows at most ${bytesMax}, which is used instead`,
-    );
-  }
-  return { storage, notices };
+  if (given.blockCacheBytes <= blockCacheBytesMax) return { storage: given, notices: [] };
+  const notice =
+    `storage.blockCacheBytes is ${given.blockCacheBytes}, but LevelDB allows at most ${blockCacheBytesMax}, ` +
+    'which is used instead';
+  return { storage: { ...given, blockCacheBytes: blockCacheBytesMax }, notices: [notice] };
 }
 
 function ownLimits(): MemoryLimits {

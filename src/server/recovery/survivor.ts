@@ -80,10 +80,8 @@ interface Disk {
 }
 
 async function openDisk(directory: string, identity: OpenIdentity): Promise<Disk> {
-  let fail: (error: unknown) => void = () => undefined;
-  const failed = new Promise<never>((_, reject) => {
-    fail = (error) => reject(asError(error));
-  });
+  const { promise: failed, reject } = Promise.withResolvers<never>();
+  const fail = (error: unknown): void => reject(asError(error));
   // Only writers await this. Without a write, the failure does not matter.
   failed.catch(() => undefined);
   const { incarnation } = identity.identity();

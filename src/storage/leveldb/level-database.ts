@@ -4,7 +4,7 @@ import { canRemoveOpenFiles } from '../../base/platform.ts';
 import { ClassicLevel } from 'classic-level';
 import type { StorageConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
-import { cacheBytesMax } from '../cache-limits.ts';
+import { blockCacheBytesMax } from './cache-limit.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { prepareDirectory } from '../directory/data-directory.ts';
 import {
@@ -101,7 +101,7 @@ async function openLevel(options: LevelDatabaseOptions, maxOpenFiles: number): P
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
     writeBufferSize: config.writeBufferBytes,
-    cacheSize: Math.min(config.blockCacheBytes, cacheBytesMax.blockCacheBytes),
+    cacheSize: Math.min(config.blockCacheBytes, blockCacheBytesMax),
     compression: config.compression,
     maxFileSize: config.tableBytesMax,
     blockSize: config.blockBytes,

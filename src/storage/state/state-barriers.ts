@@ -42,7 +42,7 @@ export class StateBarriers {
     const isDurable = state.durableAppliedIndex() === index;
     // A snapshot at this index is being installed. Barriers do not wait for installs.
     if (isAtIndex && !isDurable && pendingOrdinal === undefined) return undefined;
-    const { promise, ...settle } = deferred();
+    const { promise, ...settle } = Promise.withResolvers<Awaited<StateBarrier['reached']>>();
     const barrier: Barrier = { index, ordinal: isAtIndex ? pendingOrdinal : undefined, ...settle };
     if (isAtIndex && isDurable) this.#fire(partition, barrier);
     else this.#barriers.set(partition, barrier);
@@ -105,11 +105,4 @@ export class StateBarriers {
     const found = `the stored state is at index ${appliedIndex}, but the last write was at index ${barrier.index}`;
     barrier.reject(new StorageCorruption(`partition ${partition}: ${found}`, partition));
   }
-}
-
-function deferred(): Pick<Barrier, 'resolve' | 'reject'> & { readonly promise: StateBarrier['reached'] } {
-  let resolve: Barrier['resolve'] = () => undefined;
-  let reject: Barrier['reject'] = () => undefined;
-  const promise: StateBarrier['reached'] = new Promise((...settle) => ([resolve, reject] = settle));
-  return { promise, resolve, reject };
 }

@@ -39,7 +39,7 @@ const stepsMaxDefault = 2_000_000;
 export function checkHistory(operations: Iterable<Operation>, options: CheckOptions = {}): CheckResult {
   const budget = new Budget(options);
   const undecided: string[] = [];
-  const byKey = groupByKey(operations);
+  const byKey = Map.groupBy(operations, ({ key }) => key);
   let count = 0;
   for (const [key, ofKey] of byKey) {
     count += ofKey.length;
@@ -50,16 +50,6 @@ export function checkHistory(operations: Iterable<Operation>, options: CheckOpti
   const { steps } = budget;
   if (undecided.length > 0) return { type: 'undecided', keys: undecided, steps };
   return { type: 'linearizable', keys: byKey.size, operations: count, steps };
-}
-
-function groupByKey(operations: Iterable<Operation>): Map<string, Operation[]> {
-  const byKey = new Map<string, Operation[]>();
-  for (const operation of operations) {
-    const ofKey = byKey.get(operation.key);
-    if (ofKey === undefined) byKey.set(operation.key, [operation]);
-    else ofKey.push(operation);
-  }
-  return byKey;
 }
 
 type Attempt =

@@ -100,7 +100,7 @@ export function runCampaign(options: CampaignOptions): Promise<Campaign> {
         options.onFinished?.(tally, finished);
         if (!assignSeed(worker) && running === 0) end(() => resolve(tally));
       });
-      worker.on('error', (error) => end(() => reject(error)));
+      worker.on('error', (error: Error) => end(() => reject(error)));
       assignSeed(worker);
     }
   });

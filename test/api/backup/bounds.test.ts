@@ -12,8 +12,8 @@ const MiB = 1024 * 1024;
 const headerLine = encodeHeader(sampleHeader);
 const incrementLine = encodeHeader({ ...sampleHeader, position: 'b', since: 'a' });
 
-/** Returns the error, and the length of the longest text that was parsed. */
-async function refusalOf(chunks: Iterable<Buffer>): Promise<{ error: unknown; parsedMax: number }> {
+/** Returns the error, and the texts that were parsed. Vitest parses some of its own meanwhile. */
+async function refusalOf(chunks: Iterable<Buffer>): Promise<{ error: unknown; parsed: string[] }> {
   const parse = vi.spyOn(JSON, 'parse');
   onTestFinished(() => parse.mockRestore());
   const error = await openBackup(chunks)
@@ -21,7 +21,7 @@ async function refusalOf(chunks: Iterable<Buffer>): Promise<{ error: unknown; pa
       for await (const _ of batches);
     })
     .catch((cause: unknown) => cause);
-  return { error, parsedMax: Math.max(0, ...parse.mock.calls.map(([text]) => text.length)) };
+  return { error, parsed: parse.mock.calls.map(([text]) => text) };
 }
 
 function positionOf(partitions: number): string {
@@ -42,9 +42,9 @@ test.each([
 ])('%s is refused without being parsed, compressed or not', async (_, start, unit) => {
   const text = Buffer.from(`${start}${unit.repeat(MiB)}\n`);
   for (const file of [text, gzipSync(text, { level: 1 })]) {
-    const { error, parsedMax } = await refusalOf([file]);
+    const { error, parsed } = await refusalOf([file]);
     expect(error).toMatchObject({ name: 'BackupError' });
-    expect(parsedMax).toBeLessThan(1000);
+    expect(parsed.some((one) => one.includes(unit.repeat(100)))).toBe(false);
   }
 });
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BackupError } from '../../../src/api/backup/backup-error.ts';
 import type { ByteSource } from '../../../src/api/backup/decompress.ts';
@@ -68,7 +68,7 @@ describe('the backup format', () => {
   });
 
   it('returns any records, compressed or not, however the bytes are split', async () => {
-    const property = fc.asyncProperty(anyRecords, fc.integer({ min: 1, max: 500 }), async (records, size) => {
+    const property = fc.property(anyRecords, fc.integer({ min: 1, max: 500 }), async (records, size) => {
       const file = await backupOf(records);
       expect((await read(inChunks(file, size))).records).toEqual(records);
       expect((await read(inChunks(gunzipSync(file), size))).records).toEqual(records);
@@ -105,7 +105,7 @@ describe('the backup format', () => {
 
   it('refuses any edit of the content, even if it is compressed again', async () => {
     const edit = fc.record({ at: fc.nat(), removed: fc.nat(3), inserted: fc.string({ maxLength: 3 }) });
-    const property = fc.asyncProperty(anyRecords, edit, async (records, { at, removed, inserted }) => {
+    const property = fc.property(anyRecords, edit, async (records, { at, removed, inserted }) => {
       const text = gunzipSync(await backupOf(records));
       const start = at % (text.length + 1);
       const edited = Buffer.concat([text.subarray(0, start), Buffer.from(inserted), text.subarray(start + removed)]);

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Level } from 'level';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FlotillaLevel, type FlotillaLevelOptions } from '../../../src/client/adapters/level.ts';
@@ -87,7 +87,7 @@ it('iterates, seeks and clears as level does', async () => {
   );
   const steps = fc.array(fc.oneof(key, fc.integer({ min: 1, max: 3 })), { maxLength: 5 });
   const cases = fc.record({ keys: fc.array(key, { minLength: 8, maxLength: 20 }), range, steps });
-  const agree = fc.asyncProperty(cases, async ({ keys, range, steps }) => {
+  const agree = fc.property(cases, async ({ keys, range, steps }) => {
     const run = async (level: typeof db) => {
       await level.batch(puts(keys));
       const iterator = level.keys(range);

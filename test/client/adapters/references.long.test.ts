@@ -2,7 +2,7 @@
 import { promisify } from 'node:util';
 import type { Options } from 'express-rate-limit';
 import type { SessionData, Store as SessionStore } from 'express-session';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type Keyv from 'keyv';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { FlotillaRateLimitStore } from '../../../src/client/adapters/express-rate-limit.ts';
@@ -24,11 +24,8 @@ const common = {
 };
 
 async function forSequences<Step>(step: fc.Arbitrary<Step>, run: (steps: Step[]) => Promise<void>): Promise<void> {
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), run);
-  await fc.assert(
-    property.beforeEach(() => void (simulated = new SimulatedStore())),
-    { numRuns: 100 },
-  );
+  const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), run);
+  await fc.assert(property, { numRuns: 100, plugins: [fc.beforeEach(() => void (simulated = new SimulatedStore()))] });
 }
 
 describe.each(packageNames['express-session'])('%s', (name) => {

@@ -1,5 +1,5 @@
 /** Wrong arguments and aborted signals, for every method. None of these calls may reach a node. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { optionCheckers } from '../../../src/client/arguments/arguments.ts';
 import { connect, FlotillaError, type Store } from '../../../src/client/connect.ts';
@@ -289,12 +289,12 @@ it.each([10, 600, 1799.5, 3600, 86_400, 2_592_000, '30000ms', '30000s'])('accept
   expect(() => optionCheckers.lock.check({ ttl })).not.toThrow();
 });
 
-it('refuses any object with an unknown property, with invalid_argument', () => {
+it('refuses any object with an unknown property, with invalid_argument', async () => {
   const unknown = fc
     .string()
     .filter((name) => !/^(ifMatch|ifNoneMatch|timeoutMs|signal|dryRun|idempotencyKey)$/.test(name));
   const property = fc.property(fc.dictionary(unknown, fc.anything(), { minKeys: 1 }), (options) => {
     expect(() => optionCheckers.touch.check(options)).toThrow(expect.objectContaining({ code: 'invalid_argument' }));
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

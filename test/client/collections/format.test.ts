@@ -1,5 +1,5 @@
 /** The stored format of collections: the order of keys, and the conversion between values and JSON. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -22,25 +22,25 @@ describe('keys', () => {
     ['booleans', fc.boolean(), byNumber],
   ] as [string, fc.Arbitrary<unknown>, (one: unknown, other: unknown) => number][])(
     'sort %s by value, and then by the next field',
-    (_, values, compare) => {
+    async (_, values, compare) => {
       const property = fc.property(values, values, texts, texts, (a, otherA, b, otherB) => {
         const keys = [index.entryOf('id', { a, b })!, index.entryOf('id', { a: otherA, b: otherB })!] as const;
         expect(byBytes(...keys)).toBe(compare(a, otherA) || byBytes(b, otherB));
         expect(keys[0].startsWith(index.rangeOf({ equals: otherA }).prefix)).toBe(compare(a, otherA) === 0);
         expect(keys[0]).not.toMatch(/[{}]/);
       });
-      fc.assert(property, { numRuns: 2000 });
+      await fc.assert(property, { numRuns: 2000 });
     },
   );
 
-  it('keep the order of ids, and give them back', () => {
+  it('keep the order of ids, and give them back', async () => {
     const { keyOf, idOf } = recordKeys('c');
     const ids = texts.filter((id) => id !== '');
     const property = fc.property(ids, ids, (id, other) => {
       expect([idOf(keyOf(id)), byBytes(keyOf(id), keyOf(other))]).toEqual([id, byBytes(id, other)]);
       expect(keyOf(id)).not.toMatch(/[{}]/);
     });
-    fc.assert(property, { numRuns: 2000 });
+    await fc.assert(property, { numRuns: 2000 });
   });
 
   it('are those that the guide describes', () => {

@@ -3,9 +3,9 @@ import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 
 const options: ts.CompilerOptions = {
-  target: ts.ScriptTarget.ES2023,
+  target: ts.ScriptTarget.ES2025,
   module: ts.ModuleKind.NodeNext,
-  lib: ['lib.es2023.d.ts', 'lib.esnext.disposable.d.ts'],
+  lib: ['lib.es2025.d.ts', 'lib.esnext.array.d.ts', 'lib.esnext.disposable.d.ts'],
   types: ['node'],
   strict: true,
   noUncheckedIndexedAccess: true,

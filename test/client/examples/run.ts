@@ -18,8 +18,8 @@ const AsyncFunction = (async () => undefined).constructor as new (
 
 /** Returns the lines that the example has printed. */
 export async function run(code: string, surroundings: Surroundings): Promise<string[]> {
-  // Node.js 20 has no `await using`, so it is compiled down. Imports become `require`, which a function may contain.
-  const compilerOptions = { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.CommonJS };
+  // Imports become `require`, which a function may contain.
+  const compilerOptions = { target: ts.ScriptTarget.ESNext, module: ts.ModuleKind.CommonJS };
   const { outputText } = ts.transpileModule(relocated(code, surroundings), { compilerOptions });
   const modules = new Map<string, unknown>();
   for (const { fileName } of ts.preProcessFile(code).importedFiles) {

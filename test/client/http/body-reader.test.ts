@@ -1,7 +1,7 @@
 /** The lines of a streamed response, however it is cut into chunks and however slowly it is read. */
 import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BodyReader } from '../../../src/client/http/body-reader.ts';
 
@@ -14,7 +14,7 @@ test('yields each complete line once', async () => {
   const line = fc.string({ unit: fc.constantFrom('a', 'é', '🚢', '\r'), maxLength: 5 });
   const cuts = fc.array(fc.tuple(fc.integer({ min: 1, max: 12 }), fc.boolean()));
   await fc.assert(
-    fc.asyncProperty(fc.array(line), line, cuts, async (lines, unfinished, steps) => {
+    fc.property(fc.array(line), line, cuts, async (lines, unfinished, steps) => {
       const { body, reader } = start();
       const read: string[] = [];
       const reading = (async () => {

@@ -1,7 +1,7 @@
 /** Reading dumps. The fixtures are output of the real programs; see `fixtures/regenerate.sh`. */
 import { readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DumpParser, type DumpOptions, type ImportRecord } from '../../../src/client/import-export/dump-parser.ts';
 import { ExportWriter, type ExportRecord } from '../../../src/client/import-export/export-format.ts';
@@ -76,7 +76,7 @@ describe('an export', () => {
         ttlMs: fc.option(fc.integer({ min: 1 }), { nil: undefined }),
       }),
     );
-    const property = fc.asyncProperty(records, fc.integer({ min: 1, max: 99 }), async (written, chunkBytes) => {
+    const property = fc.property(records, fc.integer({ min: 1, max: 99 }), async (written, chunkBytes) => {
       expect(await read(exported(written), {}, chunkBytes)).toEqual({
         format: 'flotilla',
         records: written,
@@ -186,7 +186,7 @@ describe.each(Object.entries({ ...dumps, scan: fixture('released-scan.jsonl') })
 
   it('never fails with anything but an InputError, whichever byte is changed', async () => {
     const bytes = Buffer.from(text);
-    const property = fc.asyncProperty(fc.nat(bytes.length - 1), fc.nat(255), async (at, byte) => {
+    const property = fc.property(fc.nat(bytes.length - 1), fc.nat(255), async (at, byte) => {
       await expect(read(Buffer.from(bytes).fill(byte, at, at + 1))).resolves.toBeDefined();
     });
     await fc.assert(property, runs);

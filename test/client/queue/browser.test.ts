@@ -1,15 +1,15 @@
 /** The queue's transitions can run in a browser. */
 import { createHash } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { build } from 'rolldown';
 import { expect, it } from 'vitest';
 import { shardOfId } from '../../../src/client/queue/jobs/layout.ts';
 
-it('selects a shard by the first four bits of SHA-256', () => {
+it('selects a shard by the first four bits of SHA-256', async () => {
   const agrees = (text: string) => shardOfId(text) === createHash('sha256').update(text).digest().readUInt8() >>> 4;
   for (let length = 0; length < 200; length += 1) expect(agrees('x'.repeat(length)), `${length} bytes`).toBe(true);
-  fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees));
+  await fc.assert(fc.property(fc.string({ unit: 'binary', maxLength: 400, size: 'max' }), agrees));
 });
 
 it('bundles without any part of Node.js', async () => {

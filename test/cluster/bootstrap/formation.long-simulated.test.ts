@@ -1,5 +1,5 @@
 /** Bootstrap agrees on one cluster id despite any crashes, and wiped members stay out. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeBootstrapList } from '../../../src/cluster/map/bootstrap-list.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -238,35 +238,38 @@ describe('delayed requests', () => {
 
   test('a slow, lossy, reordering network with crashes and wipes yields one id, and no wiped member takes part', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.infiniteStream(fc.double({ min: 0, max: 0.999, noNaN: true })), async (stream) => {
-        const random = (): number => Number(stream.next().value);
-        const world = new FoundingWorld(bootstrap(3));
-        const pause = (ms: number): Promise<void> => new Promise((resolve) => world.clock.after(ms, resolve));
-        world.wire = async (deliver) => {
-          await pause(random() * 150);
-          if (random() < 0.1) throw new Error('lost');
-          if (random() < 0.2)
-            void pause(random() * 1500)
-              .then(deliver)
-              .catch(() => undefined);
-          const answer = await deliver();
-          await pause(random() * 150);
-          if (random() < 0.1) throw new Error('answer lost');
-          return answer;
-        };
-        for (const name of names) world.start(name);
-        for (let faults = 0; faults < 8; faults++) {
-          await world.clock.advance(random() * 400);
-          // One member's disk always survives, because safety depends on that.
-          const victim = world.founders[Math.floor(random() * 3)];
-          if (victim === undefined) throw new Error('three founders');
-          world.crash(victim);
-          if (random() < 0.4 && victim.nodeId !== ('n2' as NodeId)) world.empty(victim);
-          if (!victim.process?.alive) world.start(victim.nodeId);
-        }
-        await world.clock.advance(4000);
-        expect(world.formedIds.size).toBeLessThanOrEqual(1);
-      }),
+      fc.property(
+        fc.iterator(fc.double({ min: 0, max: 0.999, noNaN: true }), { minLength: Infinity }),
+        async (stream) => {
+          const random = (): number => Number(stream.next().value);
+          const world = new FoundingWorld(bootstrap(3));
+          const pause = (ms: number): Promise<void> => new Promise((resolve) => world.clock.after(ms, resolve));
+          world.wire = async (deliver) => {
+            await pause(random() * 150);
+            if (random() < 0.1) throw new Error('lost');
+            if (random() < 0.2)
+              void pause(random() * 1500)
+                .then(deliver)
+                .catch(() => undefined);
+            const answer = await deliver();
+            await pause(random() * 150);
+            if (random() < 0.1) throw new Error('answer lost');
+            return answer;
+          };
+          for (const name of names) world.start(name);
+          for (let faults = 0; faults < 8; faults++) {
+            await world.clock.advance(random() * 400);
+            // One member's disk always survives, because safety depends on that.
+            const victim = world.founders[Math.floor(random() * 3)];
+            if (victim === undefined) throw new Error('three founders');
+            world.crash(victim);
+            if (random() < 0.4 && victim.nodeId !== ('n2' as NodeId)) world.empty(victim);
+            if (!victim.process?.alive) world.start(victim.nodeId);
+          }
+          await world.clock.advance(4000);
+          expect(world.formedIds.size).toBeLessThanOrEqual(1);
+        },
+      ),
       { numRuns: 80 },
     );
   });

@@ -1,5 +1,5 @@
 /** Several nodes per host: no change of placement lets one host hold a majority of a partition. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildPartitionMap, type MapNode } from '../../../src/cluster/map/partition-map.ts';
 import {
@@ -144,7 +144,7 @@ test.each<[number, Setup, boolean]>([
   expect(refusal).toEqual(isRefused ? expect.stringMatching(/^one host would hold a majority/) : undefined);
 });
 
-test('whatever fails, no plan gives a host a majority, and repeated plans converge', () => {
+test('whatever fails, no plan gives a host a majority, and repeated plans converge', async () => {
   const names = `${nine} d1`.split(' ');
   const some = (from: string[], limits = {}) => fc.subarray(from, limits).map((drawn) => drawn.join(' '));
   const setups = fc.record({
@@ -156,7 +156,7 @@ test('whatever fails, no plan gives a host a majority, and repeated plans conver
     low: some(names, { maxLength: 2 }),
     draining: some(['a1', 'b2', 'c3', 'd1']),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(setups, fc.boolean(), (setup, balance) => {
       const made = planned(cluster(setup), balance);
       for (const [id, nodes] of made.entries()) {

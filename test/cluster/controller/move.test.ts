@@ -1,5 +1,5 @@
 /** The next step of a move, given the group's state and the target nodes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { nextStep, transfereeOf, type NextStep } from '../../../src/cluster/controller/moves/move.ts';
 import type { LogIndex } from '../../../src/core/raft/types.ts';
@@ -229,13 +229,13 @@ describe('the transferee of a leader that is removed', () => {
   });
 });
 
-test('any move, even if redirected, ends with exactly its target and promotes no learner too early', () => {
+test('any move, even if redirected, ends with exactly its target and promotes no learner too early', async () => {
   const nodes = fc.uniqueArray(fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7'), {
     minLength: 1,
     maxLength: 5,
   });
   const targets = fc.array(fc.tuple(nodes, fc.nat({ max: 6 })), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(nodes, targets, (start, wishes) => {
       const group = new FakeGroup(start);
       const sizes = [start, ...wishes.map(([target]) => target)].map(({ length }) => length);

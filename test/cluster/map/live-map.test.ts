@@ -1,5 +1,5 @@
 /** A node's map is the bootstrap map overlaid with the newest records, in any order of arrival. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import type { MapChange } from '../../../src/cluster/map/records.ts';
@@ -127,7 +127,7 @@ test('listeners are called after each change, and only then', () => {
   expect(heard).toEqual(['one at 9', 'two at 9', 'one at 11', 'two at 11']);
 });
 
-test('the result does not depend on the order or repetition of changes', () => {
+test('the result does not depend on the order or repetition of changes', async () => {
   const changes: readonly MapChange[] = [
     ofNodes([nodeRecord('n4', { standing: 'joining', nonce: 'a' }), 2]),
     ofNodes([nodeRecord('n4', { standing: 'joining', nonce: 'b', stay: 1 }), 3]),
@@ -144,7 +144,7 @@ test('the result does not depend on the order or repetition of changes', () => {
   for (const change of changes) inOrder.merge(change);
   const place = fc.nat({ max: changes.length - 1 });
   const order = fc.tuple(fc.array(place), fc.shuffledSubarray([...changes.keys()], { minLength: changes.length }));
-  fc.assert(
+  await fc.assert(
     fc.property(order, ([some, all]) => {
       const map = new LiveMap(founding);
       let epoch = map.epoch;

@@ -1,5 +1,5 @@
 /** The ranges, placement and leaders that a bootstrap list yields, on every node and in every version. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { BootstrapConfig } from '../../../src/config/config.ts';
 import { balanceLeaders } from '../../../src/cluster/placement/placement.ts';
@@ -59,8 +59,8 @@ test('the order of members and labels does not matter', () => {
   expect({ nodes: b.nodes, partitions: b.partitions }).toEqual({ nodes: a.nodes, partitions: a.partitions });
 });
 
-test('any size has no gap and no duplicate node, and loads and leader counts differ by at most one', () => {
-  fc.assert(
+test('any size has no gap and no duplicate node, and loads and leader counts differ by at most one', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 96 }),
       fc.constantFrom(1, 3, 5, 7),

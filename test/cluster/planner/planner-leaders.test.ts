@@ -1,5 +1,5 @@
 /** Balancing leaders with the fewest transfers. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { planLeaderTransfers, type LeadersRequest } from '../../../src/cluster/planner/leaders.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -94,7 +94,7 @@ function* allChoices({ partitions, mayLead }: LeadersRequest, from = 0): Generat
   }
 }
 
-test('the result is optimally balanced, with the fewest changes', () => {
+test('the result is optimally balanced, with the fewest changes', async () => {
   const names = ['a', 'b', 'c', 'd', 'e'] as NodeId[];
   const partition = fc
     .subarray(names, { minLength: 1, maxLength: 3 })
@@ -107,7 +107,7 @@ test('the result is optimally balanced, with the fewest changes', () => {
       .map((drawn) => drawn.map((p, i) => ({ ...p, id: i as PartitionId, leader: p.leader ?? undefined }))),
     mayLead: fc.subarray(names, { minLength: 3 }).map((drawn) => new Set(drawn)),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(request, (asked) => {
       const given = planLeaderTransfers(asked);
       const may = (leader: NodeId | undefined): NodeId | undefined =>

@@ -1,5 +1,5 @@
 /** Cached links equal freshly computed ones. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Draft } from '../../../src/cluster/planner/draft.ts';
 import { MoveLinks } from '../../../src/cluster/planner/links.ts';
@@ -18,9 +18,9 @@ const event = fc.oneof(
 
 test.each(['any', 'free'] as const)(
   'any order of queries and moves, with %s links, yields the same best partition',
-  (cost) => {
+  async (cost) => {
     const held = fc.array(fc.subarray(members, { minLength: 2, maxLength: 3 }), { minLength: 10, maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(held, fc.array(event, { maxLength: 60, size: 'max' }), (placed, events) => {
         const names = placed.map((holders) => holders.map(({ nodeId }) => nodeId).join(' '));
         const draft = new Draft(request(members, partitions(...names)));

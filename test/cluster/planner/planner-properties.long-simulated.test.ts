@@ -1,5 +1,5 @@
 /** Properties of every plan, on random clusters that can be replayed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from '../../../src/cluster/planner/types.ts';
@@ -58,8 +58,8 @@ function spreadOverZones(asked: PlanRequest, made: readonly PlanPartition[]): re
     .map(({ id }) => id);
 }
 
-test('every move is valid, only `takes` nodes receive replicas, and `keeps` nodes lose only a surplus', () => {
-  fc.assert(
+test('every move is valid, only `takes` nodes receive replicas, and `keeps` nodes lose only a surplus', async () => {
+  await fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
       const repaired = spreadOverZones(asked, after(asked, plan));
@@ -80,8 +80,8 @@ test('every move is valid, only `takes` nodes receive replicas, and `keeps` node
   );
 });
 
-test('each partition reaches the replication factor, or gets all possible replicas and a reported problem', () => {
-  fc.assert(
+test('each partition reaches the replication factor, or gets all possible replicas and a reported problem', async () => {
+  await fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
       const rf = asked.replicationFactor;
@@ -103,8 +103,8 @@ test('each partition reaches the replication factor, or gets all possible replic
   );
 });
 
-test('a second plan finds nothing left to do', () => {
-  fc.assert(
+test('a second plan finds nothing left to do', async () => {
+  await fc.assert(
     fc.property(anyRequest, (asked) => {
       const plan = planMoves(asked);
       const next = planMoves({ ...asked, partitions: after(asked, plan) });
@@ -118,7 +118,7 @@ test('a second plan finds nothing left to do', () => {
   );
 });
 
-test('the order of nodes, partitions and replicas does not matter', () => {
+test('the order of nodes, partitions and replicas does not matter', async () => {
   const turned = <T>(list: readonly T[]): fc.Arbitrary<T[]> =>
     fc.shuffledSubarray([...list], { minLength: list.length, maxLength: list.length });
   const both = anyRequest.chain((asked) =>
@@ -128,7 +128,7 @@ test('the order of nodes, partitions and replicas does not matter', () => {
       turned(asked.partitions.map((partition) => ({ ...partition, replicas: partition.replicas.toReversed() }))),
     ),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(both, ([asked, otherNodes, otherPartitions]) => {
       expect(planMoves({ ...asked, nodes: otherNodes, partitions: otherPartitions })).toEqual(planMoves(asked));
     }),
@@ -136,8 +136,8 @@ test('the order of nodes, partitions and replicas does not matter', () => {
   );
 });
 
-test('no plan moves less than its lower bound', () => {
-  fc.assert(
+test('no plan moves less than its lower bound', async () => {
+  await fc.assert(
     fc.property(anyRequest, (asked) => {
       const { fraction, ideal } = planMoves(asked);
       expect(fraction).toBeGreaterThanOrEqual(ideal);
@@ -146,11 +146,11 @@ test('no plan moves less than its lower bound', () => {
   );
 });
 
-test('rebalancing moves never make a partition share more zones, then hosts', () => {
+test('rebalancing moves never make a partition share more zones, then hosts', async () => {
   const even = anyNodes(anyLabels).chain((members) =>
     fc.tuple(fc.constant(members.map((member) => ({ ...member, standing: 'takes' as const }))), anyPartitions(members)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(even, fc.integer({ min: 1, max: 4 }), ([members, drawn], replicationFactor) => {
       const held = drawn
         .map((p) => ({ ...p, replicas: p.replicas.filter((nodeId) => nodeId !== 'gone') }))
@@ -180,11 +180,11 @@ function quotas(members: readonly PlanNode[], count: number, replicationFactor: 
   return at(high);
 }
 
-test('without labels every load ends less than one from its quota, from whatever placement, with whatever weights', () => {
+test('without labels every load ends less than one from its quota, from whatever placement, with whatever weights', async () => {
   const weighted = anyNodes(fc.constant({})).chain((members) =>
     fc.tuple(fc.constant(members.map((member) => ({ ...member, standing: 'takes' as const }))), anyPartitions(members)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(weighted, fc.integer({ min: 1, max: 4 }), ([members, held], replicationFactor) => {
       fc.pre(members.length >= replicationFactor);
       const asked = request(members, held, { replicationFactor });
@@ -197,14 +197,14 @@ test('without labels every load ends less than one from its quota, from whatever
   );
 });
 
-test('nodes that join or leave a settled cluster move no more than they must, and nothing is exchanged', () => {
+test('nodes that join or leave a settled cluster move no more than they must, and nothing is exchanged', async () => {
   const change = fc.record({
     count: fc.integer({ min: 3, max: 12 }),
     joining: fc.integer({ min: 0, max: 3 }),
     leaving: fc.boolean(),
     partitions: fc.integer({ min: 1, max: 60 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(change, ({ count, joining, leaving, partitions }) => {
       const held = settled(nodes(count), partitions);
       const members = standing(nodes(count + joining), leaving ? { n1: 'leaves' } : {});
@@ -222,13 +222,13 @@ test('nodes that join or leave a settled cluster move no more than they must, an
   );
 });
 
-test('lowering the replication factor leaves loads balanced without moving a replica', () => {
+test('lowering the replication factor leaves loads balanced without moving a replica', async () => {
   const lowered = fc.record({
     count: fc.integer({ min: 5, max: 12 }),
     partitions: fc.integer({ min: 1, max: 60 }),
     balance: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(lowered, ({ count, partitions, balance }) => {
       const asked = request(nodes(count), settled(nodes(count), partitions, 5), { balance });
       const plan = planMoves(asked);

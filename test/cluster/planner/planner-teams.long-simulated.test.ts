@@ -1,5 +1,5 @@
 /** Teams give a node few peers, at no cost in balance or separation. The first partition stands for the metadata group. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
 import type { PlanNode, PlanPartition } from '../../../src/cluster/planner/types.ts';
@@ -69,14 +69,14 @@ const anyNode = fc.record({
   weight: fc.constantFrom(0.3, 1, 1, 1, 2),
 });
 
-test('whatever the labels and weights, teams harm nothing, ignore input order, and are final', () => {
+test('whatever the labels and weights, teams harm nothing, ignore input order, and are final', async () => {
   const anyCluster = fc.record({
     drawn: fc.array(anyNode, { minLength: 6, maxLength: 15 }),
     count: fc.integer({ min: 1, max: 40 }),
     factor: fc.constantFrom(3, 3, 5, 7),
     limitsHosts: fc.boolean(),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(anyCluster, ({ drawn, count, factor, limitsHosts }) => {
       const members = drawn.map((more, i) => node(`n${i}`, more));
       const options = {

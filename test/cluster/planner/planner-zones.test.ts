@@ -1,5 +1,5 @@
 /** No zone keeps a majority of a partition if the nodes allow it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
 import type { PlanNode, PlanRequest } from '../../../src/cluster/planner/types.ts';
@@ -66,8 +66,8 @@ function canBeSafe(asked: PlanRequest, chosen: readonly PlanNode[], rest: readon
 
 const runs = { numRuns: 500, seed: 1 };
 
-test('one plan ends every majority that an exhaustive search can end, and the next repairs none of them again', () => {
-  fc.assert(
+test('one plan ends every majority that an exhaustive search can end, and the next repairs none of them again', async () => {
+  await fc.assert(
     fc.property(anyRequest, (asked) => {
       const made = after(asked, planMoves(asked));
       const repairs = planMoves({ ...asked, partitions: made, balance: false }).moves;
@@ -84,8 +84,8 @@ test('one plan ends every majority that an exhaustive search can end, and the ne
   );
 });
 
-test('a repair moves only the replicas above a minority, and none if a majority would remain', () => {
-  fc.assert(
+test('a repair moves only the replicas above a minority, and none if a majority would remain', async () => {
+  await fc.assert(
     fc.property(anyRequest, ({ nodes, partitions: held, replicationFactor }) => {
       const members = nodes.map((member) => ({ ...member, standing: 'takes' as const }));
       const complete = held.filter(({ replicas }) => replicas.length === replicationFactor);

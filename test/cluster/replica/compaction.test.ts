@@ -1,5 +1,5 @@
 /** Log compaction points and size estimates, checked against a model that knows the size of each entry. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../src/core/raft/types.ts';
 import {
@@ -102,8 +102,8 @@ class SlowLog {
 }
 
 describe('log size estimates', () => {
-  it('are accurate to one mark interval after any appends, truncations, compactions and installs', () => {
-    fc.assert(
+  it('are accurate to one mark interval after any appends, truncations, compactions and installs', async () => {
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 25 }), fc.double({ min: 0, max: 1.2, noNaN: true }), (script, part) => {
         const log = new LogSizes({ firstIndex: at(1), lastIndex: at(0), bytes: 0 });
         const slow = new SlowLog();
@@ -215,7 +215,7 @@ describe('a log is compacted', () => {
     expect(compactionPoint({ ...long, pinnedIndex: at(40) }, limits)).toBe(200);
   });
 
-  it('according to its rules, for any log', () => {
+  it('according to its rules, for any log', async () => {
     const scene = fc.record({
       bodies: fc.array(fc.integer({ min: 0, max: 2000 }), { minLength: 0, maxLength: 120, size: 'max' }),
       durable: fc.integer({ min: 0, max: 120 }),
@@ -230,7 +230,7 @@ describe('a log is compacted', () => {
         compactEntriesMin: fc.integer({ min: 1, max: 60 }),
       }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(scene, ({ bodies: sizes, durable, match, pinned, limits: some }) => {
         const log = new LogSizes({ firstIndex: at(1), lastIndex: at(0), bytes: 0 });
         log.written({ ...nothing, entries: sizes.map((bytes, i) => entry(i + 1, bytes)) });
@@ -269,8 +269,8 @@ describe('a log is compacted', () => {
   });
 });
 
-it('hasBytesThrough agrees with a search, also for a recovered log', () => {
-  fc.assert(
+it('hasBytesThrough agrees with a search, also for a recovered log', async () => {
+  await fc.assert(
     fc.property(fc.nat(50), fc.nat(1000 * KiB), bodies, (found, bytes, added) => {
       const log = new LogSizes({ firstIndex: at(1), lastIndex: at(found), bytes });
       log.written({ ...nothing, entries: added.map((length, i) => entry(found + 1 + i, length)) });

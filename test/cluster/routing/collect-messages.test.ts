@@ -1,5 +1,5 @@
 /** The wire form of a `collect` read. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CollectQuery } from '../../../src/cluster/replica/read/atomic-reads.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from '../../../src/cluster/routing/collect-messages.ts';
@@ -27,12 +27,12 @@ test('a write, another command, a limit above the maximum and a key of another p
   expect(decode({}, false)).toBeUndefined();
 });
 
-test('a truncated share is malformed, and arbitrary values never count as unchanged', () => {
+test('a truncated share is malformed, and arbitrary values never count as unchanged', async () => {
   const share = encodeCommand(query.share);
   const property = fc.property(fc.nat(share.length - 1), fc.anything(), (length, value) => {
     expect(decode({ share: share.subarray(0, length) })).toBeUndefined();
     expect(decodeCollected({ ...query.previous, isUnchanged: value })?.isUnchanged).toBe(value === true);
     expect(decodeCollected({ isUnchanged: true, versions: value })).toBeUndefined();
   });
-  fc.assert(property, { numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

@@ -1,5 +1,5 @@
 /** A forwarded request and its outcome arrive with every field, so that all nodes give the same response. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { decodeOutcome, encodeForward, encodeOutcome, forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
@@ -161,8 +161,8 @@ const rpc = forwardRpc({
   partition: (id: number) => ({ id }),
 } as unknown as PartitionMap);
 
-test('requests', () => {
-  fc.assert(
+test('requests', async () => {
+  await fc.assert(
     fc.property(fc.record({ request: requests, hops: positive, remainingMs: count }), (sent) => {
       expect(rpc.decodeRequest(overTheWire(encodeForward(sent)))).toEqual(sent);
     }),
@@ -206,8 +206,8 @@ describe.each([
   });
 });
 
-test.each(outcomes)('outcomes of a %s', (asked, outcome) => {
-  fc.assert(
+test.each(outcomes)('outcomes of a %s', async (asked, outcome) => {
+  await fc.assert(
     fc.property(outcome, (sent) => {
       expect(decodeOutcome(overTheWire(encodeOutcome(sent)), asked)).toEqual(sent);
     }),

@@ -1,6 +1,6 @@
 /** `read.many` between a few nodes with scripted replicas: who is asked, with which stamp, and what is left over. */
 import { encode } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { PeerStamp } from '../../../src/cluster/stamps/confirmers.ts';
@@ -175,7 +175,7 @@ describe('the wire form', () => {
     expect(sent({})).toMatchObject({ reads: [{ partition: 1, repeatIn: [2, 3, 4, 5, 6] }] });
   });
 
-  test('any list of reads arrives unchanged', () => {
+  test('any list of reads arrives unchanged', async () => {
     const partition = fc.integer({ min: 1, max: 6 });
     const read = fc.oneof(
       fc.record({ type: fc.constant('read'), key: fc.constantFrom(Buffer.from('a'), Buffer.from('b')) }),
@@ -186,7 +186,7 @@ describe('the wire form', () => {
     const property = fc.property(fc.array(read), (list) => {
       expect(overTheWire(rpc.decodeRequest(sent({ reads: list }))?.reads)).toEqual(overTheWire(list));
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   test.each([

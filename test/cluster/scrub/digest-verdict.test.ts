@@ -1,6 +1,6 @@
 /** Which replicas count as diverged, and when that cannot be decided. */
 import { expect, test } from 'vitest';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
 import { verdictOf, type ReplicaDigest, type DigestComparison } from '../../../src/cluster/scrub/digest-verdict.ts';
 
@@ -38,13 +38,13 @@ test.each<[string, number[], string, DigestComparison]>([
   expect(verdictOf(ids(...voters), digests(answers))).toEqual(verdict);
 });
 
-test('a diverged replica differs from a majority of all voters, and there are never two majorities', () => {
+test('a diverged replica differs from a majority of all voters, and there are never two majorities', async () => {
   const replica = fc.integer({ min: 1, max: 9 });
   const answers = fc.uniqueArray(fc.record({ replicaId: replica, sum: fc.constantFrom('a', 'b', 'c') }), {
     selector: ({ replicaId }) => replicaId,
     minLength: 1,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(replica, { minLength: 1 }), answers, (voters, held) => {
       const verdict = verdictOf(
         ids(...voters),

@@ -1,5 +1,5 @@
 /** Snapshot transfers under cancellation and combined faults. Storage snapshots never leak. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../../src/core/raft/types.ts';
@@ -84,7 +84,7 @@ const moments = fc.array(
 describe('under any faults in any order', () => {
   it('the installed state is complete, nothing leaks, and the transfer succeeds once the network heals', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fates, { maxLength: 60 }), moments, async (script, events) => {
+      fc.property(fc.array(fates, { maxLength: 60 }), moments, async (script, events) => {
         const world = new World();
         world.source(p1, 50);
         const states = new Map([[100, stateOf(50)]]);

@@ -1,6 +1,6 @@
 /** The command format is frozen: every later version must read these bytes. */
 import { describe, expect, test } from 'vitest';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { CommandFormatError, decodeCommand, encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
 import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
 import type { Conditions } from '../../../src/core/kv/types.ts';
@@ -194,8 +194,8 @@ const commands: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
-test('every command round-trips', () => {
-  fc.assert(
+test('every command round-trips', async () => {
+  await fc.assert(
     fc.property(commands, dedups, (command, dedup) => {
       expect(decodeCommand(stamped(command, dedup))).toEqual({ stamp, dedup, command });
     }),

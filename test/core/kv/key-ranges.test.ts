@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { overlap } from '../../../src/core/kv/key-bounds.ts';
 import { KeyRanges, rangesMax } from '../../../src/core/kv/key-ranges.ts';
@@ -10,8 +10,8 @@ const keys = (minLength: number) =>
 const ranges = (minLength: number) =>
   fc.record({ type: fc.constantFrom('key', 'prefix'), bytes: keys(minLength) }).map(keysOf);
 
-test('a few ranges contain exactly their keys', () => {
-  fc.assert(
+test('a few ranges contain exactly their keys', async () => {
+  await fc.assert(
     fc.property(fc.array(ranges(0)), ranges(0), keys(0), (wanted, other, key) => {
       const set = new KeyRanges(wanted);
       expect(set.has(key)).toBe(wanted.some((range) => overlap(range, only(key))));
@@ -21,8 +21,8 @@ test('a few ranges contain exactly their keys', () => {
   );
 });
 
-test.each([4, 127])('many ranges of keys from %i bytes become few that cover them, also when sent', (length) => {
-  fc.assert(
+test.each([4, 127])('many ranges of keys from %i bytes become few that cover them, also when sent', async (length) => {
+  await fc.assert(
     fc.property(fc.array(ranges(length), { minLength: 100, maxLength: 120 }), (wanted) => {
       const set = new KeyRanges(wanted);
       expect(set.bounds.length).toBeLessThanOrEqual(rangesMax);

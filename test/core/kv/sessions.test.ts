@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { sessionName, sessionRequestName } from '../../../src/core/kv/sessions.ts';
 import type { Dedup } from '../../../src/core/kv/types.ts';
@@ -84,7 +84,7 @@ test('a record is dated at least a minute after its last use, so a sweep propose
   expect(partition.state.remembered).toBe(1);
 });
 
-test('no order of requests, copies and expiries applies a write twice', () => {
+test('no order of requests, copies and expiries applies a write twice', async () => {
   const name = fc.tuple(fc.nat(2), fc.constantFrom('a', 'b')).map(([time, identity]) => session(time, identity));
   const one = fc.tuple(name, fc.nat(2), fc.nat(1)).map((fields) => request(...fields));
   const steps = fc.array(fc.oneof({ arbitrary: fc.array(one, { maxLength: 4 }), weight: 4 }, name), { maxLength: 40 });
@@ -97,5 +97,5 @@ test('no order of requests, copies and expiries applies a write twice', () => {
     }
     expect(counts(partition).filter((count) => count !== '1')).toEqual([]);
   });
-  fc.assert(property, { numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });

@@ -1,5 +1,5 @@
 /** The encoding of configurations, which is frozen because every log contains it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   ConfigurationFormatError,
@@ -66,7 +66,7 @@ test('a configuration round-trips', () => {
   expect(decodeConfiguration(encodeConfiguration(emptyConfiguration))).toEqual(emptyConfiguration);
 });
 
-test('any configuration round-trips, sorted by id', () => {
+test('any configuration round-trips, sorted by id', async () => {
   const member = fc.record({
     id: fc.integer({ min: 1, max: 0xffff_ffff }),
     roles: fc.constantFrom(1, 2, 3, 4),
@@ -75,7 +75,7 @@ test('any configuration round-trips, sorted by id', () => {
       unit: fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)),
     }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(member, { selector: ({ id }) => id, maxLength: 9 }), fc.nat(9), (members, spare) => {
       const having = (role: number) => members.filter(({ roles }) => roles & role).map(({ id }) => replica(id));
       const highest = Math.max(0, ...members.map(({ id }) => id));

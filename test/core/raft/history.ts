@@ -304,18 +304,16 @@ export class History {
       if (status.leader !== leader) return `replica ${id} follows ${status.leader}`;
       if (status.appliedIndex !== lastIndex) return `replica ${id} is at ${status.appliedIndex} of ${lastIndex}`;
     }
-    return (
-      network.ids
-        .filter((id) => hasRemoved(configuration, replica(id)) && !network.member(id).raft.status().removed)
-        // A removed replica that knows no current member cannot learn of its removal. Its node must delete it.
-        .filter((id) =>
-          network
-            .member(id)
-            .raft.status()
-            .configuration.voters.some((voter) => members.includes(voter)),
-        )
-        .map((id) => `replica ${id} does not know that it was removed`)[0]
-    );
+    return network.ids
+      .filter((id) => hasRemoved(configuration, replica(id)) && !network.member(id).raft.status().removed)
+      // A removed replica that knows no current member cannot learn of its removal. Its node must delete it.
+      .filter((id) =>
+        network
+          .member(id)
+          .raft.status()
+          .configuration.voters.some((voter) => members.includes(voter)),
+      )
+      .map((id) => `replica ${id} does not know that it was removed`)[0];
   }
 
   #comeToRest(): void {

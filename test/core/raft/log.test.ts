@@ -183,12 +183,12 @@ test('a fully compacted log continues from its end', () => {
   expect(log.lastIndex).toBe(7);
 });
 
-test('backtracking finds the last index in range whose term is at most the given one', () => {
+test('backtracking finds the last index in range whose term is at most the given one', async () => {
   const ascending = fc.array(fc.nat(3), { minLength: 1, maxLength: 20 }).map((steps) => {
     let term = 1;
     return steps.map((step) => (term += step));
   });
-  fc.assert(
+  await fc.assert(
     fc.property(ascending, fc.nat(22), fc.nat(70), fc.nat(20), fc.nat(20), (logTerms, high, term, low, stored) => {
       const entries = entriesOfTerms(logTerms);
       const log = new RaftLog(new MemoryDisk({ entries: entries.slice(0, stored) }), 0);

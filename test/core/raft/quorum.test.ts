@@ -40,8 +40,8 @@ describe('quorumValue', () => {
     expect(quorumValue(joint, reached([9, 9, 1, 7, 0]))).toBe(1);
   });
 
-  test('is the highest value that a quorum has reached, for any configuration', () => {
-    fc.assert(
+  test('is the highest value that a quorum has reached, for any configuration', async () => {
+    await fc.assert(
       fc.property(configurations, fc.array(fc.nat(20), { minLength: 7, maxLength: 7 }), (configuration, values) => {
         const candidates = [0, ...values].filter((value) =>
           decides(configuration, (id) => reached(values)(id) >= value),
@@ -55,8 +55,8 @@ describe('quorumValue', () => {
 describe('votes', () => {
   const answers = fc.array(fc.constantFrom(true, false, undefined), { minLength: 7, maxLength: 7 });
 
-  test('are won or lost as soon as the missing ones cannot change the result, for any configuration', () => {
-    fc.assert(
+  test('are won or lost as soon as the missing ones cannot change the result, for any configuration', async () => {
+    await fc.assert(
       fc.property(configurations, answers, (configuration, given) => {
         const votes = new Map<ReplicaId, boolean>();
         for (const id of ids) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hostPortPattern } from '../../../src/api/member-fields.ts';
 import { formatNode, hostPort, parseNodes } from '../../../src/network/pki/node-list.ts';
@@ -52,7 +52,7 @@ test('a later node avoids the ids and ports of existing ones', () => {
   expect(() => parseNodes(['n2=other'], existing)).toThrow(/n2 is taken/);
 });
 
-test('any text is refused, or gives an address that nodes accept and that parses to itself', () => {
+test('any text is refused, or gives an address that nodes accept and that parses to itself', async () => {
   const pieces = fc.constantFrom(...'a B 1 0x 255 7001 . - _ : :: [ ] = % / ü ß ①'.split(' '), ' ', '\n');
   const hosts = fc.oneof(fc.string({ unit: pieces, maxLength: 6 }), fc.ipV4Extended(), fc.ipV6(), fc.domain());
   let accepted = 0;
@@ -70,6 +70,6 @@ test('any text is refused, or gives an address that nodes accept and that parses
     expect(new URL(`https://${address}`).host).toBe(address);
     expect(parseNodes(nodes.map(formatNode))).toEqual(nodes);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
   expect(accepted).toBeGreaterThan(500);
 });

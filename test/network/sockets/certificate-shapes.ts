@@ -42,6 +42,6 @@ export async function shaped(shape: Shape): Promise<Issued> {
       keyUsage && new x509.KeyUsagesExtension(x509.KeyUsageFlags[keyUsage], true),
     ].filter((extension) => extension !== undefined),
   });
-  const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' }).toString();
+  const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' });
   return { cert: `${certificate.toString('pem')}\n`, key, keys };
 }

@@ -30,9 +30,7 @@ const rsa = await signed({ rsaBits: 2048 });
 const belowMiddle = await signed({ issuer: middle });
 const serialOf = (cert: string): string => new X509Certificate(cert).serialNumber;
 const exported = (key: string, type: 'pkcs1' | 'sec1' | 'pkcs8', encryption = {}): string =>
-  createPrivateKey(key)
-    .export({ type, format: 'pem', ...encryption })
-    .toString();
+  createPrivateKey(key).export({ type, format: 'pem', ...encryption });
 const eachFile = (change: (text: string) => string | Buffer): Pem => ({
   cert: change(good.cert),
   key: change(good.key),

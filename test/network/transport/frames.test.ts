@@ -1,5 +1,5 @@
 /** The frozen encodings of frames and the handshake, and the input that is rejected. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Hello } from '../../../src/core/ports/transport.ts';
@@ -208,7 +208,7 @@ describe('the receiver refuses', () => {
   });
 });
 
-it('any hello round-trips', () => {
+it('any hello round-trips', async () => {
   const hex32 = fc.stringMatching(/^[0-9a-f]{31}[1-9a-f]$/);
   const name = fc.stringMatching(/^[A-Za-z0-9._-]{1,64}$/).map((text) => text as NodeId);
   const hello = fc.record({
@@ -220,15 +220,15 @@ it('any hello round-trips', () => {
     incarnation: fc.maxSafeNat(),
     nonce: hex32,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(hello, (sent) => {
       expect(received(helloFrame(sent))).toEqual([{ type: 'hello', hello: sent }]);
     }),
   );
 });
 
-it('random bytes on any frame type give a frame or a WireError, and nothing else', () => {
-  fc.assert(
+it('random bytes on any frame type give a frame or a WireError, and nothing else', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 9 }), fc.uint8Array({ maxLength: 60 }), (type, payload) => {
       try {
         decodeFrame(Buffer.from([type, ...payload]));

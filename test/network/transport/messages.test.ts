@@ -1,5 +1,5 @@
 /** The frozen encodings of Raft messages, and the input that the decoder rejects. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { limitBufferPool } from '../../../src/base/buffer-pool.ts';
 import type { Entry, EntryKind, LogIndex, Message, ReplicaId, Term } from '../../../src/core/raft/types.ts';
@@ -99,8 +99,8 @@ describe('the bytes of each message', () => {
 });
 
 describe('any message', () => {
-  it('round-trips, alone or after others', () => {
-    fc.assert(
+  it('round-trips, alone or after others', async () => {
+    await fc.assert(
       fc.property(fc.array(anyMessage(), { maxLength: 5 }), (messages) => {
         const bytes = Buffer.concat(messages.map((message) => encoded(message)));
         expect(decoded(bytes)).toEqual(messages.map((message) => ({ partition, message })));
@@ -109,8 +109,8 @@ describe('any message', () => {
     );
   });
 
-  it('is rejected when truncated anywhere or followed by an extra byte', () => {
-    fc.assert(
+  it('is rejected when truncated anywhere or followed by an extra byte', async () => {
+    await fc.assert(
       fc.property(anyMessage(), (message) => {
         const bytes = encoded(message);
         for (let length = 1; length < bytes.length; length++) {
@@ -122,8 +122,8 @@ describe('any message', () => {
     );
   });
 
-  it('made of garbage gives a WireError or messages, and nothing else', () => {
-    fc.assert(
+  it('made of garbage gives a WireError or messages, and nothing else', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 13 }), fc.uint8Array({ maxLength: 90 }), (type, garbage) => {
         const bytes = Buffer.from([type, ...garbage]);
         try {

@@ -1,13 +1,13 @@
 /** The check before msgpack decoding accepts all encoder output and bounds the decoder's memory. */
 import { decode, encode } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkMsgpack } from '../../../src/network/transport/msgpack-check.ts';
 import { WireError } from '../../../src/network/transport/wire.ts';
 
 const check = (...bytes: number[]): void => checkMsgpack(Buffer.from(bytes));
 
-it('accepts all that the encoder writes', () => {
+it('accepts all that the encoder writes', async () => {
   const value = fc.anything({
     withBigInt: false,
     withDate: true,
@@ -16,7 +16,7 @@ it('accepts all that the encoder writes', () => {
     maxDepth: 4,
   });
   const bytes = fc.uint8Array({ maxLength: 300 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(value, bytes, fc.array(bytes), fc.string({ minLength: 250, maxLength: 300 })), (any) => {
       checkMsgpack(Buffer.from(encode(any)));
     }),
@@ -36,8 +36,8 @@ it('accepts each width of length', () => {
   }
 });
 
-it('agrees with the decoder on what is a complete value', () => {
-  fc.assert(
+it('agrees with the decoder on what is a complete value', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 12 }), (bytes) => {
       const accepted = succeeds(() => checkMsgpack(Buffer.from(bytes)));
       // The decoder is stricter: it also rejects non-string map keys and invalid timestamps.

@@ -1,5 +1,5 @@
 /** Payloads decode to the same value with or without copying, and in-place coding makes no copy. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asBuffer } from '../../../src/base/bytes.ts';
 import {
@@ -45,11 +45,11 @@ describe('a payload that is encoded in place', () => {
     expect(encodeInPlace(payload)).toEqual({ head: encodePayload(payload), tail: Buffer.alloc(0) });
   });
 
-  it('decodes to the same value as a copied one', () => {
+  it('decodes to the same value as a copied one', async () => {
     const bytes = fc.uint8Array({ maxLength: 300, size: 'max' });
     const name = fc.string().filter((text) => text !== '__proto__');
     const payloads = fc.oneof(bytes, fc.dictionary(name, fc.oneof(bytes, fc.integer(), fc.constant(undefined))));
-    fc.assert(
+    await fc.assert(
       fc.property(payloads, (payload) => {
         const expected = decodePayload(new WireReader(asBuffer(encodePayload(payload)), 0));
         expect(decodePayload(new WireReader(copyOnArrival(encodeInPlace(payload)), 0))).toEqual(expected);

@@ -9,7 +9,7 @@ import { createCa, issueNodeCertificate } from '../../../src/network/pki/certifi
 import { startCluster, type SecureTestCluster, type TestCluster } from '../../start-cluster.ts';
 import { startStub, written } from '../../client/support/stub-node.ts';
 
-/** They are no dependencies of the project, because some ask for a newer Node.js than it does. */
+/** They are installed in a project of their own, as an application would have them. */
 const tools = [
   ...['nock@15.0.7', 'msw@3.0.13', '@opentelemetry/api@1.9.1'],
   ...['@opentelemetry/sdk-trace-node@2.12.2', '@opentelemetry/instrumentation-http@0.223.3'],

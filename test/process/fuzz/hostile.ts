@@ -3,7 +3,7 @@
  * server error and must match the route's schema. They use keys outside every model.
  */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { problemContentType } from '../../../src/api/errors.ts';
 import type { SchemaName } from '../../../src/api/schemas.ts';
 import { expectJson } from '../../server/http/expect-response.ts';

@@ -1,6 +1,6 @@
 /** Unusual keys, and their encodings in a path, as base64url and in JSON. */
 import { isUtf8 } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const texts = [
   ...['__proto__', 'constructor', 'toString', '.', '..', 'a/../b', '/', '//', 'a/b/', '?', '#', '%', '%41', '%2F'],
@@ -51,8 +51,8 @@ export interface KeyPool {
 const lastingPerStream = 9;
 const mortalPerStream = 2;
 
-export function keyPools(seed: number, streams: number): KeyPool[] {
-  const drawn = fc.sample(anyKey, { seed, numRuns: 2 * streams * (lastingPerStream + mortalPerStream) });
+export async function keyPools(seed: number, streams: number): Promise<KeyPool[]> {
+  const drawn = await fc.sample(anyKey, { seed, numRuns: 2 * streams * (lastingPerStream + mortalPerStream) });
   const different = new Map([...cornerKeys, ...drawn].map((key) => [key.toString('hex'), key]));
   const keys = [...different.values()];
   return Array.from({ length: streams }, (_, stream) => {

@@ -1,6 +1,6 @@
 /** Multi-key requests: batches with conditions, and transactions with all kinds of comparisons. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Call } from '../../server/http/http-client.ts';
 import { inJson, spelling, type Spelling } from './keys.ts';
 import { conditionsOf, expectedStatus, type ConditionChoice, type Stored } from './model.ts';

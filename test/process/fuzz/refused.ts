@@ -1,5 +1,5 @@
 /** Requests that must be refused with a given code. Later reads of the same keys check that nothing changed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { ErrorCode } from '../../../src/api/errors.ts';
 import type { Call } from '../../server/http/http-client.ts';
 import { pathOf, spelling, type Spelling } from './keys.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Agent } from 'node:http';
 import { setTimeout as after } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { withBodyLength } from '../../../src/server/http/parse/body-length.ts';
 import { send, type Answer, type Call } from '../../server/http/http-client.ts';
 import { hostileMoves } from './hostile.ts';
@@ -46,7 +46,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
     for (let sent = 0; sent < perStream && !failed.signal.aborted; sent += 1) {
       // The same seed draws the same requests, a block at a time.
       if (sent % drawnAtOnce === 0)
-        block = fc.sample(move, { seed: seed + number * 1_000_003 + sent, numRuns: drawnAtOnce });
+        block = await fc.sample(move, { seed: seed + number * 1_000_003 + sent, numRuns: drawnAtOnce });
       const plan = (block[sent % drawnAtOnce] as Move)(stream);
       const node = nodes[(sent + number) % nodes.length] as string;
       const asked = await askAndJudge(plan, { node, nodes, agent });
@@ -65,7 +65,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
     }
   };
   try {
-    const streams = keyPools(seed, streamCount).map((pool, number) =>
+    const streams = (await keyPools(seed, streamCount)).map((pool, number) =>
       runStream(new Stream(`${seed}-${number}`, pool), number),
     );
     const [broken] = (await Promise.allSettled(streams)).filter((one) => one.status === 'rejected');
@@ -79,7 +79,7 @@ export async function fuzz({ nodes, requests, seed }: FuzzOptions): Promise<Fuzz
 /** Sends each of the moves to each node, in one stream. */
 export async function askEach(moves: readonly Move[], nodes: readonly string[]): Promise<void> {
   const agent = new Agent({ keepAlive: true });
-  const stream = new Stream('each', keyPools(1, 1)[0]!);
+  const stream = new Stream('each', (await keyPools(1, 1))[0]!);
   try {
     for (const [number, one] of moves.entries()) {
       for (const node of nodes) {

@@ -1,7 +1,7 @@
 /** Requests to the simple routes and the status routes. */
 import { isUtf8 } from 'node:buffer';
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { SchemaName } from '../../../src/api/schemas.ts';
 import type { Call } from '../../server/http/http-client.ts';
 import { inJson, inUrl, spelling, type Spelling } from './keys.ts';

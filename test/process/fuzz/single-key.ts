@@ -1,6 +1,6 @@
 /** Single-key requests: PUT, GET, HEAD, DELETE, retries with an idempotency key, and expiring keys. */
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Answer, Call } from '../../server/http/http-client.ts';
 import { pathOf, spelling } from './keys.ts';
 import { conditionsOf, expectedStatus, type ConditionChoice, type Conditions, type Stored } from './model.ts';

@@ -1,5 +1,5 @@
 /** Generates values, content types and TTLs. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const kibibyte = 1024;
 

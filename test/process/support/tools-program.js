@@ -9,13 +9,6 @@ const { connect } = await import(`${dist}client/connect.js`);
 const timeoutMs = 30_000;
 const nodeHeaders = { 'Flotilla-Node': 'n1', 'Flotilla-Cluster': 'a'.repeat(32), ETag: '"1-7"' };
 
-// The mocking libraries need this, and Node.js 20 lacks it.
-Promise.withResolvers ??= () => {
-  const resolvers = {};
-  resolvers.promise = new Promise((resolve, reject) => Object.assign(resolvers, { resolve, reject }));
-  return resolvers;
-};
-
 /** Makes every GET request to `origin` return `body`. */
 async function mock(origin, body) {
   if (tool === 'nock') {

@@ -1,6 +1,6 @@
 /** Go and Python write an unset field as null, and an unset parameter as `name=`. */
 import { Ajv } from 'ajv';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { omittedIfEmpty } from '../../../src/api/empty-parameters.ts';
 import { openApiDocument } from '../../../src/api/openapi/document.ts';
@@ -59,16 +59,19 @@ const bodies: Record<keyof RequestBodies, fc.Arbitrary<object>> = {
 
 const ajv = new Ajv({ strict: false, validateSchema: false, code: { optimize: false } });
 
-it.each(Object.keys(requestSchemas) as (keyof RequestBodies)[])('null is omitted from %s, as OpenAPI says', (name) => {
-  const isDescribed = ajv.compile(components.schemas[`${name}Request`]!);
-  const property = fc.property(bodies[name], (body) => {
-    const sent = JSON.stringify(body);
-    const meant: unknown = JSON.parse(sent, (_, value: unknown) => value ?? undefined);
-    expect(parseJson(name, Buffer.from(sent))).toStrictEqual({ type: 'json', value: meant });
-    expect(isDescribed(body)).toBe(true);
-  });
-  fc.assert(property);
-});
+it.each(Object.keys(requestSchemas) as (keyof RequestBodies)[])(
+  'null is omitted from %s, as OpenAPI says',
+  async (name) => {
+    const isDescribed = ajv.compile(components.schemas[`${name}Request`]!);
+    const property = fc.property(bodies[name], (body) => {
+      const sent = JSON.stringify(body);
+      const meant: unknown = JSON.parse(sent, (_, value: unknown) => value ?? undefined);
+      expect(parseJson(name, Buffer.from(sent))).toStrictEqual({ type: 'json', value: meant });
+      expect(isDescribed(body)).toBe(true);
+    });
+    await fc.assert(property);
+  },
+);
 
 it.each(['ifMatch', 'ifNoneMatch', 'etag', 'exists', 'revision', 'if_match', 'IfMatch'])(
   'no write is accepted with a null %s as its only condition',
@@ -168,7 +171,7 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     const { request, batch } = await startServer({ fastPath });
     await batch([put('k')]);
     const { body } = await request({ path, headers });
-    const property = fc.asyncProperty(fc.shuffledSubarray(names.split(' '), { minLength: 1 }), async (empty) => {
+    const property = fc.property(fc.shuffledSubarray(names.split(' '), { minLength: 1 }), async (empty) => {
       const answer = await request({ path: `${path}?${empty.join('=&')}=`, headers });
       expect([answer.status, answer.body.toString()]).toEqual([200, body.toString()]);
     });

@@ -1,5 +1,4 @@
 /** A node fits its caches into its memory limit, or says that they do not fit. */
-import { constants } from 'node:buffer';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -45,13 +44,6 @@ it.each([4096, 8200, 65_536])('lowers a block cache of %i MiB to what LevelDB ac
     sizes: [1024, 32, (2 ** 32 - 1) / MiB, 24],
     notices: `storage.blockCacheBytes is ${size * MiB}, but LevelDB allows at most 4294967295, which is used instead`,
   });
-});
-
-it('lowers a header cache only if it exceeds the longest array of this Node.js', () => {
-  const { sizes, notices } = fit(1_000_000, { headerCacheBytes: 65_536 * MiB });
-  const isLowered = constants.MAX_LENGTH === 2 ** 32;
-  expect(sizes[0]).toBe(isLowered ? 16_384 : 65_536);
-  expect(notices).toMatch(isLowered ? /^storage.headerCacheBytes is 68719476736, but .* 17179869184, which/ : /^$/);
 });
 
 it('warns of a heap that is larger than the limit', () => {

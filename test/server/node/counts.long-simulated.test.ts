@@ -1,5 +1,5 @@
 /** Counts on whole nodes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
@@ -157,7 +157,7 @@ test.each([1, 2])('counts of any range equal a model through writes and faults (
   const world = await SplitWorld.start({ names: ['n1', 'n2', 'n3'], settings: { raft, storage } });
   const { nodes, client } = world;
   const names = numberedKeys('k/', 3000);
-  const positions = fc.sample(fc.noBias(fc.nat(names.length - 1)), { seed, numRuns: 1000 });
+  const positions = await fc.sample(fc.noBias(fc.nat(names.length - 1)), { seed, numRuns: 1000 });
   const model = new Set<string>();
   const some = (count: number): string[] => names.slice(positions.pop()).slice(0, count);
   const insert = async (keys: string[]): Promise<void> => {

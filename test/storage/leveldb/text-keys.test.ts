@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test } from 'vitest';
 import { scanChunks } from '../../../src/storage/leveldb/level-scan.ts';
 
@@ -25,28 +25,22 @@ test('a scan equals the sorted keys at its start, or those of its snapshot', asy
     limit: fc.constantFrom(1, 5, 100),
   });
   const keys = fc.uniqueArray(key, { minLength: 10, maxLength: 30 });
-  const property = fc.asyncProperty(
-    keys,
-    key,
-    key,
-    shape,
-    async (stored, one, another, { hasSnapshot, ...options }) => {
+  const property = fc.property(keys, key, key, shape, async (stored, one, another, { hasSnapshot, ...options }) => {
+    await level.clear();
+    await level.batch(stored.map((hex) => ({ type: 'put', key: bytesOf(hex), value: bytesOf(hex) })));
+    const [from, to] = [one, another].sort() as [string, string];
+    const found: string[][] = [];
+    const range = { from: bytesOf(from), to: bytesOf(to), atOnce: 1, hasTextKeys: true, ...options };
+    const snapshot = hasSnapshot ? level.snapshot() : undefined;
+    if (hasSnapshot) await level.clear();
+    for await (const chunk of scanChunks(level, range, snapshot)) {
+      found.push(...chunk.map((record) => record.map((bytes) => bytes.toString('hex'))));
       await level.clear();
-      await level.batch(stored.map((hex) => ({ type: 'put', key: bytesOf(hex), value: bytesOf(hex) })));
-      const [from, to] = [one, another].sort() as [string, string];
-      const found: string[][] = [];
-      const range = { from: bytesOf(from), to: bytesOf(to), atOnce: 1, hasTextKeys: true, ...options };
-      const snapshot = hasSnapshot ? level.snapshot() : undefined;
-      if (hasSnapshot) await level.clear();
-      for await (const chunk of scanChunks(level, range, snapshot)) {
-        found.push(...chunk.map((record) => record.map((bytes) => bytes.toString('hex'))));
-        await level.clear();
-      }
-      await snapshot?.close();
-      const within = stored.filter((hex) => hex >= from && hex <= to).sort();
-      const expected = (options.reverse ? within.reverse() : within).slice(0, options.limit);
-      expect(found).toEqual(expected.map((hex) => [hex, options.keysOnly ? '' : hex]));
-    },
-  );
+    }
+    await snapshot?.close();
+    const within = stored.filter((hex) => hex >= from && hex <= to).sort();
+    const expected = (options.reverse ? within.reverse() : within).slice(0, options.limit);
+    expect(found).toEqual(expected.map((hex) => [hex, options.keysOnly ? '' : hex]));
+  });
   await fc.assert(property, { numRuns: 200 });
 });

@@ -1,5 +1,5 @@
 /** The header cache always agrees with the database, and stays within its size. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
 import { bucketBytes, HeaderCache, type CachedHeader } from '../../../src/storage/state/header-cache.ts';
@@ -120,7 +120,7 @@ const steps = fc.array(
   { minLength: 100, maxLength: 1000 },
 );
 
-test('under eviction and growth, a hit is the last put and an absent key was never put', () => {
+test('under eviction and growth, a hit is the last put and an absent key was never put', async () => {
   const seen = { found: 0, forgotten: 0, absent: 0 };
   const holds = fc.property(fc.constantFrom(0, 1, 2, 5, 16, 40, 1000), steps, (buckets, all) => {
     const cache = cacheOf(buckets);
@@ -143,7 +143,7 @@ test('under eviction and growth, a hit is the last put and an absent key was nev
       model.set(inModel, known);
     }
   });
-  fc.assert(holds, { numRuns: 300 });
+  await fc.assert(holds, { numRuns: 300 });
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(1000);
 });
 
@@ -165,7 +165,7 @@ test('a key evicted before the table grew does not count as absent', () => {
   }
 });
 
-test('learning during writes never returns a stale header and never evicts', () => {
+test('learning during writes never returns a stale header and never evicts', async () => {
   const seen = { learnt: 0, refused: 0, absent: 0, newer: 0 };
   const writes = fc.array(
     fc.record({
@@ -203,7 +203,7 @@ test('learning during writes never returns a stale header and never evicts', () 
     }
     expect(wrong).toEqual([]);
   });
-  fc.assert(holds, { numRuns: 300 });
+  await fc.assert(holds, { numRuns: 300 });
   for (const count of Object.values(seen)) expect(count).toBeGreaterThan(30);
 });
 

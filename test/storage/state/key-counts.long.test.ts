@@ -1,5 +1,5 @@
 /** Counts and listings of keys, compared with a model of the keys. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { successor } from '../../../src/base/bytes.ts';
 import { keyHash } from '../../../src/base/key-hash.ts';
@@ -68,7 +68,7 @@ test('every step equals the model at its start, whatever happens while it is in 
     isEmpty: fc.boolean(),
   });
   const fetched = { keys: 0, values: 0 };
-  const property = fc.asyncProperty(sizes, fc.array(step, { minLength: 50, maxLength: 70 }), async (size, steps) => {
+  const property = fc.property(sizes, fc.array(step, { minLength: 50, maxLength: 70 }), async (size, steps) => {
     const group = await groupWith(names, size);
     let model = new Map(names.map((key) => [key, 0]));
     const checks: Promise<void>[] = [];

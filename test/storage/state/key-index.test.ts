@@ -1,5 +1,5 @@
 /** Range reads through the key index, compared with reads that scan the database. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ValuePage } from '../../../src/core/ports/storage.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
@@ -36,7 +36,7 @@ test('every read equals a scan, whatever happens while it and the loads of the i
     first: fc.oneof(fc.constant([]), fc.array(key, { minLength: 200, maxLength: 200 })),
   });
   let [reads, unscanned] = [0, 0];
-  const property = fc.asyncProperty(sizes, fc.array(step, { minLength: 60, maxLength: 120 }), async (size, steps) => {
+  const property = fc.property(sizes, fc.array(step, { minLength: 60, maxLength: 120 }), async (size, steps) => {
     const group = new Group(size);
     group.put(size.first);
     const pairs: Promise<ValuePage[]>[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { ValueRecord } from '../../../src/core/kv/types.ts';
 import { ValueCache } from '../../../src/storage/state/value-cache.ts';
@@ -48,7 +48,7 @@ test('a cache of size 0 holds nothing', () => {
   expect(cache.get(1, key, headerOf(one))).toBeUndefined();
 });
 
-test('over many wraparounds, a hit is always the value put for that key and revision', () => {
+test('over many wraparounds, a hit is always the value put for that key and revision', async () => {
   const step = fc.record({
     isPut: fc.boolean(),
     group: fc.integer({ min: 1, max: 2 }),
@@ -58,7 +58,7 @@ test('over many wraparounds, a hit is always the value put for that key and revi
     contentType: fc.constantFrom('', 'a/b', 'text/ü'),
   });
   let found = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), (steps) => {
       const cache = new ValueCache(1000);
       const put = new Map<string, ValueRecord>();

@@ -1,6 +1,6 @@
 /**
- * Content negotiation by the weights in `Accept` and `Accept-Encoding` (RFC 9110, section 12). The parser is Express's.
- * Its `accepts` is not used, because it breaks a tie by the order of the header and lets a wildcard choose any type.
+ * Content negotiation by the weights in `Accept` and `Accept-Encoding` (RFC 9110, section 12).
+ * Express's `accepts` is not used, because it breaks a tie by the order of the header and lets a wildcard choose any type.
  */
 import { parse } from 'content-type';
 

@@ -12,10 +12,7 @@ export interface Failure {
 export function createFailure(explain = (error: Error): Error => error): Failure {
   let first: Error | undefined;
   let listener: (error: Error) => void = () => undefined;
-  let resolve: (error: Error) => void = () => undefined;
-  const failed = new Promise<Error>((resolveFailed) => {
-    resolve = resolveFailed;
-  });
+  const { promise: failed, resolve } = Promise.withResolvers<Error>();
   const report = (reported: unknown): void => {
     if (first !== undefined) return;
     first = explain(asError(reported));

@@ -48,13 +48,8 @@ const closeDelayMs = 20;
 export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   const { identity, startTransport, clock, onListening } = options;
   const { nodeId, incarnation, nonce } = identity.identity();
-  let admitted: (() => void) | undefined;
-  let failed: ((error: Error) => void) | undefined;
-  const done = new Promise<void>((resolve, reject) => {
-    admitted = resolve;
-    failed = reject;
-  });
-  const fail = (error: unknown): void => failed?.(asError(error));
+  const { promise: done, resolve: admitted, reject }: PromiseWithResolvers<void> = Promise.withResolvers();
+  const fail = (error: unknown): void => reject(asError(error));
   let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
   const server = new RpcServer(notServingReasons.joining);
   server.register(joinStateRpc, async () => ownState(options, await measureSpace(options)));
@@ -67,7 +62,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
       name,
       response: admit(options, admission).then(
         (response) => {
-          if (response.type === 'admitted') admitted?.();
+          if (response.type === 'admitted') admitted();
           else inFlight = undefined;
           return response;
         },

@@ -76,10 +76,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
   // A node of another cluster may have a member's name and address. The starts that it has seen are another node's.
   const isForeign = (other: unknown): boolean => typeof other === 'string' && other !== clusterId;
   const unheard = new Set(members.map((member) => member.nodeId));
-  let finish: (found: string | undefined) => void = () => undefined;
-  const found = new Promise<string | undefined>((resolve) => {
-    finish = resolve;
-  });
+  const { promise: found, resolve: finish } = Promise.withResolvers<string | undefined>();
   let ask: (peer: NodeId) => Promise<void> = () => Promise.resolve();
   let over = false;
   let isUnverified = liveCopy !== undefined;

@@ -1,7 +1,7 @@
 /** Loads the simulator with a seeded bug applied. No file is changed. */
-import nodeModule from 'node:module';
+import { registerHooks } from 'node:module';
 import type { simulate } from '../simulation.ts';
-import { initialize, load, resolve, type HookData } from './hooks.ts';
+import { hooksFor, type HookData } from './hooks.ts';
 import { mutants, type SeededBug } from './mutants.ts';
 import { BrokenMutantError, moduleUrl, patchModules } from './patch.ts';
 
@@ -26,13 +26,6 @@ async function importPatched(entry: string, bug: SeededBug): Promise<unknown> {
 
 /** Loads a module and its relative imports again, under URLs that end in `data.query`. */
 export function importCopy(entry: string, data: HookData): Promise<unknown> {
-  registerHooks(data);
+  registerHooks(hooksFor(data));
   return import(moduleUrl(entry).href + data.query);
-}
-
-/** Node 26 prints a deprecation warning for `register`, and Node 20 lacks its successor. */
-function registerHooks(data: HookData): void {
-  if (Number.parseInt(process.versions.node) < 26) return nodeModule.register('./hooks.js', import.meta.url, { data });
-  void initialize(data);
-  (nodeModule as unknown as { registerHooks(hooks: object): void }).registerHooks({ resolve, load });
 }

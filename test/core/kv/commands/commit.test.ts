@@ -1,5 +1,5 @@
 /** The home's side of a commit in two rounds. `test/server/node/two-rounds` runs the whole protocol. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { changesOf } from '../../../../src/core/kv/changes.ts';
 import {
@@ -112,7 +112,7 @@ test('watchers get the changes of a commit, which usually needs no change record
   }
 });
 
-test('shares in three partitions give the result and the values that one partition gives', () => {
+test('shares in three partitions give the result and the values that one partition gives', async () => {
   const keys = ['1a', '1b', '2a', '2b', '3a'];
   const key = fc.constantFrom(...keys);
   const operations = fc.array(
@@ -136,7 +136,7 @@ test('shares in three partitions give the result and the values that one partiti
     partition.apply(shareOf([put('1a', 'word'), put('2a', '7'), put('3a', 'word')]));
     return partition;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(comparisons, operations, operations, (compare, then, otherwise) => {
       const whole = { ...shareOf(then, otherwise), compare };
       const [home, ...others] = splitTransaction(whole, layout) as [Share, ...Share[]];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { changesOf } from '../../../../src/core/kv/changes.ts';
 import { commandHeaderBytes, encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
@@ -73,9 +73,9 @@ test.each([
   });
 });
 
-test('the sum of any two 64-bit integers is exact or rejected', () => {
+test('the sum of any two 64-bit integers is exact or rejected', async () => {
   const integer = fc.bigInt(min, max);
-  fc.assert(
+  await fc.assert(
     fc.property(integer, integer, (start, by) => {
       const partition = new Partition();
       partition.apply(batch(increment('n', start)));

@@ -1,5 +1,5 @@
 /** The lease steps of one partition, and their encodings. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { changesOf } from '../../../../src/core/kv/changes.ts';
 import { commandHeaderBytes, decodeCommand, encodeCommand, isLeaseRenewal } from '../../../../src/core/kv/command.ts';
@@ -248,12 +248,12 @@ test('a leased put, the rows and the results have their stored encodings', () =>
   }
 });
 
-test('an id has one spelling, and all other text names an unknown lease', () => {
+test('an id has one spelling, and all other text names an unknown lease', async () => {
   const id = fc.record({
     home: fc.integer({ min: 1, max: 1e8 }),
     revision: fc.maxSafeNat().map((n) => Math.max(1, n)),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       id,
       fc.string({ unit: fc.constantFrom(...Array.from('0019-- .e\n')), maxLength: 24 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { changesOf } from '../../../../src/core/kv/changes.ts';
 import {
@@ -166,7 +166,7 @@ describe('the encoding', () => {
     expect(decodeCommand(body).command).toEqual(command);
   });
 
-  test('of a corrupt step is rejected, or is exactly that of another step', () => {
+  test('of a corrupt step is rejected, or is exactly that of another step', async () => {
     const damage = fc.tuple(fc.constantFrom(...golden), fc.nat(), fc.nat(127), fc.nat(3));
     const property = fc.property(damage, ([[step], at, byte, cut]) => {
       const whole = encodeCommand({ type: 'restore', attempt: 259, ...step });
@@ -180,7 +180,7 @@ describe('the encoding', () => {
       }
       return again.equals(body);
     });
-    expect(fc.check(property, { numRuns: 1000 }).counterexample).toBeNull();
+    await fc.assert(property, { numRuns: 1000 });
   });
 
   test('of its results can be decoded', () => {

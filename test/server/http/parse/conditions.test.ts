@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseConditions } from '../../../../src/server/http/parse/conditions.ts';
 
@@ -43,12 +43,12 @@ test.each(['', '1-42', '"1-42', '"1-42" "1-43"', ',', ' , ,', '"1-42",x', '*, "1
   },
 );
 
-test('empty list elements are ignored', () => {
+test('empty list elements are ignored', async () => {
   const elements = fc.array(fc.constantFrom('', ' ', '\t', '"1-2"', ' W/"1-3" ', '"a,,b"'));
   const ignored = fc.property(elements, (list) => {
     expect(parse(list.join())).toEqual(parse(list.filter((element) => element.trim() !== '').join()));
   });
-  fc.assert(ignored);
+  await fc.assert(ignored);
 });
 
 test('more ETags than a command can carry are refused', () => {

@@ -1,5 +1,5 @@
 /** JSON that would be expensive to parse is refused unparsed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { measureJson } from '../../../../src/server/http/parse/json-limits.ts';
 import { expectProblem } from '../expect-response.ts';
@@ -43,7 +43,7 @@ it('does not echo an oversized TTL', async () => {
   expect(expectProblem(answer, 'invalid_ttl').detail.length).toBeLessThan(400);
 });
 
-it('measures any JSON as a walk over the parsed value does', () => {
+it('measures any JSON as a walk over the parsed value does', async () => {
   const isNested = (value: unknown): value is object => typeof value === 'object' && value !== null;
   const children = (value: unknown): unknown[] => (isNested(value) ? Object.values(value) : []);
   const depth = (value: unknown): number => (isNested(value) ? 1 + Math.max(0, ...children(value).map(depth)) : 0);
@@ -58,5 +58,5 @@ it('measures any JSON as a walk over the parsed value does', () => {
       nestedBytes: Buffer.byteLength(nested.map((one) => JSON.stringify(one)).join('')),
     });
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

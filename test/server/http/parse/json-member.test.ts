@@ -1,5 +1,5 @@
 /** Finds the raw text of a member's value in every form that JSON allows. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { memberText } from '../../../../src/server/http/parse/json-member.ts';
 
@@ -32,7 +32,7 @@ it.each([
   expect(valueIn(json)).toBe(text);
 });
 
-it('finds what JSON.parse finds', () => {
+it('finds what JSON.parse finds', async () => {
   const name = fc.oneof(fc.constantFrom('value', 'val', 'value"', '\\'), fc.string());
   const member = fc.tuple(name, fc.jsonValue());
   const written = fc.record({
@@ -41,7 +41,7 @@ it('finds what JSON.parse finds', () => {
     after: fc.dictionary(name, fc.jsonValue()),
     indent: fc.constantFrom('', ' ', '\t', '\r\n'),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(written, ({ before, value, after, indent }) => {
       const json = JSON.stringify(
         Object.fromEntries([...before, ['value', value], ...Object.entries(after)]),

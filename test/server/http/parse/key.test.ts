@@ -1,5 +1,5 @@
 /** Keys in paths: every key has an encoding, and different keys never share one. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { keyInJson, parseBase64UrlKey, parsePathKey } from '../../../../src/server/http/parse/key.ts';
 import { originForm, percentDecode, splitTarget } from '../../../../src/server/http/parse/target.ts';
@@ -8,9 +8,9 @@ const keyBytesMax = 1024;
 const keyBytes = fc.uint8Array({ minLength: 1, maxLength: 64 }).map((bytes) => Buffer.from(bytes));
 
 describe('a key in a path', () => {
-  it('is the text that was encoded, whatever it is', () => {
+  it('is the text that was encoded, whatever it is', async () => {
     const text = fc.string({ unit: 'binary', minLength: 1, maxLength: 64 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (key) => {
         const parsed = parsePathKey(encodeURIComponent(key), keyBytesMax);
         expect(parsed).toEqual({ type: 'key', bytes: Buffer.from(key) });
@@ -19,9 +19,9 @@ describe('a key in a path', () => {
     );
   });
 
-  it('never throws, and refuses with a sentence', () => {
+  it('never throws, and refuses with a sentence', async () => {
     const path = fc.string({ unit: 'grapheme-ascii', maxLength: 40 }).map((text) => text.replaceAll('x', '%'));
-    fc.assert(
+    await fc.assert(
       fc.property(path, (text) => {
         const parsed = parsePathKey(text, keyBytesMax);
         if (parsed.type === 'failure') expect([parsed.code, parsed.detail.at(-1)]).toEqual(['invalid_key', '.']);
@@ -37,16 +37,16 @@ describe('a key in a path', () => {
 });
 
 describe('a key as base64url', () => {
-  it('can be any bytes', () => {
-    fc.assert(
+  it('can be any bytes', async () => {
+    await fc.assert(
       fc.property(keyBytes, (bytes) => {
         expect(parseBase64UrlKey(bytes.toString('base64url'), keyBytesMax)).toEqual({ type: 'key', bytes });
       }),
     );
   });
 
-  it('has one encoding', () => {
-    fc.assert(
+  it('has one encoding', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 24 }), (text) => {
         const parsed = parseBase64UrlKey(text, keyBytesMax);
         if (parsed.type === 'key') expect(parsed.bytes.toString('base64url')).toBe(text);
@@ -56,8 +56,8 @@ describe('a key as base64url', () => {
 });
 
 describe('percent-decoding', () => {
-  it('gives the bytes that were encoded, and happens once', () => {
-    fc.assert(
+  it('gives the bytes that were encoded, and happens once', async () => {
+    await fc.assert(
       fc.property(keyBytes, (bytes) => {
         const encoded = bytes.toString('hex').replaceAll(/../g, '%$&');
         expect(percentDecode(encoded)).toEqual(bytes);

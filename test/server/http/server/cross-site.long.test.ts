@@ -1,5 +1,5 @@
 /** Pages from other origins cannot change state through any route. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { routes } from '../../../../src/server/http/application.ts';
 import { isCrossSite } from '../../../../src/server/http/server/cross-site.ts';
@@ -123,7 +123,7 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
   });
 });
 
-it('treats any other Origin as foreign', () => {
+it('treats any other Origin as foreign', async () => {
   const refused = fc.property(fc.oneof(fc.string(), fc.webUrl()), fc.string(), (origin, forwarded) =>
     isCrossSite({
       method: 'POST',
@@ -132,5 +132,5 @@ it('treats any other Origin as foreign', () => {
       headers: { host: 'db.test', origin, forwarded },
     }),
   );
-  fc.assert(refused);
+  await fc.assert(refused);
 });

@@ -1,7 +1,7 @@
 /** Which requests bypass Node's parser, and that clients see no difference. */
 import { createServer } from 'node:http';
 import { Duplex } from 'node:stream';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { PlainRequests } from '../../../../src/server/http/server/plain-request.ts';
 import { RawConnection } from '../http-client.ts';
@@ -144,7 +144,7 @@ describe('request smuggling', () => {
     const next = Buffer.from(`${get}\r\n`);
     let accepted = 0;
     await fc.assert(
-      fc.asyncProperty(text, async (sent) => {
+      fc.property(text, async (sent) => {
         const bytes = Buffer.from(sent, 'latin1');
         const request = requests.read(bytes);
         if (request === undefined) return;
@@ -211,7 +211,7 @@ describe('any input', () => {
 
   it('gets the same response with and without the fast path', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(request, { minLength: 1, maxLength: 4 }), async (pieces) => {
+      fc.property(fc.array(request, { minLength: 1, maxLength: 4 }), async (pieces) => {
         const [direct, express] = await Promise.all(fronts.map((front) => answersOf(front, pieces)));
         expect(direct).toEqual(express);
       }),

@@ -1,5 +1,5 @@
 /** Scans with a delimiter or a tag, from the service down to the range reads of each partition. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { prefixEnd, Scratch } from '../../../../src/base/bytes.ts';
 import { keyHash, throughTag } from '../../../../src/base/key-hash.ts';
@@ -121,7 +121,7 @@ describe('a scan with a delimiter', () => {
       partitions: fc.integer({ min: 1, max: 4 }),
       scanPieceKeysMax: fc.constantFrom(1, 2, 1000),
     });
-    const property = fc.asyncProperty(cases, async ({ keys, prefix, start, delimiter, reverse, limit, ...shape }) => {
+    const property = fc.property(cases, async ({ keys, prefix, start, delimiter, reverse, limit, ...shape }) => {
       const names = keys
         .filter(([key, is]) => (is === 'stored' || is === 'staged') && key.startsWith(prefix) && key >= prefix + start)
         .map(([key]) => {
@@ -182,12 +182,12 @@ describe('a range within one tag', () => {
     expect(await cluster.list({ ...queryOf('{a}', undefined), to: bytes('{c') }, 100)).toEqual(['{a}1', '{b}1']);
   });
 
-  test('all keys that continue a tagged prefix have its hash', () => {
+  test('all keys that continue a tagged prefix have its hash', async () => {
     const part = fc.string({ unit: fc.constantFrom('a', 'b', '{', '}'), maxLength: 7 });
     const property = fc.property(part, part, (key, suffix) => {
       const tagged = throughTag(bytes(key));
       if (tagged !== undefined) expect(keyHash(Buffer.concat([tagged, bytes(suffix)]))).toBe(keyHash(bytes(key)));
     });
-    fc.assert(property, { numRuns: 2000 });
+    await fc.assert(property, { numRuns: 2000 });
   });
 });

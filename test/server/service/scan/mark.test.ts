@@ -1,5 +1,5 @@
 /** The text form of marks, and the positions that they get. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { rangesMax } from '../../../../src/api/limits.ts';
 import { defaults } from '../../../../src/config/config.ts';
@@ -18,15 +18,15 @@ const marks: fc.Arbitrary<Mark> = fc.record({
   positions: fc.array(fc.record({ incarnation: number, index: number, expiresAt: number }), { maxLength: 20 }),
 });
 
-test('a mark is safe in a URL, and parses to what was formatted', () => {
+test('a mark is safe in a URL, and parses to what was formatted', async () => {
   const property = fc.property(marks, (mark) => {
     expect(formatMark(mark)).toMatch(/^[\w-]+$/);
     expect(parseMark(formatMark(mark))).toEqual(mark);
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
 });
 
-test('a damaged mark is rejected, or parses to one that can be sent to a partition', () => {
+test('a damaged mark is rejected, or parses to one that can be sent to a partition', async () => {
   const counts = { rejected: 0, parsed: 0 };
   const property = fc.property(marks, fc.nat(), fc.nat(3), bytes, (mark, place, removed, inserted) => {
     const valid = Buffer.from(formatMark(mark), 'base64url');
@@ -38,16 +38,16 @@ test('a damaged mark is rejected, or parses to one that can be sent to a partiti
     expect(parsed.positions.flatMap(Object.values).every(Number.isSafeInteger)).toBe(true);
     expect(parseMark(formatMark(parsed))).toEqual(parsed);
   });
-  fc.assert(property, options);
+  await fc.assert(property, options);
   expect(Math.min(counts.rejected, counts.parsed)).toBeGreaterThan(50);
 });
 
-test('text that is not a whole mark is rejected', () => {
+test('text that is not a whole mark is rejected', async () => {
   const positions = [{ incarnation: 1, index: 300, expiresAt: 0 }];
   const valid = formatMark({ from: Buffer.from('a'), to: undefined, cluster: 7, positions });
   const cut = Buffer.from(valid, 'base64url').subarray(0, -1).toString('base64url');
   for (const text of ['', `${valid}=`, ` ${valid}`, `B${valid.slice(1)}`, cut]) expect(parseMark(text)).toBeUndefined();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (text) => parseMark(text) === undefined),
     options,
   );

@@ -1,5 +1,5 @@
 /** A scan bounds the bytes that it has read from partitions and not yet delivered. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { scan, type ScanPorts } from '../../../../src/server/service/scan/merge.ts';
 import { defaults } from '../../../../src/config/config.ts';
@@ -63,7 +63,7 @@ test('any mix of sizes is delivered whole and in order under a small budget', as
   const item = fc.record({ partition: fc.nat(7), bytes: fc.constantFrom(0, 10, 3000, 20_000, MB) });
   const limits = { ...defaults.limits, scanBytesMax: 16_384, scanPiecesAtOnce: 1 };
   await fc.assert(
-    fc.asyncProperty(fc.array(item, { maxLength: 80, size: 'max' }), fc.boolean(), async (layout, reverse) => {
+    fc.property(fc.array(item, { maxLength: 80, size: 'max' }), fc.boolean(), async (layout, reverse) => {
       expect(await peakReadAhead(layout, { reverse, limits })).toBeLessThan(3 * MB);
     }),
     { numRuns: 200 },

@@ -1,5 +1,5 @@
 /** A scan's merge yields every key once and in order, for any page sizes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { prefixEnd } from '../../../../src/base/bytes.ts';
 import type { KvOutcome } from '../../../../src/cluster/routing/requests.ts';
@@ -81,7 +81,7 @@ const key = fc.string({ unit: fc.constantFrom('a', 'b', 'é', '\u0000', '🚢'),
 describe('a scan', () => {
   test('yields every key of every partition once, in byte order, for any page size', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(key, { maxLength: 60 }),
         fc.integer({ min: 1, max: 9 }),
         fc.boolean(),
@@ -164,8 +164,8 @@ describe('a scan', () => {
   });
 });
 
-test('a heap returns its items in sorted order', () => {
-  fc.assert(
+test('a heap returns its items in sorted order', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 3 })), fc.boolean(), (keys, reverse) => {
       const heap = new KeyHeap<{ readonly key: Uint8Array }>(reverse);
       for (const one of keys) heap.push({ key: one });

@@ -1,5 +1,5 @@
 /** The `changes` call: valid messages survive a round trip, and malformed ones are refused. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   decodeChanges,
@@ -86,8 +86,8 @@ const anyChange = fc
   .map(([change, ofWrite]) => ({ ...change, ...ofWrite }));
 const anyAnswer = fc.array(anyChange).map((changes) => ({ ...answer, entries: [{ index: 41, changes }] }));
 
-test('every field of a change arrives, including a version that is not that of its entry', () => {
-  fc.assert(
+test('every field of a change arrives, including a version that is not that of its entry', async () => {
+  await fc.assert(
     fc.property(anyAnswer, (sent) => {
       const wire = Buffer.from(encodePayload(encodeChanges(sent)));
       expect(decodeChanges(decodePayload(new WireReader(wire, 0)))).toEqual(sent);
@@ -136,7 +136,7 @@ test.each<[string, unknown]>([
   expect(decodeChanges(payload)).toBeUndefined();
 });
 
-test('decoding never throws', () => {
+test('decoding never throws', async () => {
   const leaf = fc.oneof(fc.constantFrom('put', 'delete', 'changes'), fc.integer(), fc.uint8Array({ maxLength: 4 }));
   const payload = fc.oneof(
     fc.anything(),
@@ -147,7 +147,7 @@ test('decoding never throws', () => {
       entries: fc.array(fc.oneof(fc.anything(), fc.array(fc.oneof(leaf, fc.array(leaf))))),
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(payload, (some) => {
       decodeChangesRequest(some);
       const decoded = decodeChanges(some);

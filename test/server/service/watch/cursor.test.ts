@@ -1,5 +1,5 @@
 /** Watch cursors survive a round trip, and any other text is refused. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   formatCursor,
@@ -40,8 +40,8 @@ function cursorWith(...bytes: number[]): string {
 }
 
 describe('a cursor', () => {
-  test('survives a round trip', () => {
-    fc.assert(
+  test('survives a round trip', async () => {
+    await fc.assert(
       fc.property(target, positions, (watched, places) => {
         expect(parseCursor(watched, formatCursor(nameOf(watched), of(places)))).toEqual(of(places));
       }),
@@ -70,8 +70,8 @@ describe('a cursor', () => {
     expect(parseCursor(orders, cursorWith(1, 1, ...bytes, 0))).toEqual(of(places));
   });
 
-  test('is valid only for its own target', () => {
-    fc.assert(
+  test('is valid only for its own target', async () => {
+    await fc.assert(
       fc.property(target, target, positions, (one, other, places) => {
         fc.pre(one.type !== other.type || Buffer.compare(one.bytes, other.bytes) !== 0);
         expect(parseCursor(other, formatCursor(nameOf(one), of(places)))).toBe('of_another');
@@ -98,14 +98,14 @@ describe('an invalid cursor', () => {
     expect(parseCursor(orders, text)).toBe('malformed');
   });
 
-  test('never throws, and yields only safe integers', () => {
+  test('never throws, and yields only safe integers', async () => {
     const bytes = fc.uint8Array({ maxLength: 60 });
     const texts = fc.oneof(
       fc.string(),
       bytes.map((some) => Buffer.from(some).toString('base64url')),
       bytes.map((some) => cursorWith(...some)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => {
         const parsed = parseCursor(orders, text);
         if (typeof parsed === 'string') return;
@@ -118,7 +118,7 @@ describe('an invalid cursor', () => {
   });
 });
 
-test('the cursor of a listing keeps its key, is recognized by clients, and is refused when cut within the key', () => {
+test('the cursor of a listing keeps its key, is recognized by clients, and is refused when cut within the key', async () => {
   const property = fc.property(target, positions, fc.uint8Array({ maxLength: 1025 }), (watched, places, suffix) => {
     const cursor = { ...of(places), unlistedSuffix: Buffer.from(suffix) };
     const text = formatCursor(nameOf(watched), cursor);
@@ -128,5 +128,5 @@ test('the cursor of a listing keeps its key, is recognized by clients, and is re
       expect(parseCursor(watched, Buffer.from(text, 'base64url').toString('base64url', 0, bytes))).toBe('malformed');
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

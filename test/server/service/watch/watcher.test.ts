@@ -1,5 +1,5 @@
 /** The events that one watcher receives, and the cursors from which it can resume. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { parseCursor, type Positions, type WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import { Watcher } from '../../../../src/server/service/watch/watcher.ts';
@@ -143,8 +143,8 @@ const targets = fc.constantFrom<WatchTarget>(
   { type: 'key', bytes: Buffer.from('b') },
 );
 
-test('a watcher that is disconnected after any change and resumes from its cursor receives everything once', () => {
-  fc.assert(
+test('a watcher that is disconnected after any change and resumes from its cursor receives everything once', async () => {
+  await fc.assert(
     fc.property(history, targets, (pages, target) => {
       const beginning = new Map([[one, at(0)], [two, at(0)]]); // prettier-ignore
       const tellAll = (from: Positions): Told[] => {
