@@ -116,6 +116,8 @@ export default defineConfig({
     execArgv: nodeFlags,
     // Otherwise each project transforms the sources again. The key includes a module's id, which holds any patch.
     fsModuleCache: true,
+    // A shared server decides once whether Node.js loads a source, so a worker could get two copies of a module.
+    sharedViteServer: false,
     // Builds, also those of releases, run as they are. Transformed, they would load and run more slowly.
     server: { deps: { external: [/\/dist\/.*\.js$/] } },
     // Many files start a cluster, which keeps a second core busy. Others wait, so two workers would not fill two cores.

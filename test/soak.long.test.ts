@@ -75,8 +75,8 @@ test('the summary of several runs has their failures, unfinished files, slowest 
     shell(`TEST_LOG=log node_modules/.bin/vitest run --config config/vitest.config.ts ${files}`);
   }
   const { output } = shell('node config/test/print-log.js log');
-  expect(output).toMatch(/FAILED test\/fails.test.ts .*\ndraws\ndrew .*\n +at .*fails.test.ts/);
-  expect(output).toMatch(/FAILED test\/killed.test.ts .*\nIt did not finish/);
+  expect(output).toMatch(/FAILED test\/fails.test.ts\ndraws\ndrew .*\n +at .*fails.test.ts/);
+  expect(output).toMatch(/FAILED test\/killed.test.ts\nIt did not finish/);
   expect(output).toContain('FAILED Unhandled errors');
   expect(output).toMatch(/The ten slowest files:\n( +\d+ s {2}test\/.*\n){2}\n1 passed, 3 failed, 0 skipped\n$/);
 });

@@ -126,7 +126,7 @@ describe('doctor', () => {
   it('passes a healthy cluster', async () => {
     const measured = expect.stringMatching(/^(ok|warn)$/) as string;
     const healthy = { code: 0, reachability: 'ok', redundancy: 'ok', versions: 'ok', certificates: 'ok' };
-    await expect.poll(levels, patiently).toMatchObject({ ...healthy, disk: measured, fsync: measured });
+    await expect.poll(() => levels(), patiently).toMatchObject({ ...healthy, disk: measured, fsync: measured });
   });
 
   it('skips what a narrow token may not see, which fails only with --strict', async () => {

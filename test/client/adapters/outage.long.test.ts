@@ -75,6 +75,6 @@ it('survives the loss of the cluster during a request, and works again after a r
   expect(await status()).toBe(500);
 
   await node.restart();
-  await expect.poll(status).toBe(200);
+  await expect.poll(() => status()).toBe(200);
   await vi.waitFor(() => db.open(), { timeout: 60_000 });
 });
