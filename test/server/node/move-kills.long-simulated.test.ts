@@ -107,6 +107,9 @@ describe('a node comes back empty', () => {
   const parts = { ...apart, target: 'n9' };
   const begin = (world: MovingWorld): Promise<void> => {
     world.nodes.replaceMachine(parts.source).start();
+    // The repair must end before the admission, or the controller would redirect it to the returning node.
+    world.nodes.slow.add(parts.source);
+    world.nodes.world.scheduler.after(500, () => void world.nodes.slow.delete(parts.source));
     const { source: nodeId } = parts;
     const node = { nodeId: nodeId as NodeId, http: `http://${nodeId}:1`, peer: `${nodeId}:1`, labels: {}, weight: 1 };
     world.ask({ type: 'add_node', node });
