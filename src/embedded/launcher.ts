@@ -45,7 +45,7 @@ await exported.runThread({ onReady: saveCacheLater });
 
 /**
  * Identifies the Node.js binary and V8's flags, or returns undefined if no cache may be used. V8's tag is not enough:
- * Two releases of Node.js can have the same one. Hashing the binary would take longer than compiling, so its path, size
+ * two releases of Node.js can have the same one. Hashing the binary would take longer than compiling, so its path, size
  * and time tell two builds of one version apart.
  */
 function identifyRuntime(): string | undefined {
