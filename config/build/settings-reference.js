@@ -4,6 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { withUnit } from '../../src/config/units.ts';
 
 export const pageFiles = {
   common: new URL('../../docs/reference/configuration.md', import.meta.url),
@@ -19,11 +20,6 @@ const topics = {
   Limits: ['limits', 'watch', 'state', 'metrics'],
   Storage: ['storage', 'backup', 'scrub'],
   Replication: ['raft', 'placement', 'snapshots', 'transport'],
-};
-
-const units = {
-  bytes: { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 },
-  milliseconds: { d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 },
 };
 
 /** @typedef {{ common: string, advanced: string }} Pages */
@@ -83,23 +79,17 @@ function row([path, setting]) {
   return `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`;
 }
 
-/** Operators copy the defaults of public settings, so those also appear as they are typed. */
+/** Operators copy the defaults of public settings, so those appear as they are typed. */
 function formatDefault({ default: value, unit, public: isPublic }) {
   const typed = `\`${typeof value === 'string' ? value : JSON.stringify(value)}\``;
   if (typeof value !== 'number') return typed;
   const readable = withUnit(value, unit);
-  if (!isPublic) return readable;
-  return Number.parseFloat(readable) === value ? typed : `${typed} (${readable})`;
+  return isPublic ? `\`${readable.replace(' ', '')}\`` : readable;
 }
 
 function formatRange({ check, expected, unit }) {
   if (check.type === 'integer') return `${withUnit(check.minimum, unit)} to ${withUnit(check.maximum, unit)}`;
   return check.enum?.map((value) => `\`${value}\``).join(', ') ?? expected;
-}
-
-function withUnit(value, unit) {
-  const [name, size] = Object.entries(units[unit] ?? {}).find(([, each]) => value % each === 0) ?? [];
-  return value === 0 || name === undefined ? String(value) : `${value / size} ${name}`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -179,7 +179,7 @@ const modules = {
     types: ['client'],
     packages: ['node:', 'classic-level', '@aws-sdk/client-s3'],
   },
-  config: { values: ['base', 'api/member-fields'], packages: ['node:', 'ajv', 'jsonc-parser'] },
+  config: { values: ['base', 'api/member-fields', 'api/ttl'], packages: ['node:', 'ajv', 'jsonc-parser'] },
 
   storage: {
     values: ['core/raft/types', 'core/kv', ...shared],

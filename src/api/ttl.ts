@@ -1,4 +1,4 @@
-/** Parses durations as clients write them: TTLs and staleness bounds. */
+/** Parses durations as users write them: TTLs, staleness bounds, flags and settings. */
 
 const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000, w: 604_800_000 } as const;
 const ttlMsMin = 1;
@@ -41,19 +41,26 @@ export function parseWait(text: string): number | undefined {
   return ms !== undefined && ms <= ttlMsMax ? Math.ceil(ms) : undefined;
 }
 
+/** Returns milliseconds, neither rounded nor limited. Undefined for a bare number, whose unit only the caller knows. */
+export function parseWithUnits(text: string): number | undefined {
+  return seconds.test(text) ? undefined : exactMs(text);
+}
+
 export const ttlHelp =
   'Use 1 ms to 10 years, written like 1500ms, 60s, 1.5s, 5m, 1h30m, 1d, 1w or PT1H, or seconds such as 60.';
 
 /** The error message for a `text` that `parseTtl` refused. `field` is the name it was sent under. */
 export function explainDuration(field: string, text: string, help = ttlHelp): string {
   const shown = text.length > shownCharactersMax ? `${text.slice(0, shownCharactersMax)}…` : text;
-  return `Invalid ${field} ${JSON.stringify(shown)}${causeOf(shown)}. ${help}`;
+  const cause = ambiguityOf(shown);
+  return `Invalid ${field} ${JSON.stringify(shown)}${cause === undefined ? '' : `: ${cause}`}. ${help}`;
 }
 
-function causeOf(text: string): string {
-  if (/\d ?(?:mo|y)|^P[^T]*M/i.test(text)) return ': months and years vary in length, so write days (30d)';
-  if (/^[^hHtT]*\d ?M(?![a-zA-Z])/.test(text)) return ': "M" is ambiguous, it could mean minutes or months';
-  return '';
+/** Says why a refused `text` has no single meaning, if that is the reason. */
+export function ambiguityOf(text: string): string | undefined {
+  if (/\d ?(?:mo|y)|^P[^T]*M/i.test(text)) return 'months and years vary in length, so write days (30d)';
+  if (/^[^hHtT]*\d ?M(?![a-zA-Z])/.test(text)) return '"M" is ambiguous, it could mean minutes or months';
+  return undefined;
 }
 
 function exactMs(text: string): number | undefined {

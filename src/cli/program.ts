@@ -8,6 +8,7 @@ import { partitionsOrAuto } from './cluster/partition-count.ts';
 import { addClientCommands, commandFirst } from './keys/commands.ts';
 import { addClusterCommands } from './cluster/commands.ts';
 import { addDiagnosisCommands } from './diagnosis/commands.ts';
+import { durationIn } from './duration-flags.ts';
 import { addEmbeddedCommands } from './embedded/commands.ts';
 import { addHelp } from './help.ts';
 import { addInitCommands } from './init/commands.ts';
@@ -165,7 +166,11 @@ function addSim(program: Command): void {
     .option('--seed <number>', 'run one seed; the result is the same on every machine', seedNumber)
     .option('--seeds <count>', 'number of seeds to run (default: 200, or 20 with --neighbours)', countNumber)
     .option('--from <number>', 'first seed (default: derived from the Flotilla commit or version)', seedNumber)
-    .option('--minutes <minutes>', 'keep running seeds for this long', countNumber)
+    .option(
+      '--minutes <minutes>',
+      'keep running seeds for this long, such as 30 or 2h',
+      durationIn('minutes', countNumber),
+    )
     .option('--trace', 'print every event (with --seed)')
     .option('--minimize', 'search for a shorter run with the same failure (with --seed)')
     .option('--coverage', 'list the code that the runs never executed (in a git checkout, without --bug)')
@@ -173,7 +178,7 @@ function addSim(program: Command): void {
     .option(
       '--seconds <seconds>',
       'simulated seconds of fault injection per run (default: 5 to 60, chosen by the seed)',
-      countNumber,
+      durationIn('seconds', countNumber),
     )
     .option('--clients <count>', 'number of clients (default: 10)', countNumber)
     .option(
@@ -222,7 +227,7 @@ function addChaos(program: Command): void {
   program
     .command('chaos')
     .description('inject faults into a temporary local cluster and check its responses')
-    .option('--minutes <minutes>', 'duration of the test', countNumber, 5)
+    .option('--minutes <minutes>', 'duration of the test, such as 30 or 2h', durationIn('minutes', countNumber), 5)
     .option('--seed <number>', 'seed for the sequence of faults', seedNumber, 1)
     .addOption(new Option('--nodes <count>', 'number of nodes').choices(['3', '5', '7']).default('3'))
     .option('--partitions <count>', 'number of partitions', countNumber, 12)
@@ -279,7 +284,12 @@ function addCheck(program: Command): void {
     .command('check')
     .description('check a recorded history for linearizability')
     .argument('<history>', 'JSON Lines file with one operation per line, or - for standard input')
-    .option('--seconds <seconds>', 'time limit; an undecided check exits with code 1', seconds, 60)
+    .option(
+      '--seconds <seconds>',
+      'time limit; an undecided check exits with code 1',
+      durationIn('seconds', seconds),
+      60,
+    )
     .action(async (file: string, options: { readonly seconds: number }) => {
       const { runCheck } = await import('./testing/check.ts');
       await runCheck({ file, seconds: options.seconds });

@@ -14,6 +14,8 @@ export interface Problem {
   readonly found: unknown;
   /** Where the problem was found, if that differs from the source of the setting's value. */
   readonly source?: string;
+  /** Why the value that was found is not what was expected, where a reader could miss it. */
+  readonly cause?: string | undefined;
   /** A sentence that says what to do about an unknown setting. Default: the nearest name is suggested. */
   readonly remedy?: string;
 }

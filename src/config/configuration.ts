@@ -17,7 +17,7 @@ import { reviewUnknownVariables } from './misspelled-variables.ts';
 import { refuseMistakenValues } from './mistaken-values.ts';
 import { normalizeOrigins } from './origins.ts';
 import { configKeys, configSchema, environmentName } from './schema.ts';
-import { readValue } from './values.ts';
+import { readValue, unitMistakeIn } from './values.ts';
 
 /** One value given on the command line. */
 export interface Flag {
@@ -69,7 +69,9 @@ export function loadConfiguration(input: ConfigurationInput): ConfigurationResul
   const result = draft.toObject();
   // A joining node needs no bootstrap section, so its settings must not be reported as missing.
   if (draft.has('join') && !bootstrapKeys.some((path) => draft.has(path))) delete result['bootstrap'];
-  for (const problem of checkKeys(result)) draft.add(problem);
+  for (const problem of checkKeys(result)) {
+    draft.add({ ...problem, found: draft.textsWithUnit.get(problem.path) ?? problem.found });
+  }
   if (draft.hasProblems()) return bad(draft);
   // Adding and deleting properties left `result` as a hash table in V8. A copy has fast properties again.
   const config = { ...result } as unknown as Config;
@@ -184,10 +186,16 @@ function addValue(draft: ConfigDraft, { path, given, source }: GivenValue): void
     return draft.add({ path, expected: 'the path of a file, not its content', found: '(hidden)', source });
   }
   const value = typeof given === 'string' ? readValue(declaration, given) : given;
-  if (value === undefined) return draft.add({ path, expected: declaration.expected, found: given, source });
+  if (value === undefined) {
+    const cause = unitMistakeIn(declaration, String(given));
+    return draft.add({ path, expected: declaration.expected, found: given, cause, source });
+  }
   const expected = typeof given === 'string' && declaration.reads === 'json' ? syntaxExpectedIn(given) : undefined;
   if (expected !== undefined) return draft.add({ path, expected, found: given, source });
   draft.set(path, value, source);
+  const hasUnit = declaration.unit !== undefined && typeof given === 'string' && Number(given) !== value;
+  if (hasUnit) draft.textsWithUnit.set(path, given);
+  else draft.textsWithUnit.delete(path);
 }
 
 /**

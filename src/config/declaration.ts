@@ -2,6 +2,7 @@
  * The functions that declare settings. A declaration is the only source of a setting's type, default, validation and
  * row in the manual (config/build/settings-reference.js). The function gives the type and unit.
  */
+import { withUnit, type Unit } from './units.ts';
 
 export const KiB = 1024;
 export const MiB = 1024 * KiB;
@@ -32,14 +33,26 @@ type IntegerOptions = Options<number> & { readonly range: readonly [min: number,
 /** The values that a setting accepts. */
 export interface Format {
   /** How `readValue` converts the text of a flag or variable. A `file` is relative to the configuration file. */
-  readonly reads: 'text' | 'path' | 'file' | 'choice' | 'number' | 'number or word' | 'boolean' | 'list' | 'json';
+  readonly reads:
+    | 'text'
+    | 'path'
+    | 'file'
+    | 'choice'
+    | 'number'
+    | 'number or word'
+    | 'size'
+    | 'rate'
+    | 'duration'
+    | 'boolean'
+    | 'list'
+    | 'json';
   /** Completes "expected …" in an error. */
   readonly expected: string;
   /** A short form of `expected` for the reference. Without it, the reference shows the bounds or values of `check`. */
   readonly rangeText?: string;
-  /** The JSON schema of the value. */
+  /** The JSON schema of the value, after text has been converted. */
   readonly check: Readonly<Record<string, unknown>>;
-  readonly unit?: 'bytes' | 'milliseconds';
+  readonly unit?: Unit;
 }
 
 export interface Declaration<Value = unknown> extends Format {
@@ -82,22 +95,31 @@ export function setting<Value = string>(format: Format, options: Options<NoInfer
 }
 
 export function integer(options: IntegerOptions): Declaration<number> {
-  return integerIn(undefined, options);
+  const [minimum, maximum] = options.range;
+  return integerIn({ reads: 'number', expected: `a whole number from ${minimum} to ${maximum}` }, options);
 }
 
 export function bytes(options: IntegerOptions): Declaration<number> {
-  return integerIn('bytes', options);
+  return quantity('size', 'bytes', options);
+}
+
+export function bytesPerSecond(options: IntegerOptions): Declaration<number> {
+  return quantity('rate', 'bytes', options);
 }
 
 export function milliseconds(options: IntegerOptions): Declaration<number> {
-  return integerIn('milliseconds', options);
+  return quantity('duration', 'milliseconds', options);
 }
 
-function integerIn(unit: Format['unit'], { range, ...options }: IntegerOptions): Declaration<number> {
+function quantity(reads: 'size' | 'rate' | 'duration', unit: Unit, options: IntegerOptions): Declaration<number> {
+  const [minimum, maximum] = options.range.map((bound) => withUnit(bound, unit));
+  const expected = `a ${reads} from ${minimum} to ${maximum} (a bare number is whole ${unit})`;
+  return integerIn({ reads, expected, unit }, options);
+}
+
+function integerIn(format: Omit<Format, 'check'>, { range, ...options }: IntegerOptions): Declaration<number> {
   const [minimum, maximum] = range;
-  const expected = `a whole number from ${minimum} to ${maximum}${unit ? ` ${unit}` : ''}`;
-  const check = { type: 'integer', minimum, maximum };
-  return setting<number>({ reads: 'number', expected, check, ...(unit && { unit }) }, options);
+  return setting<number>({ ...format, check: { type: 'integer', minimum, maximum } }, options);
 }
 
 export function positiveNumber({ max, ...options }: Options<number> & { readonly max: number }): Declaration<number> {

@@ -15,6 +15,8 @@ export interface Setting {
 /** A configuration being assembled. Only the schema's settings are stored, so `__proto__` is just an unknown one. */
 export class ConfigDraft {
   readonly notices: string[] = [];
+  /** The text of each size or duration that was given with a unit, so that an error can quote it. */
+  readonly textsWithUnit = new Map<string, string>();
   readonly #problems: Problem[] = [];
   readonly #values = new Map<string, { readonly value: unknown; readonly source: string }>();
 
@@ -69,11 +71,12 @@ export class ConfigDraft {
   }
 }
 
-export function describeProblem({ path, expected, found, source, remedy }: Problem, place = source): string {
+export function describeProblem({ path, expected, found, source, cause, remedy }: Problem, place = source): string {
   const subject = place === undefined ? path : `${path} (${place})`;
   if (remedy !== undefined) return `${subject}: unknown setting. ${remedy}`;
   if (expected === undefined) return `${subject}: unknown setting${suggestion(path)}`;
-  return `${subject}: expected ${expected}, found ${found === undefined ? 'nothing' : shorten(redactTokens(JSON.stringify(found)))}`;
+  const shown = found === undefined ? 'nothing' : shorten(redactTokens(JSON.stringify(found)));
+  return `${subject}: expected ${expected}, found ${shown}${cause === undefined ? '' : `: ${cause}`}`;
 }
 
 function shorten(json: string): string {

@@ -101,7 +101,12 @@ function checkSyntax(text: string): void {
       if (names?.has(name)) fail('each name once (merge its values, or delete one)', offset, length, line, column);
       names?.add(name);
     },
-    onError: (code, ...token) => fail(expectations[printParseErrorCode(code)], ...token),
+    onError: (code, ...token) => {
+      const name = printParseErrorCode(code);
+      const isUnit =
+        name === 'InvalidSymbol' && /\d ?[a-z]$/i.test(text.slice(Math.max(0, token[0] - 2), token[0] + 1));
+      fail(isUnit ? 'double quotes around a value with a unit, like "64MiB" or "10s"' : expectations[name], ...token);
+    },
   };
   visit(text, visitor, syntax);
 }

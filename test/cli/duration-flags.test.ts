@@ -1,17 +1,41 @@
-/** Durations that a flag refuses, because the user probably meant something else, and the flags' defaults. */
+/** The durations that a flag takes, those that it refuses because they may mean something else, and its default. */
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
 import { buildProgram } from '../../src/cli/program.ts';
 
+function parse(words: string, flag: string, text: string): unknown {
+  let command: Command | undefined = buildProgram(() => Promise.resolve());
+  for (const word of words.split(' ')) command = command?.commands.find((one) => one.name() === word);
+  return command?.options.find(({ long }) => long === flag)?.parseArg?.(text, undefined);
+}
+
 it.each([
+  ['get', '--timeout', '1.5', 1500],
+  ['get', '--timeout', '1M', 60_000],
+  ['get', '--timeout', '1s500ms', 1500],
+  ['sim', '--minutes', '30', 30],
+  ['sim', '--minutes', '2h', 120],
+  ['sim', '--seconds', '2m', 120],
+  ['chaos', '--minutes', '1h30m', 90],
+  ['check', '--seconds', '500ms', 0.5],
+  ['cert renew', '--days', '52w', 364],
+])('%s takes %s %s', (words, flag, text, value) => {
+  expect(parse(words, flag, text)).toBe(value);
+});
+
+it('a flag that counts whole units says why it refuses a duration', () => {
+  expect(() => parse('chaos', '--minutes', '90s')).toThrow('Expected a whole number above 0: that is 1.5 minutes.');
+  expect(() => parse('init', '--days', '2y')).toThrow('months and years vary in length');
+});
+
+it.each([
+  ['get', '--timeout', '0.5ms'],
+  ['get', '--timeout', '61s'],
   ['backup', '--keep', '30'],
   ['backup', '--keep', '1.5'],
   ['queue add', '--delay', '14:00:00'],
 ])('%s refuses %s %s', (words, flag, text) => {
-  let command: Command | undefined = buildProgram(() => Promise.resolve());
-  for (const word of words.split(' ')) command = command?.commands.find((one) => one.name() === word);
-  const option = command?.options.find(({ long }) => long === flag);
-  expect(() => option?.parseArg?.(text, undefined)).toThrow(/^Expected/);
+  expect(() => parse(words, flag, text)).toThrow(/^Expected/);
 });
 
 it('every command uses the defaults that its help shows', () => {

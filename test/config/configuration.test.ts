@@ -190,13 +190,13 @@ describe('one clear line for each mistake', () => {
     [
       'a word for a number',
       { ...good, raft: { tickMs: 'fast' } },
-      'raft.tickMs (file /node.json): expected a whole number from 1 to 1000 milliseconds, found "fast"',
+      'raft.tickMs (file /node.json): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found "fast"',
     ],
     ['a number for a section', { ...good, raft: 3 }, 'raft (file /node.json): expected an object, found 3'],
     [
       'a fraction',
       { ...good, raft: { tickMs: 1.5 } },
-      'raft.tickMs (file /node.json): expected a whole number from 1 to 1000 milliseconds, found 1.5',
+      'raft.tickMs (file /node.json): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found 1.5',
     ],
     [
       'out of range',
@@ -341,12 +341,12 @@ describe('one clear line for each mistake', () => {
     [
       'no number',
       ['raft.tickMs=fast'],
-      'raft.tickMs (--set): expected a whole number from 1 to 1000 milliseconds, found "fast"',
+      'raft.tickMs (--set): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found "fast"',
     ],
     [
       'an empty number',
       ['raft.tickMs='],
-      'raft.tickMs (--set): expected a whole number from 1 to 1000 milliseconds, found ""',
+      'raft.tickMs (--set): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found ""',
     ],
     ['no boolean', ['insecure=maybe'], 'insecure (--set): expected true or false, found "maybe"'],
     ['a section', ['raft=1'], 'raft (--set): expected a setting in this section (raft.<name>=<value>), found "1"'],
@@ -381,7 +381,7 @@ describe('one clear line for each mistake', () => {
     const file = writeFile({ ...good, raft: { tickMs: -1 }, storage: { sync: 1 }, rooting: 'x' });
     expect(problems(load({ file }))).toEqual([
       'rooting (file /node.json): unknown setting, did you mean routing?',
-      'raft.tickMs (file /node.json): expected a whole number from 1 to 1000 milliseconds, found -1',
+      'raft.tickMs (file /node.json): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found -1',
       'storage.sync (file /node.json): expected true or false, found 1',
     ]);
   });

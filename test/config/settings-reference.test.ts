@@ -19,7 +19,7 @@ it('is up to date', () => {
 
 it('follows a changed default', () => {
   const changed = { ...configKeys.get('scrub.everyMs')!, default: 120_000 };
-  expect(renderWith('scrub.everyMs', changed).common).toContain('| `scrub.everyMs` | `120000` (2 min) | 0 to 30 d |');
+  expect(renderWith('scrub.everyMs', changed).common).toContain('| `scrub.everyMs` | `2min` | 0 to 30 d |');
 });
 
 it('lists a new setting as advanced, or under its topic on the first page if it is public', () => {
@@ -33,7 +33,7 @@ it('lists a new setting as advanced, or under its topic on the first page if it 
   expect(headingAbove(internal.advanced, '| `scrub.newMs` | 5 ms | 1 ms to 2 s | New. |')).toBe('scrub');
   expect(internal.common).toBe(pages.common);
   const promoted = renderWith('scrub.newMs', { ...added, public: true });
-  expect(headingAbove(promoted.common, '| `scrub.newMs` | `5` | 1 ms to 2 s | New. |')).toBe('Storage');
+  expect(headingAbove(promoted.common, '| `scrub.newMs` | `5ms` | 1 ms to 2 s | New. |')).toBe('Storage');
   expect(promoted.advanced).toBe(pages.advanced);
 });
 

@@ -89,6 +89,7 @@ stopTimeoutSeconds: 604800
 allowLongStopTimeout: false
 
 # Settings of every node, in the form of its configuration file, like { logLevel: warn, placement: { movesMax: 4 } }.
+# Sizes and durations take units, like 64Mi, 64MiB or 10s.
 # Helm does not check them: with a wrong one, the first pod fails and the rollout stops. The ports cannot change.
 settings: {}
 

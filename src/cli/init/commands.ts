@@ -1,5 +1,6 @@
 /** Declares `flotilla init`, `flotilla bootstrap` and `flotilla cert`. Their code is loaded only when they run. */
 import { InvalidArgumentError, Option, type Command } from 'commander';
+import { durationIn } from '../duration-flags.ts';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
 import type { InitOptions } from './layout.ts';
@@ -86,7 +87,9 @@ function nodesPerHostOption(): Option {
 }
 
 function daysOption(): Option {
-  return new Option('--days <count>', 'days until the node certificates expire (default: 730)').argParser(upTo(3650));
+  return new Option('--days <count>', 'days until the node certificates expire (default: 730)').argParser(
+    durationIn('days', upTo(3650)),
+  );
 }
 
 function list(text: string, previous: readonly string[] = []): string[] {

@@ -1,5 +1,6 @@
 /** The key commands, and the flags that all client commands share. Nodes need no client, so it is loaded on demand. */
 import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
+import { parseTtl } from '../../api/ttl.ts';
 import type { CountFlags, IncrementFlags, PutFlags, ScanFlags } from './run.ts';
 import type { ClientFlags } from '../session/session.ts';
 import type { WatchFlags } from './watch-run.ts';
@@ -328,12 +329,10 @@ function quotedETags(text: string): string {
   return /^[\d\s,-]+$/.test(text) ? text.replaceAll(/\d+-\d+/g, '"$&"') : text;
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1000, sec: 1000, m: 60_000, min: 60_000 };
-
 function milliseconds(text: string): number {
-  const [, number, unit = 's'] = /^(\d{1,6}(?:\.\d{1,3})?) ?([a-z]+)?$/.exec(text.toLowerCase()) ?? [];
-  const ms = Number(number) * (unitMs[unit] ?? NaN);
-  if (ms >= 1 && ms <= 60_000) return ms;
+  // Within a minute, "M" cannot mean months.
+  const ms = parseTtl(text.toLowerCase(), Math.floor);
+  if (ms !== undefined && ms <= 60_000) return ms;
   throw new InvalidArgumentError('Expected 1ms to 60s, such as 500ms or 5s. A bare number is seconds.');
 }
 

@@ -1,7 +1,7 @@
-import { bytes, dayMs, GiB, hourMs, MiB, milliseconds, section } from '../declaration.ts';
+import { bytesPerSecond, dayMs, GiB, hourMs, MiB, milliseconds, section } from '../declaration.ts';
 
 export const backup = section('Limits on the backups that this node serves.', {
-  bytesPerSecondMax: bytes({
+  bytesPerSecondMax: bytesPerSecond({
     default: 64 * MiB,
     range: [MiB, 64 * GiB],
     public: true,

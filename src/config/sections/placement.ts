@@ -1,5 +1,5 @@
 import {
-  bytes,
+  bytesPerSecond,
   dayMs,
   GiB,
   integer,
@@ -81,7 +81,7 @@ export const placement = section(description, {
     public: true,
     description: 'Concurrent replica moves in the cluster.',
   }),
-  moveBytesPerSecondMax: bytes({
+  moveBytesPerSecondMax: bytesPerSecond({
     // The limit leaves bandwidth for client requests.
     default: 16 * MiB,
     range: [64 * KiB, 64 * GiB],

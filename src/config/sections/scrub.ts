@@ -1,4 +1,15 @@
-import { bytes, dayMs, GiB, hourMs, KiB, MiB, milliseconds, minuteMs, section } from '../declaration.ts';
+import {
+  bytes,
+  bytesPerSecond,
+  dayMs,
+  GiB,
+  hourMs,
+  KiB,
+  MiB,
+  milliseconds,
+  minuteMs,
+  section,
+} from '../declaration.ts';
 
 const description = 'A scrub reads the replicas of a partition from disk and compares their digests.';
 
@@ -10,7 +21,7 @@ export const scrub = section(description, {
     public: true,
     description: "Interval between scrubs, which compare a partition's replicas to find corruption. 0 disables it.",
   }),
-  bytesPerSecondMax: bytes({
+  bytesPerSecondMax: bytesPerSecond({
     // This rate uses about 3% of a core.
     default: 2 * MiB,
     range: [64 * KiB, 64 * GiB],

@@ -182,7 +182,7 @@ describe('flotilla dev', () => {
     const { code, stderr } = await run(['dev', '--set', 'http.port=1', '--set', 'raft.tickMs=0']);
     expect(said(stderr)).toEqual([
       'flotilla: bad configuration: http.port (--set): flotilla dev sets this for each node; use flotilla start to set it yourself',
-      'flotilla: bad configuration: raft.tickMs (--set): expected a whole number from 1 to 1000 milliseconds, found 0',
+      'flotilla: bad configuration: raft.tickMs (--set): expected a duration from 1 ms to 1 s (a bare number is whole milliseconds), found 0',
     ]);
     expect(code).toBe(2);
   });
