@@ -299,7 +299,7 @@ const modules = {
       ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
       'testing/sim/coverage',
     ],
-    packages: ['node:', 'commander', 'filesize', 'get-east-asian-width'],
+    packages: ['node:', 'commander', 'filesize', 'get-east-asian-width', 'jsonc-parser', 'yaml'],
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
   main: {

@@ -68,6 +68,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
     ],
     export: ['flotilla export user/ --output users.jsonl', 'flotilla export | flotilla import - --server other:7001'],
     import: [
+      'flotilla import settings.yaml --into app/ --prune --dry-run',
       'flotilla import s3://backups/shop --at "10m ago" --prefix user/ --prune',
       'flotilla import users.jsonl --dry-run',
       `etcdctl get --prefix '' -w json | flotilla import -`,

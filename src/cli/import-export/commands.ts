@@ -38,23 +38,31 @@ function addExport(program: Command): void {
 }
 
 function addImport(program: Command): void {
-  const formats = ['flotilla', 'etcd', 'consul'];
+  const formats = ['flotilla', 'etcd', 'consul', 'json', 'yaml', 'env', 'directory'];
   const prune = new Option('--prune', 'also delete the keys under the target prefix that the file lacks');
   addPointOptions(clientCommand(program, 'import'))
-    .description('load keys from a backup, an archive, or an export of Flotilla, etcd or Consul')
-    .argument('<file>', 'the file, - for standard input, or an archive: a directory or s3://bucket/path')
+    .description('deploy JSON, YAML, .env or a directory, or load a backup, an archive or an export')
+    .argument('<file>', 'a file or directory, - for standard input, or an archive in s3://bucket/path')
     .option(
       '--prefix <prefix>',
       'take only the keys with this prefix; repeatable, except with --into, --strip-prefix or --prune',
       collect,
     )
-    .option('--into <prefix>', 'put them under this prefix instead', nonEmptyTarget)
+    .option(
+      '--into <prefix>',
+      'put the keys under this prefix, in place of any --prefix; a deployment needs it',
+      nonEmptyTarget,
+    )
     .addOption(literalOption())
     .addOption(new Option('--strip-prefix', 'remove the prefix from their keys').conflicts(['into', 'prune']))
     .addOption(prune.conflicts('allowPartial'))
     .option('--keep-changed', 'with --prune, keep the keys that are written meanwhile, as after a question')
     .option('-y, --yes', 'prune without asking')
-    .option('--dry-run', 'check the file and count the changes, but write nothing')
+    .option('--dry-run', 'check the file and count the changes, or list those of a deployment; write nothing')
+    .option('--values', 'in a deployment, also show the old and new values')
+    .option('--no-atomic', 'let a deployment exceed one transaction, so that readers may see a part of it')
+    .option('--skip-hidden', 'omit the files and folders of a directory whose names start with a dot')
+    .addOption(new Option('--keep-hidden', 'import them too').conflicts('skipHidden'))
     .option('--if-absent', 'skip keys that already exist')
     .option('--skip-leased', 'skip keys that had a lease in etcd')
     .addOption(
@@ -91,8 +99,11 @@ function checkCombination(
   if (keepChanged === true && prune !== true) {
     command.error('flotilla: --keep-changed needs --prune. To overwrite no key, use --if-absent');
   }
+  if (stripPrefix === true && prefix.length === 0) command.error('flotilla: --strip-prefix needs a --prefix');
+  if (prune === true && prefix.length === 0 && into === undefined) {
+    command.error('flotilla: --prune needs a --prefix, or --into for a deployment');
+  }
   const needsPrefix = prune === true ? '--prune' : stripPrefix === true ? '--strip-prefix' : undefined;
-  if (needsPrefix !== undefined && prefix.length === 0) command.error(`flotilla: ${needsPrefix} needs a --prefix`);
   const takesOnePrefix = needsPrefix ?? (into === undefined ? undefined : '--into');
   if (takesOnePrefix !== undefined && prefix.length > 1) {
     command.error(`flotilla: ${takesOnePrefix} takes only one --prefix. Run the command once for each prefix.`);

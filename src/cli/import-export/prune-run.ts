@@ -20,8 +20,14 @@ export async function confirmPrune({ prefix, records, surplus }: PrunePlan, isAn
   const spared = leased === 0 ? '' : `, and spares ${countOf(leased, 'leased key')}`;
   const plan = `takes ${countOf(records, 'key')} from the input, deletes ${countOf(keys, 'other key')}${range}${spared}`;
   const summary = `Under ${quote(prefix)}, this ${plan}.`;
+  if (!isAnswered) return askToPrune(summary);
   printNotice(summary);
-  if (isAnswered) return true;
+  return true;
+}
+
+/** Shows the summary, and resolves with whether the user agrees. Without a terminal, it refuses. */
+export async function askToPrune(summary: string): Promise<boolean> {
+  printNotice(summary);
   if (!canAsk()) {
     process.exitCode = usageExitCode;
     printNotice('Nothing was changed. Pass --yes to go on without a terminal.');

@@ -18,7 +18,7 @@ test.each([
   ['docs/guides/adapters.md', 2],
   ['docs/reference/errors.md', 1],
   ['docs/reference/command-line.md', 12],
-  ['docs/guides/migration.md', 4],
+  ['docs/guides/migration.md', 8],
   ['docs/operations/monitoring.md', 2],
   ['docs/reference/metrics.md', 1],
   ['docs/guides/client.md', 16],

@@ -1,0 +1,165 @@
+/** Parses YAML. The failsafe schema leaves every scalar as text, so `NO` stays `NO` and `1.10` stays `1.10`. */
+import { isAlias, isMap, isScalar, LineCounter, parseAllDocuments } from 'yaml';
+import type { Alias, Document, ParsedNode, Scalar, YAMLMap } from 'yaml';
+import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
+import { addMember, nestedTooDeeply, type DocumentMap, type DocumentScalar, type DocumentValue } from './document.ts';
+import { treeLimits } from './tree.ts';
+
+/** What all aliases together may repeat. A value counts with its text and `valueCharacters`. */
+const aliasedCharactersMax = 16 * 1024 * 1024;
+const valueCharacters = 64;
+
+const standardTag = 'tag:yaml.org,2002:';
+const literalTags = ['int', 'float', 'bool', 'null'].map((name) => standardTag + name);
+const knownTags = [
+  '!',
+  ...literalTags,
+  ...['str', 'timestamp', 'map', 'seq', 'merge'].map((name) => standardTag + name),
+];
+const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+
+/** Throws an `InputError`. Line ends must be `\n`. */
+export function parseYamlDocument(text: string): DocumentValue {
+  const lineCounter = new LineCounter();
+  // The library's check of repeated names takes quadratic time, and its pretty errors quote lines, which hold secrets.
+  const documents = parseAllDocuments(text, {
+    schema: 'failsafe',
+    uniqueKeys: false,
+    prettyErrors: false,
+    lineCounter,
+  });
+  const [error] = 'empty' in documents ? documents.errors : documents.flatMap(({ errors }) => errors);
+  if (error !== undefined) {
+    const { line, col: column } = lineCounter.linePos(error.pos[0]);
+    if (error.code === 'RESOURCE_EXHAUSTION') throw nestedTooDeeply({ line });
+    // A few messages end with the offending text.
+    throw new InputError(`Invalid YAML: ${error.message.replace(/: .*/s, '')}.`, { line, column });
+  }
+  const [first, second] = documents.filter((document) => !isBlank(document));
+  if (second !== undefined) {
+    throw new InputError('A second YAML document begins here. Merge the two, or import each into its own prefix.', {
+      line: lineCounter.linePos(second.range[0]).line,
+    });
+  }
+  if (first === undefined) return { type: 'map', members: new Map() };
+  return new YamlConversion(lineCounter).convert(first.contents, 0);
+}
+
+/** A leading or final `---` leaves such a document. */
+function isBlank({ contents }: Document.Parsed): boolean {
+  return contents === null || (isScalar(contents) && contents.type === 'PLAIN' && contents.source === '');
+}
+
+interface Anchored {
+  readonly value: DocumentValue;
+  /** Its size and depth with all aliases expanded. */
+  readonly characters: number;
+  readonly levels: number;
+}
+
+/** Safety: an alias shares the value of its anchor, and is only counted, so a bomb is refused before it is expanded. */
+class YamlConversion {
+  readonly #lineCounter: LineCounter;
+  /** Undefined while the anchor's own value is being converted. */
+  readonly #anchors = new Map<string, Anchored | undefined>();
+  #characters = 0;
+  #aliasedCharacters = 0;
+  /** The greatest depth within the value that is being converted. */
+  #deepest = 0;
+
+  constructor(lineCounter: LineCounter) {
+    this.#lineCounter = lineCounter;
+  }
+
+  convert(node: ParsedNode | null, depth: number): DocumentValue {
+    if (node === null) return { type: 'scalar', text: '', literal: 'null' };
+    if (isAlias(node)) return this.#resolve(node, depth);
+    if (depth > treeLimits.depthMax) throw nestedTooDeeply(this.#placeOf(node));
+    const { anchor, tag } = node;
+    if (tag !== undefined && !knownTags.includes(tag)) {
+      throw new InputError(
+        `Import cannot evaluate the tag ${quoted(tag.replace(standardTag, '!!'))}. ` +
+          'Replace it with its result, or put the value in quotes if it is text.',
+        this.#placeOf(node),
+      );
+    }
+    const before = { characters: this.#characters, deepest: this.#deepest };
+    if (anchor !== undefined) this.#anchors.set(anchor, undefined);
+    this.#deepest = depth;
+    this.#characters += valueCharacters + (isScalar(node) ? node.source.length : 0);
+    let value: DocumentValue;
+    if (isScalar(node)) value = scalarOf(node);
+    else if (isMap(node)) value = this.#mapOf(node, depth + 1);
+    else value = { type: 'list', items: node.items.map((item) => this.convert(item, depth + 1)) };
+    // An anchor of the same name within the value comes later in the text, and so takes precedence.
+    if (anchor !== undefined && this.#anchors.get(anchor) === undefined) {
+      const characters = this.#characters - before.characters;
+      this.#anchors.set(anchor, { value, characters, levels: this.#deepest - depth });
+    }
+    this.#deepest = Math.max(this.#deepest, before.deepest);
+    return value;
+  }
+
+  #resolve(alias: Alias.Parsed, depth: number): DocumentValue {
+    const anchored = this.#anchors.get(alias.source);
+    const place = this.#placeOf(alias);
+    if (anchored === undefined) {
+      const message = this.#anchors.has(alias.source)
+        ? 'This alias is inside its own anchor, so it never ends. Remove it.'
+        : 'This alias has no anchor before it. Put a value that starts with * in quotes.';
+      throw new InputError(message, place);
+    }
+    this.#characters += anchored.characters;
+    this.#aliasedCharacters += anchored.characters;
+    this.#deepest = Math.max(this.#deepest, depth + anchored.levels);
+    if (this.#deepest > treeLimits.depthMax) throw nestedTooDeeply(place);
+    if (this.#aliasedCharacters <= aliasedCharactersMax) return anchored.value;
+    throw new InputError('Its aliases expand to too much data, as in an alias bomb. Use fewer of them.', place);
+  }
+
+  /** Merge keys follow https://yaml.org/type/merge.html: a map's own names win, and then the earlier source. */
+  #mapOf({ items }: YAMLMap.Parsed, depth: number): DocumentMap {
+    const map: DocumentMap = { type: 'map', members: new Map() };
+    let sources: readonly DocumentMap[] | undefined;
+    for (const { key, value: node } of items) {
+      const place = this.#placeOf(key);
+      const name = this.convert(key, depth);
+      if (name.type !== 'scalar') {
+        throw new InputError(
+          'A name must be text. Put a value such as {{ name }} in quotes, or render it first.',
+          place,
+        );
+      }
+      const value = this.convert(node, depth);
+      if (!(isScalar(key) && key.type === 'PLAIN' && name.text === '<<')) addMember(map, name.text, { value, place });
+      else if (sources === undefined) sources = mergeSources(value, place);
+      else throw new InputError('Parsers differ on which of two << wins. Write one, as in <<: [*a, *b].', place);
+    }
+    for (const { members } of sources ?? []) {
+      for (const [name, member] of members) if (!map.members.has(name)) map.members.set(name, member);
+    }
+    return map;
+  }
+
+  #placeOf({ range: [start] }: ParsedNode): Place {
+    return { line: this.#lineCounter.linePos(start).line };
+  }
+}
+
+function mergeSources(value: DocumentValue, place: Place): readonly DocumentMap[] {
+  const sources = value.type === 'list' ? value.items : [value];
+  if (sources.every((source) => source.type === 'map')) return sources;
+  throw new InputError('<< needs a map, or a list of maps. If it is a name, put it in quotes.', place);
+}
+
+function scalarOf({ source: text, type, tag }: Scalar.Parsed): DocumentScalar {
+  const mayBeLiteral = tag === undefined ? type === 'PLAIN' : literalTags.includes(tag);
+  return { type: 'scalar', text, literal: mayBeLiteral ? literalOf(text) : undefined };
+}
+
+/** A number that JSON cannot spell the same way, such as `0644` or `.inf`, becomes a string, so its text survives. */
+function literalOf(text: string): string | undefined {
+  if (/^(?:true|True|TRUE|false|False|FALSE)$/.test(text)) return text.toLowerCase();
+  if (/^(?:null|Null|NULL|~|)$/.test(text)) return 'null';
+  return jsonNumber.test(text) ? text : undefined;
+}
