@@ -28,6 +28,7 @@ export const helpGroups: Readonly<Record<string, Examples>> = {
       `flotilla watch --key config/motd --initial -- sh -c 'cat > motd.txt'`,
     ],
     cursor: ['flotilla cursor config/'],
+    env: ['flotilla env app/ -- node server.js', 'flotilla env app/ --json', 'eval "$(flotilla env app/)"'],
   },
   'Coordinate processes': {
     lock: ['flotilla lock deploy --wait 1m -- ./deploy.sh production'],

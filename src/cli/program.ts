@@ -10,6 +10,7 @@ import { addClusterCommands } from './cluster/commands.ts';
 import { addDiagnosisCommands } from './diagnosis/commands.ts';
 import { durationIn } from './duration-flags.ts';
 import { addEmbeddedCommands } from './embedded/commands.ts';
+import { addEnvCommand } from './env/commands.ts';
 import { addHelp } from './help.ts';
 import { addInitCommands } from './init/commands.ts';
 import { addLeaseCommands } from './leases/commands.ts';
@@ -46,7 +47,8 @@ export async function runCommandLine(
   }
   const ordered = commandFirst(program, words);
   // Otherwise "put k -verbose" and "lock l node --version" would print the version, do nothing and succeed.
-  if (words.length > 2 && (ordered[0] === 'lock' || !words.includes('--version'))) program.enablePositionalOptions();
+  const runsCommand = ordered[0] === 'lock' || ordered[0] === 'env';
+  if (words.length > 2 && (runsCommand || !words.includes('--version'))) program.enablePositionalOptions();
   program.hook('preAction', (_, command) => checkEncoding(command, words));
   try {
     await program.parseAsync(ordered, { from: 'user' });
@@ -67,6 +69,7 @@ export function buildProgram(runNode: (start: NodeStart) => Promise<void>): Comm
   addConfig(program);
   addDev(program);
   addClientCommands(program);
+  addEnvCommand(program);
   addImportExportCommands(program);
   addLeaseCommands(program);
   addQueueCommands(program);

@@ -1,4 +1,5 @@
 /** All settings of a node: the top-level ones, and the sections declared in `sections/`. */
+import { upperSnakeCase } from '../base/variable-name.ts';
 import {
   boolean,
   isSection,
@@ -126,8 +127,5 @@ function declarations({ properties }: Section, prefix: string): [string, Declara
 
 /** `raft.tickMs` is `FLOTILLA_RAFT_TICK_MS`. */
 export function environmentName(path: string): string {
-  return `FLOTILLA_${path
-    .replace(/([a-z])([A-Z])/g, '$1_$2')
-    .replaceAll('.', '_')
-    .toUpperCase()}`;
+  return `FLOTILLA_${upperSnakeCase(path)}`;
 }

@@ -1,6 +1,6 @@
 /**
- * Runs a user's command that must not outlive this process. It gets its own process group, so that signals reach its
- * children too. Node.js can create one only with a new session, which leaves the command without a controlling terminal.
+ * Runs a user's command that must not outlive this process. By default it gets its own process group, so that signals
+ * reach its children too. Node.js can create one only with a new session, which has no controlling terminal.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -18,8 +18,11 @@ export interface GuardedCommand {
   /** The command's standard input, which it need not read. Default: the standard input of this process. */
   readonly input?: string | Uint8Array;
   /** Aborting it sends SIGTERM to the group, and SIGKILL after `killAfterMs`. */
-  readonly stop: AbortSignal;
-  readonly killAfterMs: number;
+  readonly stop?: AbortSignal;
+  /** Default: 0. */
+  readonly killAfterMs?: number;
+  /** Keeps the command in the group of this process, and so on its terminal. Signals then reach only the command. */
+  readonly sharesTerminal?: boolean;
   /**
    * Receives a function that signals the command's group. It is called just before the start, because the command may
    * cause a signal, or the end of the terminal, before this process runs again.
@@ -30,18 +33,23 @@ export interface GuardedCommand {
 export const hasGroups: boolean = !isWindows;
 const pollMs = 10;
 
+/** Returns false if no process is left to receive the signal. */
+type Send = (signal: NodeJS.Signals | 0) => boolean;
+
 /** Returns the exit code as a shell would: 128 + n after signal n, and 126 or 127 if the command cannot be started. */
 export async function runGuarded(guarded: GuardedCommand): Promise<number> {
-  const { command, environment, input, stop, killAfterMs, onStarting } = guarded;
+  const { command, environment, input, stop = new AbortController().signal, killAfterMs = 0, onStarting } = guarded;
+  const ownsGroup = hasGroups && guarded.sharesTerminal !== true;
   const [file = '', ...args] = command;
   // Started first, so that the command is unguarded for as short a time as possible.
   const watchdog = startWatchdog();
   let child: ChildProcess;
-  onStarting?.((signal) => void signalGroup(child, signal));
+  const send: Send = (signal) => maybeSignal(child, signal, ownsGroup);
+  onStarting?.(send);
   try {
     child = spawn(file, args, {
       stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit'],
-      detached: hasGroups,
+      detached: ownsGroup,
       env: { ...process.env, ...environment },
     });
     if (child.pid === undefined) await once(child, 'spawn');
@@ -49,12 +57,12 @@ export async function runGuarded(guarded: GuardedCommand): Promise<number> {
     watchdog?.release();
     return reportSpawnError(file, error as NodeJS.ErrnoException);
   }
-  watchdog?.guard(-(child.pid as number));
+  watchdog?.guard((ownsGroup ? -1 : 1) * (child.pid as number));
   // The write fails if the command closes its input early. Only the exit code says whether the command failed.
   child.stdin?.on('error', () => undefined).end(input);
   const exited = once(child, 'exit') as Promise<[number | null, NodeJS.Signals]>;
   await settledOrAborted(exited, stop);
-  if (stop.aborted) await stopGroup(child, killAfterMs);
+  if (stop.aborted) await stopGroup(send, killAfterMs);
   const [code, signal] = await exited;
   watchdog?.release();
   return code ?? 128 + constants.signals[signal];
@@ -71,19 +79,18 @@ async function settledOrAborted(promise: Promise<unknown>, signal: AbortSignal):
   }
 }
 
-async function stopGroup(child: ChildProcess, killAfterMs: number): Promise<void> {
+async function stopGroup(send: Send, killAfterMs: number): Promise<void> {
   const killAtMs = performance.now() + killAfterMs;
-  signalGroup(child, 'SIGTERM');
-  while (signalGroup(child, 0)) {
-    if (performance.now() >= killAtMs) return void signalGroup(child, 'SIGKILL');
+  send('SIGTERM');
+  while (send(0)) {
+    if (performance.now() >= killAtMs) return void send('SIGKILL');
     await delay(pollMs);
   }
 }
 
-/** Returns false if no process is left to receive it. */
-function signalGroup(child: ChildProcess, signal: NodeJS.Signals | 0): boolean {
+function maybeSignal(child: ChildProcess, signal: NodeJS.Signals | 0, ownsGroup: boolean): boolean {
   try {
-    return hasGroups ? process.kill(-(child.pid as number), signal) : child.kill(signal);
+    return ownsGroup ? process.kill(-(child.pid as number), signal) : child.kill(signal);
   } catch {
     return false;
   }

@@ -34,6 +34,7 @@ export function reportSpawnError(file: string, { code, message }: NodeJS.ErrnoEx
   const problem = findStartProblem(file, ownSearch());
   if (problem === 'batch_file') return reportProblem(file, problem);
   if (code === 'EFTYPE') return report(file, 'it is not a program. Name its interpreter, as in "node script.js"', 126);
+  if (code === 'E2BIG') return report(file, 'its arguments and variables are too large for this system', 126);
   if (code === 'ENOENT' && problem === undefined && existsSync(file)) {
     return report(
       file,

@@ -4,7 +4,7 @@ import type { ConsoleFlags } from './console-run.ts';
 
 /** Commands that change a cluster's members are left out, because an embedded store has no peers. */
 const commandsWithData = [
-  ...['put', 'get', 'del', 'increment', 'touch', 'txn', 'scan', 'count', 'watch', 'cursor'],
+  ...['put', 'get', 'del', 'increment', 'touch', 'txn', 'scan', 'count', 'watch', 'cursor', 'env'],
   ...['lock', 'locks', 'elect', 'lease', 'queue', 'backup', 'restore', 'export', 'import', 'status', 'doctor'],
   ...['partition', 'ops', 'events', 'top', 'du', 'changes'],
 ];

@@ -214,7 +214,7 @@ that change. With --coalesce it gets only the last of the changes, and their
 number in FLOTILLA_EVENT_COUNT.`;
 
 /** Whether the command line ends with -- and these words. Commander does not say where the -- was. */
-function followsDashes(words: readonly string[]): boolean {
+export function followsDashes(words: readonly string[]): boolean {
   const tail = process.argv.slice(-words.length - 1);
   return ['--', ...words].every((word, at) => word === tail[at]);
 }

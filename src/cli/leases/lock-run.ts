@@ -7,8 +7,8 @@ import { releaseAfterWork } from '../../client/leases/while-holding.ts';
 import { definedOnly } from '../keys/run.ts';
 import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
+import { forwardSignals } from '../child/forward-signals.ts';
 import { hasGroups, runGuarded } from '../child/guarded-command.ts';
-import { onHangUp } from '../terminal/hang-up.ts';
 import { Interruption } from '../terminal/interruption.ts';
 import { table } from '../terminal/table.ts';
 import { escapeField } from '../terminal/escape.ts';
@@ -66,23 +66,15 @@ async function runCommand(lock: Lock, command: readonly string[], { ttl, killAft
     stop: lock.signal,
     // Within the margin by which the signal precedes the lease's expiry.
     killAfterMs: killAfter ?? (ttlMs * leaseLimits.leaseMarginShare) / 2,
-    onStarting: forwardSignals,
+    onStarting: (send) => {
+      forwardSignals(send);
+      // Ctrl-Z would stop the renewals, but not the command.
+      if (hasGroups) process.on('SIGTSTP', () => printNotice('cannot be suspended while it holds a lock'));
+    },
   });
   if (!lock.signal.aborted) return result;
   printNotice(`${(lock.signal.reason as Error).message} The command was stopped, unless it had just finished.`);
   return exitCodes.lost;
-}
-
-const forwarded = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
-
-function forwardSignals(send: (signal: NodeJS.Signals) => void): void {
-  for (const signal of forwarded) process.on(signal, () => send(signal));
-  onHangUp({
-    outlivedTerminal: () => printNotice('the terminal has closed, and the command keeps running'),
-    otherwise: () => send('SIGHUP'),
-  });
-  // Ctrl-Z would stop the renewals, but not the command.
-  if (hasGroups) process.on('SIGTSTP', () => printNotice('cannot be suspended while it holds a lock'));
 }
 
 export function runLocks(name: string | undefined, flags: LocksFlags): Promise<void> {

@@ -27,7 +27,8 @@ export function checkEncoding(command: Command, words: readonly string[]): void 
     // `watch` describes an event to its command in these, and that command may be Flotilla again.
     if (name.startsWith('FLOTILLA_EVENT_')) continue;
     if (name.startsWith('FLOTILLA_')) refuse(`the variable ${name}`);
-    // `lock` passes all variables on, but its command may never read this one.
-    if (command.name() === 'lock') printWarning(`the variable ${name} ${problem}`);
+    // `lock` and `env` pass all variables on, but their command may never read this one.
+    if (command.name() === 'lock' || (command.name() === 'env' && command.args.length > 1))
+      printWarning(`the variable ${name} ${problem}`);
   }
 }

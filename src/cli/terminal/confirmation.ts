@@ -2,9 +2,10 @@
  * Asks before a command destroys data. A terminal does not prove that a person is there: scripts get one from
  * `ssh -t`, `docker run -t` and CI. So the question always ends, and only an answer of yes confirms.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { exitCodes, print, printNotice } from '../session/session.ts';
+import { isBackgroundJob } from './background-job.ts';
 import { escapeField } from './escape.ts';
 
 const answerTimeoutMs = 20_000;
@@ -12,17 +13,6 @@ const answerTimeoutMs = 20_000;
 export function canAsk(): boolean {
   // Reading the terminal would suspend a background job, such as a command under `timeout`.
   return process.stdin.isTTY && !isBackgroundJob();
-}
-
-/** Reads the process group ids of proc_pid_stat(5). False on systems other than Linux. */
-function isBackgroundJob(): boolean {
-  try {
-    const stat = readFileSync('/proc/self/stat', 'utf8');
-    const [, , group, , , foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    return Number(foreground) > 0 && foreground !== group;
-  } catch {
-    return false;
-  }
 }
 
 /** Unless the answer is yes, it says that nothing was changed, and sets the exit code. The command needs a `--yes`. */

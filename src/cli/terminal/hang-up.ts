@@ -8,7 +8,8 @@ import { isatty } from 'node:tty';
 
 // These are read at the start, because a terminal that has closed no longer counts as one.
 const terminals = [0, 1, 2].filter((descriptor) => isatty(descriptor));
-const isDetached = terminals.length === 0;
+/** None of the standard streams is a terminal. */
+export const isDetached = terminals.length === 0;
 export const printsToTerminal = isatty(1) && isatty(2);
 
 /** The signals that end a command other than `start` and `dev`. */

@@ -29,6 +29,18 @@ export type Moment =
   /** `mark_expired`: the logs no longer show whether the range has changed. */
   | { readonly type: 'changed' | 'mark_expired'; readonly leasedKeys: number };
 
+/** `result` is that of the last scan. It shows one moment only if `type` is `read`. */
+export interface ValidatedScan<Result> {
+  readonly type: Moment['type'];
+  readonly result: Result;
+}
+
+/** The start of a sentence for an error. */
+export const failureCauses = {
+  changed: 'The keys kept changing while they were read',
+  mark_expired: 'The cluster took too many writes to tell whether the keys changed while they were read',
+} as const;
+
 const scansMax = 8;
 /** No further scan begins after this time, because a long one is unlikely to find its range quiet. */
 const scanRetriesMsMax = 30_000;
@@ -41,14 +53,27 @@ const markPageKeys = 10_000;
 export async function readMoment(store: Store, prefixes: readonly string[], buffer: RecordBuffer): Promise<Moment> {
   const range = disjointInOrder(prefixes);
   const { mayScan, mayTakeCut } = await permissionsOf(store);
-  if (!mayTakeCut) return scanUntilQuiet(store, range, buffer);
+  const fill = (): Promise<number> => fillBuffer(store, range, buffer);
+  if (!mayTakeCut) return toMoment(await scanMoment(store, range, fill));
   // A cut would read the whole cluster for what may be a few quiet keys.
   const scansFirst = mayScan && !range.includes('');
-  const scan = scansFirst ? await validatedScan(store, range, buffer).catch(ignoreIfBarred) : undefined;
+  const scan = scansFirst ? await validatedScan(store, range, fill).then(toMoment, ignoreIfBarred) : undefined;
   if (scan?.type === 'read') return scan;
   const cut = await readCut(store, range, buffer).catch(ignoreIfBarred);
-  if (cut === undefined) return scanUntilQuiet(store, range, buffer);
+  if (cut === undefined) return toMoment(await scanMoment(store, range, fill));
   return { type: 'read', leasedKeys: cut.leasedKeys === 0 || range.includes('') ? cut.leasedKeys : scan?.leasedKeys };
+}
+
+/** Returns the number of leased keys, which it omits. */
+async function fillBuffer(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<number> {
+  await buffer.clear();
+  let leasedKeys = 0;
+  for await (const record of exportRecords(store, range, () => (leasedKeys += 1))) await buffer.add(record);
+  return leasedKeys;
+}
+
+function toMoment({ type, result }: ValidatedScan<number>): Moment {
+  return { type, leasedKeys: result };
 }
 
 /** This asks first, because a refused request would be audited as a denial. */
@@ -69,10 +94,15 @@ function ignoreIfBarred(error: unknown): undefined {
   throw error;
 }
 
-async function scanUntilQuiet(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<Moment> {
+/** Repeats a validated scan until the prefixes in `range` stay unchanged while `read` reads them, or gives up. */
+export async function scanMoment<Result>(
+  store: Store,
+  range: readonly string[],
+  read: () => Promise<Result>,
+): Promise<ValidatedScan<Result>> {
   const deadlineAtMs = performance.now() + scanRetriesMsMax;
   for (let scans = 1; ; scans += 1) {
-    const scan = await validatedScan(store, range, buffer);
+    const scan = await validatedScan(store, range, read);
     if (scan.type === 'read' || scans === scansMax || performance.now() > deadlineAtMs) return scan;
     await sleep(Math.random() * scanPauseMsMax);
   }
@@ -82,12 +112,14 @@ async function scanUntilQuiet(store: Store, range: readonly string[], buffer: Re
  * Safety: every mark is taken before the first value is read, and checked after the last. If all hold, no part of the
  * range changed between those two instants, even though the marks are checked in several requests.
  */
-async function validatedScan(store: Store, range: readonly string[], buffer: RecordBuffer): Promise<Moment> {
-  await buffer.clear();
+async function validatedScan<Result>(
+  store: Store,
+  range: readonly string[],
+  read: () => Promise<Result>,
+): Promise<ValidatedScan<Result>> {
   const marks = await marksOf(store, range);
-  let leasedKeys = 0;
-  for await (const record of exportRecords(store, range, () => (leasedKeys += 1))) await buffer.add(record);
-  return { type: await checkMarks(store, marks), leasedKeys };
+  const result = await read();
+  return { type: await checkMarks(store, marks), result };
 }
 
 async function marksOf(store: Store, range: readonly string[]): Promise<string[]> {
