@@ -30,12 +30,12 @@ const choosingCode = names(
   'TAR_OPTIONS MAKEFLAGS MAKEFILES CC CXX',
 );
 
-/** Bash or zsh computes these, refuses to set them, or takes their values for arithmetic, which can run a command. */
+/** A shell computes these, refuses to set them, or takes their values for arithmetic, which can run a command. */
 const ownedByShells = names(
   '_ IFS PWD OLDPWD E?[UG]ID PPID BASHPID SHLVL S?RANDOM SECONDS EPOCH(SECONDS|REALTIME) LINENO HISTCMD OPTIND',
   'MAILCHECK TMOUT GROUPS DIRSTACK FUNCNAME FUNCNEST PIPESTATUS GLOBIGNORE EXECIGNORE POSIXLY_CORRECT',
   'COLUMNS LINES HISTSIZE HISTFILESIZE SAVEHIST HISTCHARS KEYBOARD_HACK KEYTIMEOUT LISTMAX LOGCHECK ERRNO ARGC',
-  'USERNAME WATCH TTYIDLE TRY_BLOCK_* ZSH_* ZLE_*',
+  'USERNAME WATCH TTYIDLE TRY_BLOCK_* ZSH_* ZLE_* FISH_VERSION',
 );
 
 /** Completes "would set NAME, …". Undefined if any key may set the variable. */

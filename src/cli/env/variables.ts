@@ -75,7 +75,14 @@ function problemOfValue(name: string, value: Uint8Array): string | undefined {
   return 'is too large for a variable, which holds 128 KiB with its name. Move it out of the prefix';
 }
 
-/** Safety: between single quotes, a POSIX shell gives no character a meaning, except the closing quote. */
 export function shellScript(variables: Variables): string {
-  return Array.from(variables, ([name, value]) => `export ${name}='${value.replaceAll("'", "'\\''")}'\n`).join('');
+  return Array.from(variables, ([name, value]) => `export ${name}=${quoted(value)}\n`).join('');
+}
+
+/**
+ * Safety: between single quotes, only the closing quote has a meaning in a POSIX shell, and also the backslash in fish.
+ * Both are therefore escaped outside the quotes, where these shells agree.
+ */
+function quoted(value: string): string {
+  return `'${value.replaceAll(/['\\]/g, String.raw`'\$&'`)}'`;
 }

@@ -102,18 +102,22 @@ it('any keys become as many valid names, or are refused', async () => {
   );
 });
 
-const shells = ['sh', 'bash', 'zsh'].filter((shell) => spawnSync(shell, ['-c', ':']).status === 0);
+const shells = ['sh', 'bash', 'zsh', 'fish'].filter((shell) => spawnSync(shell, ['-c', ':']).status === 0);
 
 describe.each(shells)('in %s', (shell) => {
-  // Bash reads the user's start-up file if its input is a socket.
-  const flags = shell === 'bash' ? ['--norc', '-c'] : ['-c'];
+  // Bash reads the user's start-up file if its input is a socket, and fish always does.
+  const flags = [...({ bash: ['--norc'], fish: ['--no-config'] }[shell] ?? []), '-c'];
   const cwd = mkdtempSync(join(tmpdir(), 'flotilla-env-'));
   afterAll(() => rmSync(cwd, { recursive: true }));
 
   /** Returns what a program that the shell starts finds in these variables. */
   function throughShell(variables: Variables, locale = 'C.UTF-8'): Variables {
     const options = { cwd, input: shellScript(variables), env: { PATH: process.env['PATH'], LC_ALL: locale } };
-    const { stdout, stderr } = spawnSync(shell, [...flags, 'eval "$(cat)"; env -0'], { ...options, encoding: 'utf8' });
+    const { stdout, stderr } = spawnSync(
+      shell,
+      [...flags, `${shell === 'fish' ? 'cat | source' : 'eval "$(cat)"'}; env -0`],
+      { ...options, encoding: 'utf8' },
+    );
     expect([stderr, readdirSync(cwd)]).toEqual(['', []]);
     const entries = stdout.split('\0').map((entry) => entry.split(/=(.*)/s, 2) as [string, string]);
     return new Map(entries.filter(([name]) => variables.has(name)));
@@ -151,10 +155,10 @@ describe.each(shells)('in %s', (shell) => {
   });
 
   it("each of the shell's own variables is reserved, or holds text like any other", () => {
-    const list = { sh: 'set', bash: 'compgen -v', zsh: 'print -l ${(k)parameters}' }[shell]!;
+    const list = { sh: 'set', bash: 'compgen -v', zsh: 'print -l ${(k)parameters}', fish: 'set -n' }[shell]!;
     const { stdout } = spawnSync(shell, [...flags, list], { env: { PATH: process.env['PATH'] }, encoding: 'utf8' });
     const own = stdout.match(/^[A-Z_][A-Z0-9_]*(?==|$)/gm)!;
-    expect(own).toContain('OPTIND');
+    expect(own).toContain('PWD');
     for (const name of own.filter((one) => reasonForReserving(one) === undefined)) {
       // A shell runs the subscript if it takes the value for arithmetic.
       const variables = new Map([[name, 'PWD[$(>ran)]']]);
