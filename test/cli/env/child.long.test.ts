@@ -119,8 +119,12 @@ describe.runIf(spawnSync('script', ['-V']).status === 0)('on a terminal', () => 
     const terminal = openTerminal('app/ -- "$NODE" listener.js', `sh -mc '"$@" & wait $!' sh`);
     const pid = await terminal.flotillaPid();
     process.kill(pid, 'SIGINT');
-    await expect.poll(terminal.shown).toContain('SIGINT');
-    process.kill(pid, 'SIGTERM');
+    try {
+      await expect.poll(terminal.shown).toContain('SIGINT');
+    } finally {
+      // A background job would outlive its terminal.
+      process.kill(pid, 'SIGTERM');
+    }
     expect(await terminal.closed).toEqual([7, null]);
   });
 });
