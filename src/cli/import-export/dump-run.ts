@@ -11,6 +11,7 @@ import { deleteShown } from '../keys/delete-run.ts';
 import { exitCodes, printLines, printNotice, type ClientFlags } from '../session/session.ts';
 import { formatCount, ProgressBar } from '../terminal/progress.ts';
 import { countOf } from '../terminal/report.ts';
+import { refuseForeignFlags } from './foreign-flags.ts';
 import { printProblem } from './print-problem.ts';
 import { confirmPrune } from './prune-run.ts';
 
@@ -38,6 +39,7 @@ export async function importDump(
   const { path, file, pointMs, advice } = input;
   const dump = await check(file, cluster, flags);
   if (dump.problems.length > 0) return refuse(path, dump, advice);
+  refuseForeignFlags(flags, 'dump');
   // Safety: the keys of a dump are absolute, so only a prefix says which of them replace those of the target.
   if (flags.prune === true && flags.prefixes.length === 0) {
     throw new InputError('It is an export or a backup, so --prune needs a --prefix.');

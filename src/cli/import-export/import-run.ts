@@ -1,6 +1,6 @@
 /**
  * `flotilla import` has two kinds of input. A dump has whole keys, and is streamed in many writes. A tree has names,
- * and is deployed under a prefix in one transaction. This file tells them apart, and refuses flags of the other kind.
+ * and is deployed under a prefix in one transaction. This file tells them apart.
  */
 import { isAddress } from '../../archive/stores/open-store.ts';
 import type { Store } from '../../client/connect.ts';
@@ -14,7 +14,8 @@ import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { definedOnly } from '../keys/run.ts';
 import { withStore } from '../session/session.ts';
 import { deploy } from './deploy/deploy-run.ts';
-import { importDump, type DumpFlags, type DumpInput } from './dump-run.ts';
+import { importDump, type DumpFlags } from './dump-run.ts';
+import { refuseForeignFlags } from './foreign-flags.ts';
 import { printProblem } from './print-problem.ts';
 import { readDirectory, type DirectoryOptions } from './tree/directory.ts';
 import { detect, holdsArchive } from './tree/read-tree.ts';
@@ -26,20 +27,6 @@ export interface ImportFlags extends Omit<DumpFlags, 'format'>, DirectoryOptions
   /** False with `--no-atomic`, which is how a dump is always imported. */
   readonly atomic?: boolean;
 }
-
-type FlagNames = Partial<Record<keyof ImportFlags, string>>;
-
-const directoryFlags: FlagNames = { skipHidden: '--skip-hidden', keepHidden: '--keep-hidden' };
-const treeFlags: FlagNames = { values: '--values', ...directoryFlags };
-const dumpFlags: FlagNames = {
-  at: '--at',
-  cluster: '--cluster',
-  keepChanged: '--keep-changed',
-  skipLeased: '--skip-leased',
-  keepLeased: '--keep-leased',
-  pauseTtls: '--pause-ttls',
-  allowPartial: '--allow-partial',
-};
 
 export async function runImport(path: string, flags: ImportFlags): Promise<void> {
   await withStore(flags, async (store) => {
@@ -83,16 +70,14 @@ async function importPath(run: ImportRun, flags: ImportFlags): Promise<void> {
   });
   await withPoint(path, { ...wanted, isForRestore: false, pauseTtls }, async (point) => {
     const file = await InputFile.open(point?.path ?? path);
-    const asDump = (input: Pick<DumpInput, 'advice'>): Promise<void> => {
-      // With advice, the input is no valid dump, and its own problems say more.
-      if (input.advice === undefined) refuseFlags(flags, treeFlags, 'an export, a backup or an archive');
-      const dump = { ...input, path, file, pointMs: point?.timeMs };
-      return importDump(store, run.cluster, dump, { ...flags, format: isDocument ? undefined : format });
+    const asDump = (advice?: string): Promise<void> => {
+      const input = { path, file, advice, pointMs: point?.timeMs };
+      return importDump(store, run.cluster, input, { ...flags, format: isDocument ? undefined : format });
     };
     try {
-      if (!isDocument && (point !== undefined || format !== undefined)) return await asDump({});
+      if (!isDocument && (point !== undefined || format !== undefined)) return await asDump();
       const detected = await detect(file, path, isDocument ? format : undefined);
-      await (detected.type === 'tree' ? deployTree(run, detected.tree, flags) : asDump(detected));
+      await (detected.type === 'tree' ? deployTree(run, detected.tree, flags) : asDump(detected.advice));
     } finally {
       await file.close();
     }
@@ -111,12 +96,6 @@ function deployTree({ store, cluster }: ImportRun, tree: Tree, flags: ImportFlag
     throw new InputError('--prefix selects keys of an export, and this is none. Name the target with --into alone.');
   }
   if (into === undefined) throw new InputError('It is no export, so its keys need a prefix. Pass --into PREFIX.');
-  refuseFlags(flags, dumpFlags, 'a deployment');
-  if (tree.format !== 'directory') refuseFlags(flags, directoryFlags, 'a file');
+  refuseForeignFlags(flags, tree.format === 'directory' ? 'directory' : 'document');
   return deploy(store, cluster, tree, { ...flags, into });
-}
-
-function refuseFlags(flags: ImportFlags, names: FlagNames, input: string): void {
-  const [, flag] = Object.entries(names).find(([name]) => flags[name as keyof ImportFlags] !== undefined) ?? [];
-  if (flag !== undefined) throw new InputError(`${flag} has no effect on ${input}. Omit it.`);
 }

@@ -265,6 +265,7 @@ describe('the input', () => {
     ['d', { 'd/a': '1' }],
     ['export.yaml', { 'export.yaml': `${header}${record}{"end":true,"keys":1}` }],
     ['record.json', { 'record.json': record }],
+    ['lines.json', { 'lines.json': '{"value":"1","key":"a"}\n'.repeat(2) }],
     ...encodings.map(([, encode]): [string, Files] => ['a.yaml', { 'a.yaml': encode('a: 1') }]),
   ])('%s is understood', async (words, files) => {
     write(files);
@@ -296,10 +297,11 @@ describe('the input', () => {
     ['a.json', { 'a.json': '{"a": {}}' }, 'would delete all'],
     ['a.env', { 'a.env': '# a=1' }, 'would delete all'],
     ['a.yaml', { 'a.yaml': '\n' }, 'The input is empty'],
+    ['a.json --values', { 'a.json': '' }, 'The input is empty'],
     ['a.txt', { 'a.txt': 'Error: permission denied' }, '--format yaml'],
     ['a.yaml', { 'a.yaml': `a: ${'v'.repeat(5_000_000)}` }, 'more than 4 MiB'],
     ['a.yaml --prefix a', { 'a.yaml': 'a: 1' }, '--prefix selects'],
-    ['a.yaml --pause-ttls', { 'a.yaml': 'a: 1' }, 'no effect on a deployment'],
+    ['a.yaml --pause-ttls', { 'a.yaml': 'a: 1' }, 'no effect on a file'],
     ['a.yaml --skip-hidden', { 'a.yaml': 'a: 1' }, 'no effect on a file'],
     ['a.json --values', { 'a.json': record }, 'no effect on an export'],
     ['a.yaml --format directory', { 'a.yaml': 'a: 1' }, 'not a directory'],

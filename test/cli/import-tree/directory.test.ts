@@ -61,6 +61,7 @@ it.each<[Files, string]>([
   [{ a: { link: 'a' } }, 'Cannot read "a": too many symbolic links'],
   [{ a: { link: 'missing' } }, 'Cannot read "a": no such file'],
   [{ 'renamed/current.increment.ndjson.gz': '' }, 'part of an archive'],
+  [{ 'identity.json': '{}', anchor: '' }, 'the data directory of a store'],
   [{ users: header }, 'is an export'],
   [{ nightly: gzipSync(header).subarray(0, -8) }, 'is an export'],
 ])('refuses %j', (files, problem) => {

@@ -205,6 +205,12 @@ describe.each([
     );
   });
 
+  it('is refused if it has values enough to exhaust the heap', () => {
+    expect(
+      problemOf(format, `{"a": [${format === 'json' ? '1,'.repeat(1_000_000) : '\n'.repeat(1_500_000)}]}`),
+    ).toContain('million');
+  });
+
   it('is refused if it is nested deeply enough to exhaust the stack', () => {
     expect(problemOf(format, `{"a": ${'['.repeat(10_000)}${']'.repeat(10_000)}}`)).toContain('levels deep');
   });

@@ -3,7 +3,7 @@
  * nothing else to do meanwhile, and they take a fraction of the time for small files.
  */
 import { isUtf8 } from 'node:buffer';
-import { readdirSync, readFileSync, realpathSync, statSync, type Dirent } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync, type Dirent } from 'node:fs';
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
 import { InputError, quoted } from '../../../client/import-export/input-error.ts';
@@ -14,7 +14,7 @@ export interface DirectoryOptions {
   /** A name that starts with a dot is refused without one of these two. */
   readonly skipHidden?: boolean | undefined;
   readonly keepHidden?: boolean | undefined;
-  /** If it is set, a file may be an export or a backup. */
+  /** If it is set, the files may be those of an export, a backup or a store. */
   readonly format?: string | undefined;
 }
 
@@ -25,9 +25,16 @@ export interface DirectoryOptions {
 const mountLink = '..data';
 const mountFolder = /^\.\.(?:data|data_tmp|\d{4}_[\d_.]+)$/;
 
+const storeFiles = ['identity.json', 'anchor'];
+
 /** Throws an `InputError`. */
 export function readDirectory(path: string, options: DirectoryOptions): Tree {
   const root = reading('', () => realpathSync.native(path));
+  if (options.format === undefined && storeFiles.every((name) => existsSync(join(root, name)))) {
+    throw new InputError(
+      'It is the data directory of a store. Read its keys with "flotilla export". To store the files, pass --format directory.',
+    );
+  }
   const walk = new DirectoryWalk(root, options);
   walk.addFolder('', [root]);
   return walk.tree;

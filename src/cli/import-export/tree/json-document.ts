@@ -2,7 +2,10 @@
 import { printParseErrorCode, visit } from 'jsonc-parser';
 import { InputError } from '../../../client/import-export/input-error.ts';
 import { addMember, nestedTooDeeply, type DocumentList, type DocumentMap, type DocumentValue } from './document.ts';
-import { treeLimits } from './tree.ts';
+import { tooLarge, treeLimits } from './tree.ts';
+
+/** Each takes a few hundred bytes, even if it is written as `{}`. */
+const valuesMax = 1_000_000;
 
 /** Throws an `InputError`, which quotes no value. */
 export function parseJsonDocument(text: string): DocumentValue {
@@ -10,7 +13,10 @@ export function parseJsonDocument(text: string): DocumentValue {
   const open: (DocumentList | DocumentMap)[] = [top];
   let name = '';
   let line = 1;
+  let values = 0;
   const add = (value: DocumentValue): void => {
+    values += 1;
+    if (values > valuesMax) throw tooLarge('a million values');
     const parent = open.at(-1) ?? top;
     if (parent.type === 'list') parent.items.push(value);
     else addMember(parent, name, { value, place: { line } });
@@ -38,7 +44,8 @@ export function parseJsonDocument(text: string): DocumentValue {
       },
       onError: (code, _offset, _length, startLine, startCharacter) => {
         const words = printParseErrorCode(code).replaceAll(/(?<=.)(?=[A-Z])/g, ' ');
-        throw new InputError(`Invalid JSON: ${words.toLowerCase()}.`, {
+        const advice = words === 'Invalid Symbol' ? ' Check that text is in double quotes.' : '';
+        throw new InputError(`Invalid JSON: ${words.toLowerCase()}.${advice}`, {
           line: startLine + 1,
           column: startCharacter + 1,
         });

@@ -1,13 +1,16 @@
 /** Parses YAML. The failsafe schema leaves every scalar as text, so `NO` stays `NO` and `1.10` stays `1.10`. */
-import { isAlias, isMap, isScalar, LineCounter, parseAllDocuments } from 'yaml';
-import type { Alias, Document, ParsedNode, Scalar, YAMLMap } from 'yaml';
+import { Composer, isAlias, isMap, isScalar, Lexer, LineCounter, Parser } from 'yaml';
+import type { Alias, CST, Document, ParsedNode, Scalar, YAMLMap } from 'yaml';
 import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
 import { addMember, nestedTooDeeply, type DocumentMap, type DocumentScalar, type DocumentValue } from './document.ts';
-import { treeLimits } from './tree.ts';
+import { tooLarge, treeLimits } from './tree.ts';
 
 /** What all aliases together may repeat. A value counts with its text and `valueCharacters`. */
 const aliasedCharactersMax = 16 * 1024 * 1024;
 const valueCharacters = 64;
+
+/** A line such as `  a: 1` has eight. Each takes a few hundred bytes until the document is converted. */
+const lexemesMax = 1_500_000;
 
 const standardTag = 'tag:yaml.org,2002:';
 const literalTags = ['int', 'float', 'bool', 'null'].map((name) => standardTag + name);
@@ -21,18 +24,13 @@ const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 /** Throws an `InputError`. Line ends must be `\n`. */
 export function parseYamlDocument(text: string): DocumentValue {
   const lineCounter = new LineCounter();
-  // The library's check of repeated names takes quadratic time, and its pretty errors quote lines, which hold secrets.
-  const documents = parseAllDocuments(text, {
-    schema: 'failsafe',
-    uniqueKeys: false,
-    prettyErrors: false,
-    lineCounter,
-  });
-  const [error] = 'empty' in documents ? documents.errors : documents.flatMap(({ errors }) => errors);
+  // The library's check of repeated names takes quadratic time.
+  const composer = new Composer({ schema: 'failsafe', uniqueKeys: false });
+  const documents = Array.from(composer.compose(boundedTokens(text, lineCounter), true, text.length));
+  const [error] = documents.flatMap(({ errors }) => errors);
   if (error !== undefined) {
     const { line, col: column } = lineCounter.linePos(error.pos[0]);
-    if (error.code === 'RESOURCE_EXHAUSTION') throw nestedTooDeeply({ line });
-    // A few messages end with the offending text.
+    // A few messages end with the offending text, which may be a secret.
     throw new InputError(`Invalid YAML: ${error.message.replace(/: .*/s, '')}.`, { line, column });
   }
   const [first, second] = documents.filter((document) => !isBlank(document));
@@ -43,6 +41,21 @@ export function parseYamlDocument(text: string): DocumentValue {
   }
   if (first === undefined) return { type: 'map', members: new Map() };
   return new YamlConversion(lineCounter).convert(first.contents, 0);
+}
+
+/** Safety: these are the steps of `parseAllDocuments`, which would take gigabytes for 4 MiB of `[1,1,…]` or `[[[…`. */
+function* boundedTokens(text: string, lineCounter: LineCounter): Generator<CST.Token> {
+  const parser = new Parser(lineCounter.addNewLine);
+  lineCounter.addNewLine(0);
+  let lexemes = 0;
+  for (const lexeme of new Lexer().lex(text)) {
+    yield* parser.next(lexeme);
+    lexemes += 1;
+    if (lexemes > lexemesMax) throw tooLarge('1.5 million YAML tokens');
+    // The conversion checks the exact depth.
+    if (parser.stack.length > 2 * treeLimits.depthMax) throw nestedTooDeeply({ line: lineCounter.lineStarts.length });
+  }
+  yield* parser.end();
 }
 
 /** A leading or final `---` leaves such a document. */
