@@ -1,10 +1,10 @@
 /** Stale reads try the local replica and then connected ones, and respect the staleness limit. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { sleep } from '../../../src/base/clock.ts';
 import type { KvRequest, StaleValue } from '../../../src/cluster/routing/requests.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { failure, partition, World } from './router-world.ts';
+import { freeLinks, failure, partition, World } from './router-world.ts';
 
 const key = Buffer.from('hello');
 const asks = (stalenessMsMax = Infinity): KvRequest => ({ type: 'stale', key, stalenessMsMax });
@@ -93,6 +93,14 @@ describe('a replica that is catching up', () => {
   test.each([Infinity, 100_000])('passes a read with a limit of %d ms on to a fresh one', async (limitMs) => {
     const world = worldOf(behind('n1', 60_000), has('n2', 100), has('n3', 0));
     expect([await valueOf(world, asks(limitMs)), world.asked]).toEqual(['of n2', ['n1>n2']]);
+  });
+
+  test('waits for a full link instead of serving its own state', async () => {
+    const world = worldOf(behind('n1', 60_000), has('n2', 100));
+    vi.spyOn(freeLinks, 'maybeTake').mockReturnValue(undefined as never);
+    vi.spyOn(freeLinks, 'wait').mockResolvedValue((() => undefined) as never);
+    onTestFinished(() => void vi.restoreAllMocks());
+    expect([await valueOf(world, asks()), world.asked]).toEqual(['of n2', ['n1>n2']]);
   });
 
   test('is the only kind that does so', async () => {
