@@ -77,7 +77,16 @@ const scanned = { oneOf: [...scanItems({ key: name }), ...scanItems({ keyBase64:
 const folder = { oneOf: [object({ prefix: name }), object({ prefixBase64: base64 })] } as const;
 
 const changed = { revision: count, etag: name, partition: count };
-const putEvent = { event: { const: 'put' }, cursor: name } as const;
+
+/** The three forms of a change in a watch. */
+function changeEvents<const Resuming extends Properties>(resuming: Resuming) {
+  const put = { event: { const: 'put' }, ...resuming } as const;
+  return [
+    object({ ...put, data: withKey({ value: text, ...changed }, { contentType: name }) }),
+    object({ ...put, data: withKey({ valueBase64: base64, ...changed }, { contentType: name }) }),
+    object({ event: { enum: ['delete', 'expire'] }, ...resuming, data: withKey(changed) }),
+  ] as const;
+}
 
 export const schemas = {
   scan: object({ items: list(scanned) }, { prefixes: list(folder), cursor: name, mark: name }),
@@ -90,16 +99,19 @@ export const schemas = {
       object({ end: { const: false }, count, error: problem }, { cursor: name }),
     ],
   },
-  /** One line of a watch: a change, a bookmark, the end of the initial listing, or the error that ends the stream. */
+  /** One line of a watch: a change or a transaction, a bookmark, the end of the initial listing, or the error that ends the stream. */
   watchLine: {
     oneOf: [
-      object({ ...putEvent, data: withKey({ value: text, ...changed }, { contentType: name }) }),
-      object({ ...putEvent, data: withKey({ valueBase64: base64, ...changed }, { contentType: name }) }),
-      object({ event: { enum: ['delete', 'expire'] }, cursor: name, data: withKey(changed) }),
+      ...changeEvents({ cursor: name }),
       object({ event: { const: 'bookmark' }, cursor: name }, { leader: name, quieter: name }),
       object({ event: { const: 'synced' }, cursor: name }),
       object({ event: { const: 'end' }, data: problem }),
       object({ event: { const: 'page' }, cursor: name, data: base64 }),
+      object({
+        event: { const: 'transaction' },
+        cursor: name,
+        data: object({ changes: list({ oneOf: changeEvents({}) }) }),
+      }),
     ],
   },
   watchCursor: object({ cursor: name }),
@@ -164,8 +176,8 @@ export type SchemaName = keyof typeof schemas;
 export type ResponseBody<Name extends SchemaName> = Infer<(typeof schemas)[Name]>;
 /** A response body as the server builds it: an optional field may be undefined. */
 export type OutgoingBody<Name extends SchemaName> = Infer<(typeof schemas)[Name], undefined>;
-/** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. It omits `page`, which is opt-in. */
-export type WatchLine = Exclude<Infer<(typeof schemas.watchLine.oneOf)[number]>, { event: 'page' }>;
+/** Unlike `ResponseBody<'watchLine'>`, this union can be narrowed by `event`. It omits the events that are opt-in. */
+export type WatchLine = Exclude<Infer<(typeof schemas.watchLine.oneOf)[number]>, { event: 'page' | 'transaction' }>;
 
 /**
  * The body of a response, provided that the client's public type `Public` has exactly its fields, apart from those in

@@ -79,12 +79,15 @@ import { jsonText } from './keys/json-text.ts';
 import type {
   InitialWatchOptions,
   MirrorOptions,
+  TransactionWatchEvent,
+  TransactionWatchOptions,
   WatchBookmark,
   WatchChange,
   WatchCursorOptions,
   WatchEvent,
   WatchOptions,
   WatchSynced,
+  WatchTransaction,
 } from './options/watch.ts';
 import { trackMethods, writes } from './calls/open-calls.ts';
 import { inCurrentTrace, traceMethods } from './calls/tracing.ts';
@@ -579,7 +582,8 @@ export class Store {
    * starts on the first iteration, after every write acknowledged by then. It resumes on another node if its node
    * fails, and ends when the loop exits. If the consumer falls too far behind, it fails with `cursor_expired`.
    *
-   * With `initial: true`, it first yields the current entries as puts, then a `synced` event.
+   * With `initial: true`, it first yields the current entries as puts, then a `synced` event. With
+   * `transactions: true`, it yields one event for each write or transaction, with all its changes.
    *
    * @example
    * ```ts
@@ -590,6 +594,15 @@ export class Store {
    * }
    * ```
    */
+  watch(
+    options: TransactionWatchOptions & { readonly initial?: false; readonly bookmarks?: false },
+  ): AsyncIterable<WatchTransaction>;
+  watch(options: TransactionWatchOptions): AsyncIterable<TransactionWatchEvent>;
+  watch(
+    prefix: Key,
+    options: TransactionWatchOptions & { readonly initial?: false; readonly bookmarks?: false },
+  ): AsyncIterable<WatchTransaction>;
+  watch(prefix: Key, options: TransactionWatchOptions): AsyncIterable<TransactionWatchEvent>;
   watch(options: InitialWatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange | WatchSynced>;
   watch(options: InitialWatchOptions): AsyncIterable<WatchEvent>;
   watch(...options: [] | [WatchOptions & { readonly bookmarks?: false }]): AsyncIterable<WatchChange>;
@@ -601,7 +614,7 @@ export class Store {
   watch(prefix: Key, options: InitialWatchOptions): AsyncIterable<WatchEvent>;
   watch(prefix: Key, options?: WatchOptions & { readonly bookmarks?: false }): AsyncIterable<WatchChange>;
   watch(prefix: Key, options: WatchOptions): AsyncIterable<WatchChange | WatchBookmark>;
-  watch(...given: Overloaded<Key, WatchOptions>): AsyncIterable<WatchEvent> {
+  watch(...given: Overloaded<Key, WatchOptions>): AsyncIterable<TransactionWatchEvent> {
     const options = this.#keys.target(withPrefix(optionCheckers.watch, given));
     const { draining } = this.#connection.caller.openCalls;
     return this.#keys.strip(this.#connection.watches.begin(options, { ...this.#connection.limits(options), draining }));
@@ -609,7 +622,8 @@ export class Store {
 
   /**
    * Keeps a local, read-only map of the keys with this prefix; `''` selects all keys. Resolves once the map holds every
-   * write acknowledged before the call. Close the mirror, or the store, when it is no longer needed.
+   * write acknowledged before the call. It then changes by whole transactions. Close the mirror, or the store, when it is
+   * no longer needed.
    *
    * @example
    * ```ts
@@ -622,13 +636,13 @@ export class Store {
    */
   async mirror(prefix: Key, given: MirrorOptions = {}): Promise<Mirror> {
     const options = optionCheckers.mirror.copyOf(given);
-    const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true };
+    const watched = { prefix: ownBytes(bytesOf(prefix, 'prefix')), initial: true, bookmarks: true, transactions: true };
     const { watches } = this.#connection;
     const limits = this.#connection.limits(options);
     // The listeners may call the store, even if a transaction's function has opened the mirror.
     return this.outsideTransaction(() =>
       Mirror.open({
-        watch: (signal) => watches.forMirror(this.#keys, { ...watched, signal }, limits),
+        watch: (signal, syncs) => watches.forMirror(this.#keys, { ...watched, signal }, { ...limits, syncs }),
         warning: watches.warning,
         timeoutMs: limits.timeoutMs,
         signal: options.signal,
@@ -651,7 +665,7 @@ export class Store {
    * ```
    */
   watchCursor(...options: [] | [WatchCursorOptions]): Promise<string>;
-  watchCursor(prefix: Key, options?: CallOptions): Promise<string>;
+  watchCursor(prefix: Key, options?: Omit<WatchCursorOptions, 'prefix' | 'key'>): Promise<string>;
   async watchCursor(...given: Overloaded<Key, WatchCursorOptions>): Promise<string> {
     const options = this.#keys.target(withPrefix(optionCheckers.watchCursor, given));
     return this.#connection.watches.cursor(options, this.#connection.limits(options));

@@ -3,6 +3,7 @@ import { encodeCommand, stampCommand } from '../../src/core/kv/command.ts';
 import type { Entry, LogIndex, Term } from '../../src/core/raft/types.ts';
 import { ChangeLog } from '../../src/cluster/replica/change-log.ts';
 import { neverSplit } from '../../src/core/kv/range-record.ts';
+import { TransactionTable } from '../../src/core/kv/transaction-table.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
 import { decodeChanges, encodeChanges } from '../../src/server/service/watch/changes-messages.ts';
 import type { WatchSink } from '../../src/server/service/watch/watcher.ts';
@@ -30,6 +31,7 @@ function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>
     now: () => ({ incarnation: 1, index: 6 }),
     range: () => neverSplit,
     storage: { keptChanges: (_, index) => kept[index] },
+    transactions: () => new TransactionTable(),
   });
 }
 

@@ -194,6 +194,12 @@ export const parameters = {
       'was issued before `synced`.',
     { type: 'boolean', default: false },
   ),
+  transactions: inQuery(
+    'transactions',
+    'Sends each change within a `transaction` event, which has all the watched changes of its transaction. A new ' +
+      'watch or cursor then starts between transactions.',
+    { type: 'boolean', default: false },
+  ),
   start: inQuery('start', 'The lower bound of the key range, inclusive.'),
   startBase64: inQuery('startBase64', '`start` in standard base64.'),
   end: inQuery('end', 'The upper bound of the key range, exclusive. An empty one selects no key.'),
@@ -307,6 +313,11 @@ export const parameters = {
       'is a binary scan page in base64, without expiry times.',
     { type: 'boolean' },
   ),
+  transactionsIfKnown: inHeader(
+    'Flotilla-Transactions',
+    'Like `transactions`, but a node of 0.8 ignores it instead of refusing the request.',
+    { type: 'boolean' },
+  ),
   leaderOf: inHeader('Flotilla-Leader-Of', 'A partition whose leader the response should name.', { type: 'integer' }),
   lastEventId: inHeader('Last-Event-ID', 'Overrides `from`. Browsers send it when they reconnect.'),
   ifMatch: inHeader('If-Match', 'Requires the key to have one of these ETags. `*` requires it to exist.'),
@@ -372,6 +383,11 @@ export const headers = {
   'Flotilla-Watch-Load': {
     description: 'With `high`, the node serves many watches, so a client should not prefer it as the leader.',
     schema: { enum: ['low', 'high'] },
+  },
+  'Flotilla-Transactions': {
+    description:
+      'The watch sends whole transactions. If it is resumed, its second bookmark comes as soon as it has caught up.',
+    schema: { const: 'true' },
   },
   'Idempotency-Replayed': {
     description: 'The response is replayed from an earlier request with the same idempotency key.',

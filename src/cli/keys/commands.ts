@@ -170,13 +170,15 @@ function addWatch(program: Command): void {
       mayBeEmpty(
         new Argument(
           '[command...]',
-          'runs for each change, one at a time and without a shell; needs a prefix or --key',
+          'runs for each write or transaction, one at a time and without a shell; needs a prefix or --key',
         ),
       ),
     )
     .option('--key <key>', 'only this key')
     .option('--initial', 'first print the current entries as puts, then "synced"')
     .option('--from <cursor>', 'start at a cursor from "flotilla cursor" or an earlier watch of the same keys')
+    .option('--transactions', 'print whole transactions; the default with a command')
+    .option('--no-transactions', 'run the command for each change of a transaction, as soon as it arrives')
     .option('--coalesce', 'run the command once for all the changes that are waiting')
     .addHelpText('after', watchCommandHelp)
     .action(async (_prefix: unknown, _command: unknown, flags: WatchFlags & PrefixOption, { args }: Command) => {
@@ -209,6 +211,8 @@ const watchCommandHelp = `
 The command reads the value on standard input, or with --json the whole event.
 Its environment has FLOTILLA_EVENT_TYPE (put, delete or expire) and
 FLOTILLA_EVENT_KEY, _KEY_BASE64, _REVISION, _ETAG, _CONTENT_TYPE and _CURSOR.
+For a transaction that changes several keys it runs once, with the type
+"transaction", no key, and the whole event as JSON on standard input.
 If it fails, the watch ends with its exit code, and the printed cursor repeats
 that change. With --coalesce it gets only the last of the changes, and their
 number in FLOTILLA_EVENT_COUNT.`;
@@ -228,6 +232,7 @@ function addCursor(program: Command): void {
   watchingCommand(program, 'cursor')
     .description('print a cursor for "watch --from"; take it before reading keys to miss no change')
     .option('--key <key>', 'only this key')
+    .option('--transactions', 'a cursor between transactions, for a watch of whole transactions')
     .action(async (argument: string | undefined, flags: WatchFlags & PrefixOption) => {
       const { runCursor } = await import('./watch-run.ts');
       await runCursor(watchedPrefix(program, argument, flags), flags);

@@ -1,26 +1,35 @@
 /** Formats the events of `flotilla watch`. */
-import type { WatchChange, WatchEvent } from '../../client/connect.ts';
+import type { TransactionChange, TransactionWatchEvent } from '../../client/connect.ts';
 import { bytesInJson, keyInJson } from './run.ts';
 import { line } from '../session/session.ts';
 import { escapeField } from '../terminal/escape.ts';
 
 /** The same format as the HTTP API. */
-export function jsonLine(event: WatchEvent): string {
+export function jsonLine(event: TransactionWatchEvent): string {
   if (event.type === 'bookmark' || event.type === 'synced') return line({ event: event.type, cursor: event.cursor });
-  const { type, cursor, key, revision, etag, partition } = event;
-  const stored = type === 'put' ? { ...bytesInJson('value', event.value), contentType: event.contentType } : {};
-  return line({ event: type, cursor, data: { ...keyInJson(key), ...stored, revision, etag, partition } });
+  const { type, cursor } = event;
+  if (type !== 'transaction') return line({ event: type, cursor, data: dataOf(event) });
+  const changes = event.changes.map((change) => ({ event: change.type, data: dataOf(change) }));
+  return line({ event: type, cursor, data: { changes } });
 }
 
-export function textLine(event: WatchEvent): string | undefined {
+function dataOf(change: TransactionChange): object {
+  const { type, key, revision, etag, partition } = change;
+  const stored = type === 'put' ? { ...bytesInJson('value', change.value), contentType: change.contentType } : {};
+  return { ...keyInJson(key), ...stored, revision, etag, partition };
+}
+
+export function textLine(event: TransactionWatchEvent): string | undefined {
   if (event.type === 'bookmark') return undefined;
-  return event.type === 'synced' ? 'synced\n' : shownLine(event);
+  if (event.type !== 'transaction') return event.type === 'synced' ? 'synced\n' : shownLine(event);
+  const lines = event.changes.map(shownLine);
+  return lines.length === 1 ? lines.join('') : [`transaction of ${lines.length} changes\n`, ...lines].join('  ');
 }
 
 /** Longer values are truncated. */
 const shownCharactersMax = 100;
 
-function shownLine(event: WatchChange): string {
+function shownLine(event: TransactionChange): string {
   const key = escapeField(event.key);
   if (event.type !== 'put') return `${event.type} ${key}\n`;
   const value = Buffer.from(event.value.buffer, event.value.byteOffset, event.value.byteLength);

@@ -4,7 +4,7 @@ import { definedOnly } from './run.ts';
 import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { coalesced, type CountedEvent } from './watch-bursts.ts';
-import { runForChange } from './watch-command.ts';
+import { runForEvent } from './watch-command.ts';
 import { jsonLine, textLine } from './watch-lines.ts';
 import { maybeReportUnstartable } from '../child/start-failure.ts';
 import { Interruption } from '../terminal/interruption.ts';
@@ -14,6 +14,7 @@ export interface WatchFlags extends ClientFlags, LiteralFlags {
   readonly from?: string;
   readonly initial?: boolean;
   readonly coalesce?: boolean;
+  readonly transactions?: boolean;
 }
 
 interface WatchConsumer {
@@ -26,7 +27,7 @@ interface WatchConsumer {
 export async function runCursor(prefix: string | undefined, flags: WatchFlags): Promise<void> {
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
-    const cursor = await store.watchCursor(definedOnly({ prefix, key: flags.key }));
+    const cursor = await store.watchCursor(definedOnly({ prefix, key: flags.key, transactions: flags.transactions }));
     return print(flags.json === true ? line({ cursor }) : `${cursor}\n`);
   });
 }
@@ -41,11 +42,12 @@ export async function runWatch(
   if (consumer === undefined) return;
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
-    const { key, from, initial } = flags;
+    const { key, from, initial, transactions = command.length > 0 } = flags;
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;
     try {
-      const events = store.watch({ ...options, initial, bookmarks: true, signal: consumer.stop });
+      const watched = { ...options, initial, bookmarks: true, signal: consumer.stop };
+      const events = transactions ? store.watch({ ...watched, transactions }) : store.watch(watched);
       for await (const event of flags.coalesce === true ? coalesced(events) : events) {
         // The stream is not read meanwhile, so a slow consumer leaves the backlog on the node.
         if (consumer.stop.aborted || !(await consumer.consume(event))) break;
@@ -87,6 +89,6 @@ function commandRunner(command: readonly string[], { json }: WatchFlags): WatchC
   return {
     stop,
     consume: async (event) =>
-      event.type === 'bookmark' || event.type === 'synced' || runForChange(event, { command, json, stop }),
+      event.type === 'bookmark' || event.type === 'synced' || runForEvent(event, { command, json, stop }),
   };
 }

@@ -159,7 +159,7 @@ const keyOrPrefix = {
   prefix: defined(bytes, forAllKeys, (options) => options['key'] !== undefined),
   key: defined(bytes, forAllKeys, (options) => options['prefix'] !== undefined),
 };
-const watched = { ...call, ...keyOrPrefix } satisfies Rules<WatchCursorOptions>;
+const watched = { ...call, ...keyOrPrefix, transactions: flag } satisfies Rules<WatchCursorOptions>;
 
 const waiting = {
   timeoutMs: hinted(
@@ -290,7 +290,7 @@ export const optionCheckers = {
     delimiter: unsupported('every key in the range is counted, so scan to count folders'),
     ...call,
   }),
-  watch: optionsOf<InitialWatchOptions>('watch', {
+  watch: optionsOf<InitialWatchOptions & WatchCursorOptions>('watch', {
     ...watched,
     from: text,
     initial: flag,
@@ -300,6 +300,7 @@ export const optionCheckers = {
     ...call,
     onChange: unsupported('call on("change", listener) or on("error", listener) on the mirror'),
   }),
+  sync: optionsOf<Options.CallOptions>('sync', call),
   watchCursor: optionsOf<WatchCursorOptions>('watchCursor', watched),
   lease: optionsOf<Leases.LeaseOptions>('lease', { ttl: leaseTtl, near: bytes, ...change }),
   keepAlive: optionsOf<Options.CallOptions>('keepAlive', change),

@@ -71,7 +71,14 @@ export class KeySpace {
       next: async () => {
         for (;;) {
           const step = await source.next();
-          if (step.done === true || !('key' in step.value)) return step;
+          if (step.done === true) return step;
+          if ('changes' in step.value) {
+            const all = (step.value.changes as readonly { readonly key: Key }[]).map((one) => this.stripItem(one));
+            const changes = all.filter(({ key }) => key.length > 0);
+            if (changes.length > 0) return { done: false, value: { ...step.value, changes } };
+            continue;
+          }
+          if (!('key' in step.value)) return step;
           const value = this.stripItem(step.value as Item & { readonly key: Key });
           if (value.key.length > 0) return { done: false, value };
         }

@@ -27,7 +27,18 @@ export interface InitialWatchOptions extends WatchOptions {
   readonly initial: boolean | undefined;
 }
 
-export type WatchCursorOptions = Pick<WatchOptions, 'prefix' | 'key'> & CallOptions;
+export interface TransactionWatchOptions extends WatchOptions, Partial<Pick<InitialWatchOptions, 'initial'>> {
+  /**
+   * Yields one `transaction` event for each write or transaction, with all its watched changes, in place of an event
+   * for each change. With `initial`, the listing still comes as puts, and the state at `synced` splits no transaction.
+   */
+  readonly transactions: true;
+}
+
+export interface WatchCursorOptions extends Pick<WatchOptions, 'prefix' | 'key'>, CallOptions {
+  /** Returns a cursor between transactions, for a watch with `transactions`. Default false. */
+  readonly transactions?: boolean;
+}
 
 interface ChangeOfKey {
   /** A string if the key is valid UTF-8, otherwise bytes. Other calls accept either. */
@@ -75,6 +86,23 @@ export interface WatchSynced {
 
 export type WatchEvent = WatchChange | WatchBookmark | WatchSynced;
 
+export type TransactionChange = Omit<WatchPut, 'cursor'> | Omit<WatchRemoval, 'cursor'>;
+
+/**
+ * All the watched changes of one write or transaction. Concurrent transactions whose order cannot be told come as one
+ * event, in which a key can change several times.
+ */
+export interface WatchTransaction {
+  readonly type: 'transaction';
+  /** Never empty. Apply them in order. */
+  readonly changes: readonly TransactionChange[];
+  /** Pass this as `from`, with `transactions`, to resume after this event. */
+  readonly cursor: string;
+}
+
+/** In a watch with `transactions`, a `WatchChange` occurs only before `synced`. */
+export type TransactionWatchEvent = WatchEvent | WatchTransaction;
+
 export interface MirrorOptions {
   /** The longest wait for the first listing to start, and then for each entry. Default: the store's timeout. */
   readonly timeoutMs?: number;
@@ -99,13 +127,21 @@ export type MirrorChange =
       readonly previous: MirrorEntry;
     };
 
+/** The changes of one write or transaction, which the mirror has applied together. */
+export interface MirrorTransaction {
+  /** Never empty. */
+  readonly changes: readonly MirrorChange[];
+}
+
 /** The argument of a listener, by event name. */
 export interface MirrorEvents {
   /**
-   * The mirror has applied a change. After `cursor_expired` it reports only the net differences, and an expired key as
+   * The mirror has applied a change, and the rest of its transaction. After `cursor_expired` it reports only the net differences, and an expired key as
    * deleted.
    */
   readonly change: MirrorChange;
+  /** Follows the `change` events of a write or transaction, or of all the differences after `cursor_expired`. */
+  readonly transaction: MirrorTransaction;
   /** The mirror has stopped for good, as after a revoked token, and its reads throw. Outages are not errors. */
   readonly error: Error;
 }

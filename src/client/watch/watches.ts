@@ -11,13 +11,19 @@ import type { KeySpace } from '../keys/key-space.ts';
 import { listedPageOf, type ListedPage } from './mirror-entries.ts';
 import { keyOf, valueOf, withJson } from '../keys/values.ts';
 import { ResumableStream, type WatchLine, type WatchParts, type WatchRequest } from './resumable-stream.ts';
-import type { InitialWatchOptions, WatchCursorOptions, WatchEvent } from '../options/watch.ts';
+import type {
+  InitialWatchOptions,
+  TransactionChange,
+  TransactionWatchEvent,
+  WatchCursorOptions,
+  WatchEvent,
+} from '../options/watch.ts';
 import type { WatchedKeys } from './placement.ts';
 import { WatchStarts } from './start-limiter.ts';
 
-type Options = Partial<InitialWatchOptions>;
+type Options = Partial<InitialWatchOptions> & Pick<WatchCursorOptions, 'transactions'>;
 
-interface Limits extends CallLimits, Pick<WatchRequest, 'onBegun'> {
+interface Limits extends CallLimits, Pick<WatchRequest, 'onBegun' | 'syncs'> {
   /** Ends a running watch without an error, and makes a later one fail with `closed`. */
   readonly draining?: AbortSignal;
 }
@@ -53,9 +59,12 @@ export class Watches {
   }
 
   /** The watch starts at the first iteration. */
-  begin(options: Options, limits: Limits): AsyncIterableIterator<WatchEvent> {
+  begin(options: Partial<InitialWatchOptions>, limits: Limits): AsyncIterableIterator<WatchEvent>;
+  begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent>;
+  begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent> {
     const stop = new AbortController();
-    const events = this.#events(options, limits, stop, { acceptsPages: false, decode: eventOf });
+    const decode = options.transactions === true ? wholeEventOf : eventOf;
+    const events = this.#events(options, limits, stop, { acceptsPages: false, decode });
     return {
       [Symbol.asyncIterator]() {
         return this;
@@ -70,9 +79,9 @@ export class Watches {
   }
 
   /** A watch within `keys`, whose listing comes in pages where the node offers them. Only its signal ends it at once. */
-  forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<WatchEvent | ListedPage> {
-    const decode = (line: WatchLine): WatchEvent | ListedPage | undefined =>
-      line.event === 'page' ? listedPageOf(line.data, keys) : eventOf(line);
+  forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<TransactionWatchEvent | ListedPage> {
+    const decode = (line: WatchLine): TransactionWatchEvent | ListedPage | undefined =>
+      line.event === 'page' ? listedPageOf(line.data, keys) : wholeEventOf(line);
     return keys.strip(
       this.#events(keys.target(options), limits, new AbortController(), { acceptsPages: true, decode }),
     );
@@ -104,7 +113,7 @@ export class Watches {
     for (const stop of this.#open) stop.abort();
   }
 
-  async *#events<Event extends WatchEvent | ListedPage>(
+  async *#events<Event extends TransactionWatchEvent | ListedPage>(
     options: Options,
     limits: Limits,
     stop: AbortController,
@@ -134,7 +143,7 @@ export class Watches {
 }
 
 function requestOf(
-  { prefix, key, from, initial = false }: Options,
+  { prefix, key, from, initial = false, transactions = false }: Options,
   limits: Limits,
 ): Omit<WatchRequest, 'acceptsPages'> {
   if (prefix !== undefined && key !== undefined) {
@@ -153,20 +162,36 @@ function requestOf(
     key !== undefined
       ? { type: 'key', bytes: keyBytes(key) }
       : { type: 'prefix', bytes: bytesOf(prefix ?? '', 'prefix') };
-  const { timeoutMs, defaultTimeout = false, onBegun, trace } = limits;
+  const { timeoutMs, defaultTimeout = false, onBegun, syncs, trace } = limits;
   const path = `/v1/watch?${new URLSearchParams(jsonBytes(keys.type, keys.bytes)).toString()}`;
-  return { path, keys, from, initial, timeoutMs, defaultTimeout, onBegun, trace };
+  return { path, keys, from, initial, transactions, timeoutMs, defaultTimeout, onBegun, syncs, trace };
 }
 
 /** Returns undefined for an event type that this version does not know. */
-function eventOf({ event: type, cursor = '', data }: WatchLine): WatchEvent | undefined {
+function eventOf(line: WatchLine): WatchEvent | undefined {
+  const { event: type, cursor = '' } = line;
   if (type === 'bookmark' || type === 'synced') return { type, cursor };
+  const change = changeOf(line);
+  return change && withJson(Object.assign(change, { cursor }));
+}
+
+/** A single change after the listing comes from a node of 0.8, and counts as a transaction of its own. */
+function wholeEventOf(line: WatchLine): TransactionWatchEvent | undefined {
+  const { event, cursor = '', data } = line;
+  const isSingle = event !== 'transaction';
+  if (event === 'bookmark' || event === 'synced' || (isSingle && isListingCursor(cursor))) return eventOf(line);
+  const lines = isSingle ? [line] : (data as { readonly changes: readonly WatchLine[] }).changes;
+  const changes = lines.map(changeOf).filter((change) => change !== undefined);
+  return changes.length === 0 ? undefined : { type: 'transaction', changes: changes.map(withJson), cursor };
+}
+
+function changeOf({ event: type, data }: WatchLine): TransactionChange | undefined {
   if (type !== 'put' && type !== 'delete' && type !== 'expire') return undefined;
   const change = data as JsonChange;
   const { revision, etag, partition, contentType = 'application/octet-stream' } = change;
   // Field by field, because spreading the parts is several times slower.
   const { key, keyText } = keyOf(change);
-  if (type !== 'put') return withJson({ type, key, keyText, revision, etag, partition, cursor });
+  if (type !== 'put') return { type, key, keyText, revision, etag, partition };
   const { value, text, json } = valueOf(change);
-  return withJson({ type, key, keyText, revision, etag, partition, cursor, value, text, json, contentType });
+  return { type, key, keyText, revision, etag, partition, value, text, json, contentType };
 }

@@ -15,9 +15,14 @@ import {
   stampedTime,
   type DecodedCommand,
 } from '../../core/kv/command.ts';
+import type { Command } from '../../core/kv/commands/table.ts';
+import { formatTransactionId } from '../../core/kv/intents.ts';
+import { lockedRanges } from '../../core/kv/key-bounds.ts';
+import { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
 import { revisionOf } from '../../core/kv/revision.ts';
 import { touchedKeys } from '../../core/kv/touches.ts';
+import type { ReadonlyTransactionTable } from '../../core/kv/transaction-table.ts';
 import { EntryKind } from '../../core/raft/types.ts';
 import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -38,6 +43,22 @@ export interface EntryChanges {
   readonly changes: readonly Change[];
   /** Present if changes were filtered out: the place of each remaining one among all, which cursors count. */
   readonly ordinals?: readonly number[];
+  /** Absent if the changes are independent of each other, as in a batch. */
+  readonly transaction?: EntryTransaction;
+}
+
+export type EntryTransaction =
+  /** The entry is a whole transaction. */
+  | { readonly type: 'local' }
+  | ({ readonly type: 'participant' } & LoggedShare)
+  /** The entry has committed the transaction. `participants` counts its other partitions. */
+  | ({ readonly type: 'home'; readonly participants: number } & LoggedShare);
+
+interface LoggedShare {
+  /** The same in all partitions of the transaction. */
+  readonly id: string;
+  /** The entry that locked the share's keys: at most the index of the one that applies it. */
+  readonly preparedAt: number;
 }
 
 export type ChangesOutcome =
@@ -48,6 +69,8 @@ export type ChangesOutcome =
       readonly through: ChangePoint;
       /** Lists at least the splits up to `through`. The later changes of a child's keys are in the child's log. */
       readonly lineage?: Lineage;
+      /** With `entries`: contains every key that a transaction had locked at `through`. Absent if there is none. */
+      readonly locked?: KeyRanges;
     }
   /** The position precedes the log, or belongs to another generation. */
   | { readonly type: 'too_old'; readonly detail: string };
@@ -80,6 +103,8 @@ export interface ChangeLogOptions {
   readonly now: () => ChangePoint;
   readonly range: () => RangeRecord;
   readonly storage: Pick<Storage, 'keptChanges'>;
+  /** As of `now`. */
+  readonly transactions: () => Pick<ReadonlyTransactionTable, 'hasLocks' | 'locks'>;
 }
 
 const fingerprintedBytes = 256;
@@ -93,7 +118,13 @@ export class ChangeLog {
 
   /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageCorruption. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
-    return this.#read(after, bytesMax, undefined);
+    const outcome = this.#read(after, bytesMax, undefined);
+    if (outcome.type !== 'changes' || outcome.entries.length === 0) return outcome;
+    const { now, transactions } = this.#options;
+    // Only the locks of the present are known.
+    if (outcome.through.index < now().index) return { ...outcome, locked: KeyRanges.all };
+    const table = transactions();
+    return table.hasLocks ? { ...outcome, locked: new KeyRanges(lockedRanges(table)) } : outcome;
   }
 
   /**
@@ -138,8 +169,9 @@ export class ChangeLog {
     const isSkipped = isOperationOrBatch(body) && prefix !== undefined && !body.includes(asBuffer(prefix));
     if (isSkipped) return { stamp, changes: [], bytes: body.length };
     const kept = storage.keptChanges(partition, index as LogIndex);
-    const changes = changesOf(entry, kept, range().revisionBase);
-    return { stamp, decoded: decodeCommand(body), changes, bytes: body.length + (kept?.length ?? 0) };
+    const decoded = decodeCommand(body);
+    const changes = changesOf(entry, kept, range().revisionBase, decoded);
+    return { stamp, decoded, changes, bytes: body.length + (kept?.length ?? 0) };
   }
 
   /** The index of the entry with this revision. It lies outside the log for a revision of another generation. */
@@ -179,11 +211,27 @@ export class ChangeLog {
       const kept = entry.kind === EntryKind.command ? storage.keptChanges(partition, entry.index) : undefined;
       bytes += kept?.length ?? 0;
       if (bytes > bytesMax && through > after.index) break;
-      const changes = entry.kind === EntryKind.command ? changesOf(entry, kept, range.revisionBase) : [];
-      if (changes.length > 0) changed.push({ index: entry.index, changes });
+      const decoded = entry.kind === EntryKind.command ? decodeCommand(asBuffer(entry.body)) : undefined;
+      const changes = decoded === undefined ? [] : changesOf(entry, kept, range.revisionBase, decoded);
+      if (decoded !== undefined && changes.length > 0) {
+        const transaction = this.#transactionOf(decoded.command, entry.index, changes);
+        changed.push(transaction ? { index: entry.index, changes, transaction } : { index: entry.index, changes });
+      }
       through = entry.index;
       visit?.(entry, changes, kept?.length ?? 0);
     }
     return { type: 'changes', entries: changed, through: { incarnation, index: through }, ...lineageOf(range) };
+  }
+
+  #transactionOf(command: Command, index: number, changes: readonly Change[]): EntryTransaction | undefined {
+    if (command.type === 'transaction') return changes.length > 1 ? { type: 'local' } : undefined;
+    // A prepare only removes expired keys, whatever becomes of its transaction.
+    if (command.type !== 'two_phase' || command.step === 'prepare' || command.step === 'forget') return undefined;
+    const id = formatTransactionId(command.id);
+    // The changes have the revision of the prepare, which may be of an earlier generation.
+    const preparedAt = Math.min(index, Math.max(0, this.indexOf((changes[0] as Change).revision)));
+    if (command.step !== 'decide' && command.step !== 'commit') return { type: 'participant', id, preparedAt };
+    const { participants } = command.step === 'decide' ? command.decision : command;
+    return { type: 'home', id, preparedAt, participants: participants.length };
   }
 }

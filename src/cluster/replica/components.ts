@@ -221,6 +221,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     now: point,
     range,
     storage,
+    transactions: () => reader.transactions(),
   });
   const subscriptions = new Subscriptions({ appliedIndex: () => applier.state.appliedIndex, limits });
   const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });

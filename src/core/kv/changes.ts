@@ -21,7 +21,7 @@
  */
 import { asBuffer, writeBytes, writeU16, writeU32 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
-import { decodeCommand } from './command.ts';
+import { decodeCommand, type DecodedCommand } from './command.ts';
 import type { BatchCommand } from './commands/batch.ts';
 import type { ImpliedChange } from './commands/spec.ts';
 import { anyCommand, type Command, type Operation } from './commands/table.ts';
@@ -71,8 +71,8 @@ export function changesOf(
   { index, body }: { readonly index: number; readonly body: Uint8Array },
   kept: Uint8Array | undefined,
   revisionBase = 0,
+  { command, stamp }: DecodedCommand = decodeCommand(asBuffer(body)),
 ): readonly Change[] {
-  const { command, stamp } = decodeCommand(asBuffer(body));
   const { changes, prepared } = kept === undefined ? { changes: impliedChanges(command) } : decode(asBuffer(kept));
   const { incarnation } = prepared ?? stamp;
   const revision = prepared?.revision ?? revisionOf(incarnation, revisionBase + index);

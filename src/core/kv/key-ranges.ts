@@ -1,6 +1,6 @@
 /** A set of keys as a few ranges. It may contain more keys than it was made of, but never fewer. */
 import { prefixEnd } from '../../base/bytes.ts';
-import type { KeyBounds } from './key-bounds.ts';
+import { overlap, type KeyBounds } from './key-bounds.ts';
 
 export const rangesMax = 64;
 const boundBytesMax = 128;
@@ -49,6 +49,10 @@ export class KeyRanges {
   covers({ from, to }: KeyBounds): boolean {
     const range = this.#rangeOf(from);
     return range !== undefined && !isBelow(range.to, to);
+  }
+
+  overlaps(keys: KeyBounds): boolean {
+    return this.bounds.some((range) => overlap(range, keys));
   }
 
   #rangeOf(key: Uint8Array): KeyBounds | undefined {

@@ -43,6 +43,7 @@ export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>,
       if (bytes >= pageBytesMax) flush();
     },
     event,
+    ...(sink.transaction && { transaction: afterFlush(sink.transaction.bind(sink)) }),
     bookmark: afterFlush(sink.bookmark.bind(sink)),
     synced: afterFlush(sink.synced.bind(sink)),
     end: afterFlush(sink.end.bind(sink)),

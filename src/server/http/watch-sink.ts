@@ -89,19 +89,34 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
     if (unflushed.delete(use)) use.release();
   };
   exchange.connection.whenClosed(() => unflushed.forEach(release));
+  /** Returns the text that is still to be sent. */
+  const append = (text: string, change: Change, partition: number): string => {
+    if (change.type !== 'put' || change.value.length < sharedValueBytesMin)
+      return text + bodies.text(change, partition);
+    const use = bodies.use(change, partition);
+    unflushed.add(use);
+    stream.send(text);
+    response.write(use.body, () => release(use));
+    return '';
+  };
   return {
     event: (change, partition, cursor) => {
       if (stream.gone) return;
       exchange.usage.delivered([change]);
-      const head = format.head(change.type, cursor);
-      if (change.type !== 'put' || change.value.length < sharedValueBytesMin) {
-        return stream.send(head + bodies.text(change, partition) + format.tail);
+      stream.send(append(format.head(change.type, cursor), change, partition) + format.tail);
+    },
+    transaction: (parts, cursor) => {
+      if (stream.gone) return;
+      let text = `${format.head('transaction', cursor)}{"changes":[`;
+      let separator = '';
+      for (const { partition, changes } of parts) {
+        exchange.usage.delivered(changes);
+        for (const change of changes) {
+          text = `${append(`${text}${separator}{"event":"${change.type}","data":`, change, partition)}}`;
+          separator = ',';
+        }
       }
-      const use = bodies.use(change, partition);
-      unflushed.add(use);
-      stream.send(head);
-      response.write(use.body, () => release(use));
-      stream.send(format.tail);
+      stream.send(`${text}]}${format.tail}`);
     },
     bookmark: (cursor) => stream.send(format.withoutData('bookmark', cursor)),
     synced: (cursor) => stream.send(format.withoutData('synced', cursor)),

@@ -3,11 +3,11 @@ import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/base/watch-cursor.ts';
 import { bookmark, watched } from '../support/stub-node.ts';
 import { closeAll, storeOf, watchStub } from './watch-stub.ts';
 
-const listingCursor = Buffer.of(listingCursorVersion, 0, 0).toString('base64url');
+const listingCursor = Buffer.of(cursorVersions.listing, 0, 0).toString('base64url');
 
 afterEach(async () => {
   vi.restoreAllMocks();

@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encodeBinaryPage } from '../../../src/api/binary-page.ts';
-import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../../src/client/connect.ts';
 import { bookmark, ended, put, refusal, watched } from '../support/stub-node.ts';
 import { breaks, closeAll, errorOf, storeOf, take, watchStub } from './watch-stub.ts';
@@ -14,7 +14,7 @@ afterEach(async () => {
 });
 
 const until = <Value>(read: () => Value) => expect.poll(read);
-const listing = (step: number): string => Buffer.of(listingCursorVersion, step).toString('base64url');
+const listing = (step: number): string => Buffer.of(cursorVersions.listing, step).toString('base64url');
 const started = bookmark(listing(0));
 const synced = { event: 'synced', cursor: 'c1' };
 const entry = (key: string, revision: number, cursor = listing(1)) => ({

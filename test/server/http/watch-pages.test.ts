@@ -1,6 +1,6 @@
 /** The `page` lines of a listing, from a node's sink to a mirror. */
 import { expect, it, onTestFinished } from 'vitest';
-import { listingCursorVersion } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/base/watch-cursor.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { listedPageOf } from '../../../src/client/watch/mirror-entries.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';
@@ -67,7 +67,7 @@ it('a mirror gets the same entries from pages as from puts', async () => {
   const { baseUrl, nextSink } = await start();
   const store = connect(baseUrl);
   onTestFinished(() => store.close());
-  const cursor = Buffer.of(listingCursorVersion, 0).toString('base64url');
+  const cursor = Buffer.of(cursorVersions.listing, 0).toString('base64url');
   const puts = [put('ü/'), put('ü/a', 0), put('ü/\ufffd🚢', 2, 'text/csv'), put(Buffer.of(...Buffer.from('ü/'), 0xff))];
   const open = async (send: (sink: WatchSink, change: Change) => void) => {
     const opening = store.namespace('ü/').mirror('');

@@ -1,5 +1,6 @@
 /** Parses the query of a watch: its keys and its starting point. */
 import type { IncomingHttpHeaders } from 'node:http';
+import { isListingCursor } from '../../../base/watch-cursor.ts';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../service/watch/cursor.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { bytes, flag, text, type Query } from './query.ts';
@@ -9,9 +10,17 @@ export interface WatchQuery {
   /** If undefined, the watch starts now. */
   readonly from: WatchCursor | undefined;
   readonly initial: boolean;
+  readonly transactions: boolean;
 }
 
-export const watchParameters = { key: bytes, prefix: bytes, from: text, initial: flag, route: text };
+export const watchParameters = {
+  key: bytes,
+  prefix: bytes,
+  from: text,
+  initial: flag,
+  transactions: flag,
+  route: text,
+};
 
 export function parseWatch(
   query: Query<typeof watchParameters>,
@@ -19,11 +28,12 @@ export function parseWatch(
   keyBytesMax: number,
 ): WatchQuery | Failure {
   const { initial } = query;
+  const transactions = query.transactions || headers['flotilla-transactions'] === 'true';
   const target = parseTarget(query);
   if (isFailure(target)) return target;
   // A reconnecting browser repeats its original URL and sends its latest cursor in the header, so the header wins.
   const cursor = lastEventId(headers) || (query.from ?? '');
-  if (cursor === '') return { target, from: undefined, initial };
+  if (cursor === '') return { target, from: undefined, initial, transactions };
   const from = parseCursor(target, cursor);
   if (from === 'of_another') {
     return failure('invalid_request', 'The cursor belongs to another watch: send it with the same key or prefix.');
@@ -33,13 +43,13 @@ export function parseWatch(
     return failure('invalid_request', 'Invalid cursor. Pass a watch cursor unchanged, or omit it to start now.');
   }
   // The header is exempt, because a browser that reconnects after `synced` still has `initial` in its address.
-  if (initial && from.unlistedSuffix === undefined && lastEventId(headers) === '') {
+  if (initial && !isListingCursor(cursor) && lastEventId(headers) === '') {
     const detail =
       'This cursor resumes changes only, so it cannot be combined with initial. ' +
       'Omit from to list the current entries, or omit initial to resume.';
     return failure('invalid_request', detail);
   }
-  return { target, from, initial };
+  return { target, from, initial, transactions };
 }
 
 function parseTarget({ key, prefix }: Query<typeof watchParameters>): WatchTarget | Failure {

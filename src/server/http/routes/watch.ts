@@ -1,6 +1,6 @@
 /** The routes that start a watch or return a cursor. */
 import { problem } from '../../../api/errors.ts';
-import type { WatchEnd, WatchSink } from '../../service/watch/watcher.ts';
+import { discardingSink, type WatchEnd, type WatchSink } from '../../service/watch/watcher.ts';
 import type { WatchOutcome } from '../../service/watch/hub.ts';
 import type { Refusal } from '../../service/refusal.ts';
 import { checked } from '../checked-body.ts';
@@ -26,19 +26,16 @@ export const watchRoutes = [
 async function serveCursor({ kv, config, exchange, query, caller, timeoutMs }: Request<typeof input>): Promise<Reply> {
   const call = parseWatch(query, exchange.request.headers, config.limits.keyBytesMax);
   if (isFailure(call)) return call;
-  const { target, from, initial } = call;
+  const { target, from, initial, transactions } = call;
   if (from !== undefined)
     return failure('invalid_request', 'This route returns a new cursor. To resume, use /v1/watch.');
   if (initial) return failure('invalid_request', 'This route returns only a cursor. For initial, use /v1/watch.');
   const begin = (): WatchSink => ({
+    ...discardingSink,
     bookmark: (cursor) => exchange.json(200, checked('watchCursor', { cursor })),
     end: (end) => exchange.problem(failureOf(end)),
-    event: () => undefined,
-    synced: () => undefined,
-    queuedBytes: () => 0,
-    drained: () => Promise.resolve(),
   });
-  const outcome = await kv.watch({ target, from, begin, cursorOnly: true }, { ...caller, timeoutMs });
+  const outcome = await kv.watch({ target, from, transactions, begin, cursorOnly: true }, { ...caller, timeoutMs });
   return outcome.type === 'watching' ? undefined : refusalOf(outcome);
 }
 
@@ -48,7 +45,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
   const call = parseWatch(query, headers, config.limits.keyBytesMax);
   if (isFailure(call)) return call;
   const format = chooseType(headers.accept, eventType, ndjson) === ndjson ? asLines : asEvents;
-  const { target, from, initial } = call;
+  const { target, from, initial, transactions } = call;
   const { connection, usage } = exchange;
   usage.concerns(target.type, target.bytes);
   const wantsHints = format === asLines && headers['flotilla-leader-hints'] === 'true';
@@ -71,6 +68,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
       'no',
       'Vary',
       'Accept',
+      ...(transactions ? ['Flotilla-Transactions', 'true'] : []),
       ...(wantsHints ? ['Flotilla-Watch-Load', watchBalance.isCrowded ? 'high' : 'low'] : []),
     ]);
     exchange.detach();
@@ -88,7 +86,7 @@ async function serveWatch(request: Request<typeof input>): Promise<Reply> {
     const hinted = wantsHints ? { ...sink, bookmark } : sink;
     return wantsPages ? withPages(hinted, stream, usage) : hinted;
   };
-  const outcome = await kv.watch({ target, from, initial, begin }, { ...caller, timeoutMs });
+  const outcome = await kv.watch({ target, from, initial, transactions, begin }, { ...caller, timeoutMs });
   if (outcome.type === 'watching') connection.whenClosed(outcome.close);
   else refuse(request, exchange, refusalOf(outcome));
 }
@@ -131,6 +129,7 @@ function expired(detail: string): Failure {
 function failureOf(end: WatchEnd): Failure {
   switch (end.type) {
     case 'too_old':
+    case 'too_many':
     case 'refused':
     case 'failed':
       return refusalOf(end);

@@ -75,7 +75,7 @@ export class BookmarkRound {
     const missing = unconfirmed ?? partitions.find((partition) => watcher.isBehind(partition));
     if (missing === undefined) {
       watcher.assuredAt = this.#startedAt;
-      watcher.sink.bookmark(watcher.cursor());
+      watcher.bookmark();
     } else if (unconfirmed === undefined && watcher.sink.queuedBytes() > 0) {
       // Its reader is slow. The connection has its own timeout for a reader that takes nothing.
       watcher.assuredAt = this.#startedAt;

@@ -94,8 +94,17 @@ export class WatchBuffers {
 
   /** Returns whether the change may be queued for the watcher now, and if so counts it. */
   maybeAdmit(watcher: Watcher, change: Change): boolean {
+    return this.#maybeAdmitBytes(watcher, bytesOfEvent(change));
+  }
+
+  /** Like `maybeAdmit`, for changes that form one event. */
+  maybeAdmitAll(watcher: Watcher, changes: readonly Change[]): boolean {
+    const bytes = changes.reduce((sum, change) => sum + bytesOfEvent(change), 0);
+    return this.#maybeAdmitBytes(watcher, bytes);
+  }
+
+  #maybeAdmitBytes(watcher: Watcher, bytes: number): boolean {
     const queued = watcher.sink.queuedBytes();
-    const bytes = bytesOfEvent(change);
     const fits =
       queued <= this.#limits.bufferBytesMax &&
       (queued + bytes <= freeBytesPerWatcher || this.#reservations.delete(watcher) || this.#hasSpace());

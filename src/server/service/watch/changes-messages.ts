@@ -4,7 +4,12 @@ import type { Change } from '../../../core/kv/changes.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Version } from '../../../core/kv/types.ts';
-import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../../cluster/replica/change-log.ts';
+import type {
+  ChangePoint,
+  ChangesOutcome,
+  EntryChanges,
+  EntryTransaction,
+} from '../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { decodeAll, isCount, isFields, type Fields } from '../../../base/shapes.ts';
 import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
@@ -52,10 +57,13 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
  *
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare.
+ *
+ * `transactions` lists the entries that belong to one: `[index]` for a whole transaction, `[index, id, preparedAt]` for
+ * a participant's share, and the number of participants after that for the home's. Nodes of 0.8 neither send nor read it.
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
-  const { type, through, entries, lineage } = response;
+  const { type, through, entries, lineage, locked } = response;
   const encoded = entries.map(({ index, changes, ordinals }) => {
     const implied = versionOfEntry(through.incarnation, index);
     return [
@@ -63,7 +71,31 @@ export function encodeChanges(response: ChangesResponse): Fields {
       ...changes.map((change) => partsOf(change, implied)),
     ];
   });
-  return { type, ...through, entries: encoded, ...(lineage && { lineage }) };
+  const transactions = entries.flatMap(({ index, transaction }) =>
+    transaction === undefined ? [] : [[index, ...encodeTransaction(transaction)]],
+  );
+  return {
+    ...{ type, ...through, entries: encoded },
+    ...(lineage && { lineage }),
+    ...(locked && { locked: locked.encode() }),
+    ...(transactions.length > 0 && { transactions }),
+  };
+}
+
+function encodeTransaction(transaction: EntryTransaction): readonly unknown[] {
+  if (transaction.type === 'local') return [];
+  const { id, preparedAt } = transaction;
+  return transaction.type === 'home' ? [id, preparedAt, transaction.participants] : [id, preparedAt];
+}
+
+function decodeTransaction(encoded: unknown): readonly [index: number, EntryTransaction] | undefined {
+  if (!Array.isArray(encoded)) return undefined;
+  const [index, id, preparedAt, participants] = encoded as unknown[];
+  if (!isCount(index)) return undefined;
+  if (id === undefined) return [index, { type: 'local' }];
+  if (typeof id !== 'string' || !isCount(preparedAt) || preparedAt > index) return undefined;
+  if (participants === undefined) return [index, { type: 'participant', id, preparedAt }];
+  return isCount(participants) ? [index, { type: 'home', id, preparedAt, participants }] : undefined;
 }
 
 function partsOf(change: Change, implied: Version): readonly unknown[] {
@@ -83,13 +115,22 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   if (type === 'not_here') return { type };
   if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
-  const decoded = decodeAll(entries, (entry) => decodeEntry(entry, incarnation));
+  const transactions = decodeAll(payload['transactions'] ?? [], decodeTransaction);
+  const locked = KeyRanges.decode(payload['locked']);
+  if (transactions === undefined || (locked === undefined && payload['locked'] !== undefined)) return undefined;
+  const byIndex = new Map(transactions);
+  const decoded = decodeAll(entries, (entry) => decodeEntry(entry, incarnation, byIndex));
   const lineage = decodeLineage(payload['lineage']);
   if (lineage === undefined && payload['lineage'] !== undefined) return undefined;
-  return decoded && { type, entries: decoded, through: { incarnation, index }, ...(lineage && { lineage }) };
+  const through = { incarnation, index };
+  return decoded && { type, entries: decoded, through, ...(lineage && { lineage }), ...(locked && { locked }) };
 }
 
-function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefined {
+function decodeEntry(
+  entry: unknown,
+  incarnation: number,
+  transactions: ReadonlyMap<number, EntryTransaction>,
+): EntryChanges | undefined {
   if (!Array.isArray(entry)) return undefined;
   const [head, ...parts] = entry as unknown[];
   const isFiltered = Array.isArray(head);
@@ -97,7 +138,8 @@ function decodeEntry(entry: unknown, incarnation: number): EntryChanges | undefi
   if (!isCount(index) || !ordinals.every(isCount) || (isFiltered && ordinals.length !== parts.length)) return undefined;
   const implied = versionOfEntry(incarnation, index);
   const changes = decodeAll(parts, (part) => decodePart(part, implied));
-  return changes && { index, changes, ...(isFiltered && { ordinals }) };
+  const transaction = transactions.get(index);
+  return changes && { index, changes, ...(isFiltered && { ordinals }), ...(transaction && { transaction }) };
 }
 
 function decodePart(part: unknown, implied: Version): Change | undefined {

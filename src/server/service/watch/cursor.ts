@@ -8,11 +8,15 @@
  *
  * During the initial listing the version is 2, and `u32 length | the lowest unlisted key` follows the digest. That key
  * is stored without the watched prefix, so a forged cursor cannot reach keys that the watch is not authorized for.
+ *
+ * A watch of whole transactions can send an entry before an earlier one. Its cursor then has version 3, or 4 before
+ * `synced`, and each partition's varints continue with the number of such entries and the distance of each from the
+ * previous one, starting at `index`. A cursor that would name too many has no partitions, and has expired.
  */
 import { createHash } from 'node:crypto';
 import { prefixEnd, successor, writeBytes, writeU32 } from '../../../base/bytes.ts';
 import { pushVarint, readVarints } from '../../../base/varints.ts';
-import { listingCursorVersion } from '../../../base/watch-cursor.ts';
+import { cursorVersions, isTransactionsCursor } from '../../../base/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 
@@ -35,15 +39,22 @@ export function keysOf({ type, bytes }: WatchTarget): KeyBounds {
 
 export type Positions = ReadonlyMap<PartitionId, WatchPosition>;
 
+/** The indexes of the entries after a position that have been delivered. */
+export type Overtaking = ReadonlyMap<PartitionId, ReadonlySet<number>>;
+
 export interface WatchCursor {
   /** The issuer's `clusterTag`. The same positions could exist in the logs of another cluster at the same address. */
   readonly cluster: number;
   readonly positions: Positions;
   /** Present during the initial listing: the lowest key that is not listed yet, without the target's bytes. */
   readonly unlistedSuffix?: Uint8Array | undefined;
+  readonly overtaking?: Overtaking | undefined;
+  /** The listing is complete and splits no transaction, but `synced` has not been sent. */
+  readonly isSyncDue?: boolean;
 }
 
-const version = 1;
+/** About as many transactions as are in flight on the watched keys. Each takes one or two bytes of a request's headers. */
+const overtakingMax = 1024;
 const nameBytes = 8;
 /** The longest varints of a partition id (21 bits), a generation (32), an index (53) and a change count (21). */
 const positionBytesMax = 3 + 5 + 8 + 3;
@@ -58,12 +69,25 @@ export function cursorLengthMax(partitions: number): number {
 /** `name` is the digest of the watch's target. */
 export function formatCursor(name: Uint8Array, cursor: WatchCursor): string {
   if (cursor.unlistedSuffix !== undefined) return listingCursors(name, cursor)(cursor.unlistedSuffix);
-  return withPositions([version, ...name], cursor).toString('base64url');
+  if (cursor.overtaking !== undefined || cursor.isSyncDue === true) return formatOvertaking(name, cursor);
+  return withPositions([cursorVersions.changes, ...name], cursor).toString('base64url');
+}
+
+function formatOvertaking(name: Uint8Array, { cluster, positions, overtaking, isSyncDue }: WatchCursor): string {
+  const bytes = [isSyncDue === true ? cursorVersions.syncDue : cursorVersions.overtaking, ...name];
+  pushVarint(bytes, cluster);
+  const count = overtaking?.values().reduce((sum, { size }) => sum + size, 0) ?? 0;
+  for (const [partition, { incarnation, index, done }] of count > overtakingMax ? [] : positions) {
+    const indexes = [...(overtaking?.get(partition) ?? [])].sort((one, other) => one - other);
+    const distances = indexes.map((sent, at) => sent - (indexes[at - 1] ?? index));
+    for (const number of [partition, incarnation, index, done, indexes.length, ...distances]) pushVarint(bytes, number);
+  }
+  return Buffer.from(bytes).toString('base64url');
 }
 
 /** Formats cursors that differ only in `unlistedSuffix`, as those of one page do, and encodes the rest once. */
 export function listingCursors(name: Uint8Array, cursor: WatchCursor): (unlistedSuffix: Uint8Array) => string {
-  const head = Buffer.of(listingCursorVersion, ...name);
+  const head = Buffer.of(cursorVersions.listing, ...name);
   const tail = withPositions([], cursor);
   return (suffix) => {
     const bytes = Buffer.allocUnsafe(head.length + suffixLengthBytes + suffix.length + tail.length);
@@ -86,14 +110,17 @@ function withPositions(bytes: number[], { cluster, positions }: WatchCursor): Bu
 /** `of_another`: the cursor belongs to a watch with another target. */
 export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'malformed' | 'of_another' {
   const bytes = Buffer.from(text, 'base64url');
-  const isListing = bytes[0] === listingCursorVersion;
-  if (bytes.toString('base64url') !== text || (bytes[0] !== version && !isListing)) return 'malformed';
+  const isListing = bytes[0] === cursorVersions.listing;
+  const isKnown = Object.values(cursorVersions).some((version) => version === bytes[0]);
+  if (bytes.toString('base64url') !== text || !isKnown) return 'malformed';
   const suffixAt = 1 + nameBytes + (isListing ? suffixLengthBytes : 0);
   if (bytes.length < suffixAt) return 'malformed';
   if (!bytes.subarray(1, 1 + nameBytes).equals(nameOf(target))) return 'of_another';
   const numbersAt = suffixAt + (isListing ? bytes.readUInt32BE(1 + nameBytes) : 0);
   const numbers = readVarints(bytes.subarray(numbersAt));
-  if (numbers === undefined || numbers.length % 4 !== 1) return 'malformed';
+  if (numbers === undefined) return 'malformed';
+  if (isTransactionsCursor(text)) return parseOvertaking(numbers, bytes[0] === cursorVersions.syncDue);
+  if (numbers.length % 4 !== 1) return 'malformed';
   const [cluster = 0, ...places] = numbers;
   const positions = new Map<PartitionId, WatchPosition>();
   for (let at = 0; at < places.length; at += 4) {
@@ -101,6 +128,23 @@ export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'm
     positions.set(partition as PartitionId, { incarnation, index, done });
   }
   return { cluster, positions, ...(isListing && { unlistedSuffix: bytes.subarray(suffixAt, numbersAt) }) };
+}
+
+function parseOvertaking([cluster, ...numbers]: readonly number[], isSyncDue: boolean): WatchCursor | 'malformed' {
+  if (cluster === undefined) return 'malformed';
+  const positions = new Map<PartitionId, WatchPosition>();
+  const overtaking = new Map<PartitionId, Set<number>>();
+  for (let at = 0; at < numbers.length;) {
+    const [partition = 0, incarnation = 0, index = 0, done = 0, count = 0] = numbers.slice(at, at + 5);
+    const end = at + 5 + count;
+    if (end > numbers.length) return 'malformed';
+    positions.set(partition as PartitionId, { incarnation, index, done });
+    let sent = index;
+    const indexes = numbers.slice(at + 5, end).map((distance) => (sent += distance));
+    if (count > 0) overtaking.set(partition as PartitionId, new Set(indexes));
+    at = end;
+  }
+  return { cluster, positions, overtaking, isSyncDue };
 }
 
 /** The first 32 bits of a cluster id. */

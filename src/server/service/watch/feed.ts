@@ -44,9 +44,8 @@ export class Feed {
   /** When to drop the ranges of the watchers that have left. */
   #narrowAt: number | undefined;
   #position: ChangePoint;
-  /** The leader's position when it was last asked. */
-  #goal: ChangePoint | undefined;
-  #reached: (() => void)[] = [];
+  /** The leader's positions that rounds wait for, by the function that ends each wait. */
+  readonly #goals = new Map<() => void, ChangePoint>();
   /** The local replica has failed to reach the leader's position, or may be isolated. */
   #distrustLocal = false;
   /** The watchers that need the changes from the leader. */
@@ -101,14 +100,15 @@ export class Feed {
   /** Whether the feed delivers everything up to `goal` in time. If not, it prefers remote replicas from then on. */
   async reaches(goal: ChangePoint, withinMs: number): Promise<boolean> {
     if (!this.#isAt(goal)) {
-      this.#goal = goal;
-      if (!this.isIdle) this.#restart();
+      if (!this.isIdle && goal.index < (this.#goalIndex() ?? Infinity)) this.#restart();
       await new Promise<void>((resolve) => {
-        const cancel = this.#options.clock.after(withinMs, resolve);
-        this.#reached.push(() => {
+        const settle = (): void => {
           cancel();
+          this.#goals.delete(settle);
           resolve();
-        });
+        };
+        const cancel = this.#options.clock.after(withinMs, settle);
+        this.#goals.set(settle, goal);
       });
     }
     const reached = this.#isAt(goal);
@@ -142,14 +142,14 @@ export class Feed {
       const filter = this.#filter.current();
       const found = await source.poll(partition, after, {
         filter,
-        goalIndex: this.#goal?.incarnation === after.incarnation ? this.#goal.index : undefined,
+        goalIndex: this.#goalIndex(),
         waitMs: fromLeader ? Math.min(pollMs, leaderPollMs) : pollMs,
         distrustLocal: fromLeader || this.#distrustLocal,
       });
       if (found.type === 'changes' && this.#isLarge(found)) await this.#deliverInTurns(found, filter);
       if (found.type === 'changes') this.#deliver(found, filter);
       if (found.type === 'too_old' && after === this.#position) this.#onHistoryLost(found.detail);
-      if (this.#goal !== undefined && this.#isAt(this.#goal)) this.#settle();
+      this.#settle();
       if (this.#loop !== loop) return;
       this.#maybeNarrow();
       if (found.type !== 'changes') await this.#pause();
@@ -187,7 +187,7 @@ export class Feed {
       const turn = takeTurn?.(cost);
       if (turn !== undefined) await turn;
       if (this.#isOver(watcher) || watcher.isBehind(partition)) continue;
-      if (!watcher.deliver(partition, found.entries, found.through, buffers)) void this.#catchUp(watcher);
+      if (!watcher.deliver(partition, found, buffers)) void this.#catchUp(watcher);
     }
   }
 
@@ -207,7 +207,7 @@ export class Feed {
     for (const watcher of unserved) if (watcher.at(partition).index < through.index) void this.#catchUp(watcher);
     for (const watcher of this.#index.candidatesFor(entries)) {
       if (watcher.ended || watcher.isBehind(partition)) continue;
-      if (!watcher.deliver(partition, entries, through, buffers)) void this.#catchUp(watcher);
+      if (!watcher.deliver(partition, found, buffers)) void this.#catchUp(watcher);
     }
     const hasSplit = this.#hasSplit(found);
     this.#position = through;
@@ -268,7 +268,7 @@ export class Feed {
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes') return 'failed';
     if (found.through.index <= watcher.at(partition).index) return 'empty';
-    watcher.deliver(partition, found.entries, found.through, buffers);
+    watcher.deliver(partition, found, buffers);
     watcher.followChildren(partition, found.lineage);
     watcher.assuredAt = clock.monotonicMs();
     return 'read';
@@ -288,9 +288,17 @@ export class Feed {
     return incarnation === goal.incarnation && index >= goal.index;
   }
 
+  /** The nearest goal. */
+  #goalIndex(): number | undefined {
+    let nearest: number | undefined;
+    for (const { incarnation, index } of this.#goals.values()) {
+      if (incarnation === this.#position.incarnation) nearest = Math.min(index, nearest ?? Infinity);
+    }
+    return nearest;
+  }
+
   #settle(): void {
-    this.#goal = undefined;
-    for (const resolve of this.#reached.splice(0)) resolve();
+    for (const [settle, goal] of this.#goals) if (this.isIdle || this.#isAt(goal)) settle();
   }
 }
 

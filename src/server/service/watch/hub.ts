@@ -12,6 +12,8 @@
  *   position, reads the log through `CatchUpReads` until it has caught up.
  * - A `BookmarkRound` runs about every `watch.bookmarkMs` while there are watchers. It sends a bookmark to each watcher
  *   that is current, and ends those that have gone unconfirmed for `watch.contactMs`.
+ * - A watch of whole transactions has a `WholeStream` (`whole/`), which holds changes back until their transactions are
+ *   complete.
  * - `HistoryLeases` tells the replicas how much log to hold, and which keys need commit notices. The hub calls it when
  *   a watch starts or follows a split, and after each round.
  *
@@ -36,15 +38,26 @@ import { BookmarkRound } from './bookmarks.ts';
 import { WatchBuffers } from './buffers.ts';
 import { CatchUpReads, type ReadPacing } from './catch-up-reads.ts';
 import type { ChangeSource } from './change-source.ts';
-import { keysOf, type Positions, type WatchCursor, type WatchPosition, type WatchTarget } from './cursor.ts';
+import {
+  keysOf,
+  parseCursor,
+  type Positions,
+  type WatchCursor,
+  type WatchPosition,
+  type WatchTarget,
+} from './cursor.ts';
 import { Feed } from './feed.ts';
 import type { HistoryLeases } from './history-leases.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
-import { mayLackWrites, type AskPoint } from './positions.ts';
+import { unlockedPoint, type AskPoint } from './positions.ts';
 import { ReadBudget } from './read-budget.ts';
 import { canResumeIn, currentPartitions, soleHashOf, startingPoints } from './watched-partitions.ts';
-import { Watcher, type WatchSink } from './watcher.ts';
+import { discardingSink, Watcher, type WatchSink } from './watcher.ts';
+import { HeldBudget } from './whole/held-budget.ts';
+import { Rounds } from './whole/rounds.ts';
+import { TransactionOrder } from './whole/transaction-order.ts';
+import { WholeStream } from './whole/whole-stream.ts';
 
 export interface WatchHubOptions {
   readonly map: PartitionMap;
@@ -73,6 +86,8 @@ export interface WatchCall {
   readonly cursorOnly?: true;
   /** Lists the current entries first, or the rest of them if `from` is the cursor of a listing. */
   readonly list?: ReadListingPage | undefined;
+  /** Sends whole transactions, to the sink's `transaction`. The watch then also starts between transactions. */
+  readonly transactions?: boolean;
   /** Reads the changes from the leader, because a follower learns of a commit at least one message later. */
   readonly fromLeader?: boolean;
 }
@@ -85,6 +100,12 @@ export type WatchOutcome =
   | { readonly type: 'too_many'; readonly detail: string }
   | { readonly type: 'failed'; readonly outcome: KvOutcome };
 
+/** Where a watch starts. */
+interface WatchStart extends WatchCursor {
+  /** See `soleHashOf`. */
+  readonly hash: number | undefined;
+}
+
 /** The memory for the pages of all listings together. The pages also count against the node's much larger budget. */
 const listingBytesMax = 32 * 1024 * 1024;
 
@@ -93,6 +114,8 @@ export class WatchHub {
   readonly #buffers: WatchBuffers;
   readonly #catchUp: CatchUpReads;
   readonly #listingSlots: ReadBudget;
+  readonly #held: HeldBudget;
+  readonly #transactionRounds: Rounds;
   readonly #feeds = new Map<PartitionId, Feed>();
   /** Maps each watcher to its owner. */
   readonly #watchers = new Map<Watcher, string>();
@@ -113,15 +136,17 @@ export class WatchHub {
     this.#buffers = new WatchBuffers(clock, limits);
     this.#catchUp = new CatchUpReads(source, clock, pacing);
     this.#listingSlots = new ReadBudget(clock, listingBytesMax, pacing?.isDistant);
+    this.#held = new HeldBudget(limits.buffersBytesMax);
+    this.#transactionRounds = new Rounds({ ...options, feedOf: (partition) => this.#feeds.get(partition) });
   }
 
   get watchers(): number {
     return this.#watchers.size;
   }
 
-  /** The memory held by unread events and by the pages of listings. */
+  /** The memory held by unread events, by changes that are held back and by the pages of listings. */
   get queuedBytes(): number {
-    return this.#buffers.measure() + this.#listingSlots.heldBytes;
+    return this.#buffers.measure() + this.#held.bytes + this.#listingSlots.heldBytes;
   }
 
   async watch(call: WatchCall): Promise<WatchOutcome> {
@@ -157,8 +182,9 @@ export class WatchHub {
   }
 
   async #begin(call: WatchCall): Promise<WatchOutcome> {
-    const { target, from, begin, cursorOnly, list, fromLeader = false } = call;
-    const { clock } = this.#options;
+    const { target, from, cursorOnly, list, fromLeader = false, transactions = false } = call;
+    const refused = from && checkTransactionsCursor(from, transactions);
+    if (refused !== undefined) return refused;
     // A resumed watch keeps the partitions of its cursor.
     const hash = soleHashOf(target, from === undefined || from.positions.size === 1);
     if (cursorOnly !== true && !fromLeader) this.#requestNotices(call, hash);
@@ -189,20 +215,81 @@ export class WatchHub {
     const refusal = refusals.find((one) => one !== undefined);
     if (refusal !== undefined) return refusal;
     if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
+    const start = { ...from, cluster, positions, hash };
+    const maySplitTransaction = transactions && from === undefined && list === undefined && positions.size > 1;
+    return maySplitTransaction ? this.#startBetweenTransactions(call, start, points) : this.#start(call, start, points);
+  }
+
+  #start(call: WatchCall, start: WatchStart, points: ReadonlyMap<PartitionId, KvOutcome>): WatchOutcome {
+    const { from, list, cursorOnly } = call;
     const unlistedSuffix = list && (from?.unlistedSuffix ?? Buffer.alloc(0));
-    const nowMs = clock.monotonicMs();
-    const watcher = new Watcher({ target, positions, cluster, sink: begin(), nowMs, unlistedSuffix, fromLeader, hash });
-    for (const [partition, outcome] of points)
-      if (outcome.type === 'point') watcher.followChildren(partition, outcome.lineage);
+    const watcher = this.#watcherOf(call, { ...start, unlistedSuffix }, call.begin());
+    const reported = new Map<PartitionId, ChangePoint>();
+    for (const [partition, outcome] of points) {
+      if (outcome.type !== 'point') continue;
+      watcher.followChildren(partition, outcome.lineage);
+      reported.set(partition, outcome.point);
+    }
     this.#keepHistory([watcher], { isLive: cursorOnly !== true });
     // Send the starting position, so that the client can resume even if no event follows.
-    watcher.sink.bookmark(watcher.cursor());
+    watcher.sink.bookmark(watcher.cursor({ isSyncDue: from?.isSyncDue === true }));
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
+    if (from?.isSyncDue === true) watcher.sink.synced(watcher.cursor());
     this.#watchers.set(watcher, call.owner ?? '');
     if (list === undefined) this.#joinFeeds(watcher);
-    else void this.#list(watcher, list);
+    else void this.#list(watcher, list, from === undefined ? start.positions : undefined);
+    if (from !== undefined && list === undefined) watcher.whole?.catchUpWith(reported);
     this.#startRounds();
     return { type: 'watching', close: () => this.#close(watcher) };
+  }
+
+  /**
+   * The leaders report their positions one by one, so a transaction may have one share before them and another after
+   * them. A watcher without a reader finds positions that split none, and the watch starts there.
+   */
+  async #startBetweenTransactions(
+    call: WatchCall,
+    start: WatchStart,
+    points: ReadonlyMap<PartitionId, KvOutcome>,
+  ): Promise<WatchOutcome> {
+    const { clock } = this.#options;
+    const { owner = '', deadlineAt } = call;
+    const { promise, resolve } = Promise.withResolvers<string | undefined>();
+    const cancel = clock.after(Math.max(0, deadlineAt - clock.monotonicMs()), () => resolve(undefined));
+    const scout = this.#watcherOf(call, start, { ...discardingSink, synced: resolve, end: () => resolve(undefined) });
+    this.#admitted.add(owner, 1);
+    this.#watchers.set(scout, owner);
+    this.#joinFeeds(scout);
+    scout.whole?.sync();
+    const found = await promise;
+    cancel();
+    this.#close(scout);
+    if (this.#stopped) return { type: 'failed', outcome: { type: 'shutting_down' } };
+    const cursor = parseCursor(call.target, found ?? '');
+    if (typeof cursor !== 'string' && cursor.positions.size > 0) {
+      return this.#start(call, { ...cursor, hash: start.hash }, points);
+    }
+    const detail = 'the transactions on these keys did not finish in time';
+    const [partition] = start.positions.keys();
+    return { type: 'failed', outcome: { type: 'no_leader', partition: partition as PartitionId, detail } };
+  }
+
+  #watcherOf({ target, fromLeader = false, transactions }: WatchCall, start: WatchStart, sink: WatchSink): Watcher {
+    const { map, clock, limits } = this.#options;
+    const watcher = new Watcher({ ...start, target, sink, fromLeader, nowMs: clock.monotonicMs() });
+    if (transactions !== true) return watcher;
+    const order = new TransactionOrder({ hasOnePartition: start.hash !== undefined, overtaking: start.overtaking });
+    watcher.whole = new WholeStream(watcher, order, {
+      ...{
+        rounds: this.#transactionRounds,
+        budget: this.#held,
+        buffers: this.#buffers,
+        clock,
+        retryMs: limits.retryMs,
+      },
+      hasParticipants: () => map.partitions.length > 1,
+    });
+    return watcher;
   }
 
   /**
@@ -224,9 +311,9 @@ export class WatchHub {
     { target, from, deadlineAt }: WatchCall,
     hash: number | undefined,
   ): Promise<ReadonlyMap<PartitionId, KvOutcome>> {
-    const { map, cluster } = this.#options;
+    const { map, cluster, point } = this.#options;
     const keys = keysOf(target);
-    const ask = (partition: PartitionId): Promise<KvOutcome> => this.#startingPoint(partition, keys, deadlineAt);
+    const ask = (partition: PartitionId): Promise<KvOutcome> => unlockedPoint(point, partition, deadlineAt, keys);
     if (from === undefined || from.cluster !== (cluster() ?? from.cluster) || !canResumeIn(map, from.positions, hash)) {
       return startingPoints(currentPartitions(map, hash), hash, ask);
     }
@@ -235,13 +322,8 @@ export class WatchHub {
     return new Map(partitions.map((partition, at) => [partition, points[at] as KvOutcome]));
   }
 
-  async #startingPoint(partition: PartitionId, keys: KeyBounds, deadlineAt: number): Promise<KvOutcome> {
-    const { point } = this.#options;
-    const outcome = await point(partition, deadlineAt);
-    return mayLackWrites(outcome, keys) ? point(partition, deadlineAt, keys) : outcome;
-  }
-
-  async #list(watcher: Watcher, read: ReadListingPage): Promise<void> {
+  /** `began` has the positions before the listing's first read. Undefined if the listing is resumed. */
+  async #list(watcher: Watcher, read: ReadListingPage, began: Positions | undefined): Promise<void> {
     const { map, clock, limits, point } = this.#options;
     this.#listing.add(watcher);
     await new Listing(watcher, {
@@ -255,6 +337,12 @@ export class WatchHub {
     if (watcher.ended) return this.#close(watcher);
     watcher.assuredAt = clock.monotonicMs();
     this.#joinFeeds(watcher);
+    if (watcher.whole === undefined) return;
+    const { positions } = watcher.resumeAt();
+    // Safety: with unchanged positions, every listed share was committed before the first read, which waited for the rest.
+    const isUnchanged = [...positions].every(([partition, { index }]) => began?.get(partition)?.index === index);
+    if (positions.size === 1 || isUnchanged) watcher.sink.synced(watcher.cursor());
+    else watcher.whole.sync();
   }
 
   #joinFeeds(watcher: Watcher): void {
@@ -270,10 +358,10 @@ export class WatchHub {
     const oldest = new Map<PartitionId, number>();
     const watched = new Set<PartitionId>();
     for (const watcher of watchers) {
-      for (const partition of watcher.partitions()) {
-        oldest.set(partition, Math.min(watcher.at(partition).index, oldest.get(partition) ?? Infinity));
-        if (isLive && !watcher.fromLeader) watched.add(partition);
+      for (const [partition, { index }] of watcher.resumeAt().positions) {
+        oldest.set(partition, Math.min(index, oldest.get(partition) ?? Infinity));
       }
+      if (isLive && !watcher.fromLeader) for (const partition of watcher.partitions()) watched.add(partition);
     }
     this.#options.history?.request(oldest, watched);
   }
@@ -317,6 +405,7 @@ export class WatchHub {
     this.#admitted.add(owner, -1);
     watcher.ended = true;
     this.#buffers.remove(watcher);
+    watcher.whole?.close();
     for (const partition of watcher.partitions()) this.#feeds.get(partition)?.remove(watcher);
   }
 
@@ -347,6 +436,13 @@ export class WatchHub {
 function notAMemberYet([partition]: readonly PartitionId[]): KvOutcome {
   const detail = 'this node has not joined its cluster yet';
   return { type: 'no_leader', partition: partition as PartitionId, detail };
+}
+
+function checkTransactionsCursor(from: WatchCursor, transactions: boolean): WatchOutcome | undefined {
+  if (from.overtaking === undefined) return undefined;
+  if (!transactions) return { type: 'bad_cursor', detail: 'only a watch of whole transactions can resume from it' };
+  const detail = 'too many transactions were in flight for one cursor to describe';
+  return from.positions.size === 0 ? { type: 'too_old', detail } : undefined;
 }
 
 function matchesPartitions(positions: Positions, partitions: readonly PartitionId[]): boolean {

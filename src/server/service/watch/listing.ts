@@ -94,7 +94,8 @@ export class Listing {
     const watcher = this.#watcher;
     if (watcher.hasListed || [...spans.keys()].some((partition) => !watcher.has(partition))) return;
     for (const [partition, { first }] of spans) {
-      if (first?.incarnation === watcher.at(partition).incarnation) watcher.deliver(partition, [], first);
+      if (first?.incarnation === watcher.at(partition).incarnation)
+        watcher.deliver(partition, { entries: [], through: first });
     }
   }
 
@@ -160,7 +161,7 @@ export class Listing {
       if (refused !== undefined) watcher.end(refused);
     }
     if (watcher.ended) return undefined;
-    watcher.deliver(partition, found.entries, found.through, buffers);
+    watcher.deliver(partition, found, buffers);
     watcher.followChildren(partition, found.lineage);
     return found.through;
   }

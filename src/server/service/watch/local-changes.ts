@@ -39,9 +39,11 @@ export function within(ranges: KeyRanges, page: ChangesOutcome | undefined): Cha
       return isWatched;
     });
     if (changes.length === entry.changes.length) entries.push(entry);
-    else if (changes.length > 0) entries.push({ index: entry.index, changes, ordinals });
+    else if (changes.length > 0) entries.push({ ...entry, changes, ordinals });
   }
-  return { ...page, entries };
+  const { locked, ...rest } = page;
+  const isLocked = entries.length > 0 && ranges.bounds.some((keys) => locked?.overlaps(keys) === true);
+  return isLocked ? { ...page, entries } : { ...rest, entries };
 }
 
 export function noChanges(through: ChangePoint): ChangesOutcome {

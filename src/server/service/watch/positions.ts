@@ -19,6 +19,17 @@ export function mayLackWrites(outcome: KvOutcome, keys: KeyBounds): boolean {
   return outcome.type === 'point' && outcome.locked?.some((locked) => overlap(locked, keys)) === true;
 }
 
+/** A position that includes every committed write to `keys`. Only locks on those keys cost a second request. */
+export async function unlockedPoint(
+  point: AskPoint,
+  partition: PartitionId,
+  deadlineAt: number,
+  keys: KeyBounds,
+): Promise<KvOutcome> {
+  const outcome = await point(partition, deadlineAt);
+  return mayLackWrites(outcome, keys) ? point(partition, deadlineAt, keys) : outcome;
+}
+
 export function rangeName({ from, to }: KeyBounds): string {
   return `${Buffer.from(from).toString('hex')}-${Buffer.from(to ?? []).toString('hex')}`;
 }

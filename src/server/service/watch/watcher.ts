@@ -6,7 +6,7 @@ import { successor } from '../../../base/bytes.ts';
 import type { Lineage } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
-import type { ChangePoint, EntryChanges } from '../../../cluster/replica/change-log.ts';
+import type { ChangePoint, ChangesOutcome, EntryChanges } from '../../../cluster/replica/change-log.ts';
 import { containsHash } from '../../../core/kv/range-record.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import {
@@ -15,24 +15,39 @@ import {
   listingCursors,
   nameOf,
   type Positions,
+  type WatchCursor,
   type WatchPosition,
   type WatchTarget,
 } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
+import type { ArrivingPart } from './whole/transaction-order.ts';
+import type { WholeStream } from './whole/whole-stream.ts';
 
 /** Why a watch ended. Except after `too_old`, the client can resume from its last cursor on any node. */
 export type WatchEnd =
   | { readonly type: 'no_contact'; readonly detail: string }
   /** No log reaches back to the watcher's position. */
   | { readonly type: 'too_old'; readonly detail: string }
+  /** The node has no memory left for the changes that its watches hold back. */
+  | { readonly type: 'too_many'; readonly detail: string }
   | { readonly type: 'shutting_down' }
   | ListingFailure;
+
+/** A page of one partition's log. */
+type ChangesPage = Pick<Extract<ChangesOutcome, { type: 'changes' }>, 'entries' | 'through' | 'locked'>;
+
+export interface PartitionChanges {
+  readonly partition: PartitionId;
+  readonly changes: readonly Change[];
+}
 
 /** Receives the output of a watch. Its methods must not throw. */
 export interface WatchSink {
   event(change: Change, partition: PartitionId, cursor: string): void;
   /** If present, it gets the entries of the initial listing instead of `event`. `cursor` may be called later, or never. */
   listed?(put: Change, partition: PartitionId, cursor: () => string): void;
+  /** Needed for a watch of whole transactions, in which it gets every change after the initial listing. */
+  transaction?(parts: readonly PartitionChanges[], cursor: string): void;
   /** Every write that was acknowledged before the leaders were asked for their positions has been delivered. */
   bookmark(cursor: string): void;
   /** The initial listing is complete. */
@@ -45,6 +60,15 @@ export interface WatchSink {
   /** Absent for a watcher inside this process. */
   readonly connection?: SinkConnection;
 }
+
+export const discardingSink: WatchSink = {
+  event: () => undefined,
+  bookmark: () => undefined,
+  synced: () => undefined,
+  end: () => undefined,
+  queuedBytes: () => 0,
+  drained: () => Promise.resolve(),
+};
 
 export interface SinkConnection {
   /** The queued values that other connections may be sending too. */
@@ -73,6 +97,8 @@ export class Watcher {
   readonly fromLeader: boolean;
   /** Called when the watcher has begun to follow a child. `left` is the parent, if the watcher is about to leave it. */
   onChild: ((child: PartitionId, left: PartitionId | undefined) => void) | undefined;
+  /** Set for a watch of whole transactions. After the initial listing, it takes the changes in place of the sink. */
+  whole: WholeStream | undefined;
   /** Set if the watcher follows only the partition of this hash. */
   readonly #hash: number | undefined;
   readonly #name: Uint8Array;
@@ -140,6 +166,7 @@ export class Watcher {
       if (this.has(id) || (this.#hash !== undefined && !containsHash(child, this.#hash))) continue;
       const left = this.#hash === undefined ? undefined : partition;
       this.#positions.set(id, { ...child.start, done: 0 });
+      this.whole?.order.addChild(id, { parent: partition, index: child.index });
       this.onChild?.(id, left);
       if (left !== undefined) this.#positions.delete(left);
     }
@@ -164,10 +191,22 @@ export class Watcher {
     this.#feeds.delete(partition);
   }
 
-  cursor(): string {
-    for (const partition of this.#feeds.keys()) this.#position(partition);
+  cursor({ isSyncDue = false } = {}): string {
+    const { positions, overtaking } = this.resumeAt();
     const unlistedSuffix = this.#unlisted?.subarray(this.target.bytes.length);
-    return formatCursor(this.#name, { cluster: this.#cluster, positions: this.#positions, unlistedSuffix });
+    return formatCursor(this.#name, { cluster: this.#cluster, positions, unlistedSuffix, overtaking, isSyncDue });
+  }
+
+  /** Where the reader would resume. That is before the watcher's own position if it holds changes back. */
+  resumeAt(): Pick<WatchCursor, 'positions' | 'overtaking'> {
+    for (const partition of this.#feeds.keys()) this.#position(partition);
+    return this.whole?.order.resumeAt(this.#positions) ?? { positions: this.#positions };
+  }
+
+  /** The watcher has read every write that was acknowledged before a round began. */
+  bookmark(): void {
+    if (this.whole === undefined) this.sink.bookmark(this.cursor());
+    else this.whole.bookmark();
   }
 
   /**
@@ -185,44 +224,36 @@ export class Watcher {
     };
   }
 
-  /** All keys below `next` are listed. Undefined completes the listing. */
+  /** All keys below `next` are listed. Undefined completes the listing. For whole transactions, `whole` sends `synced`. */
   finishPage(next: Uint8Array | undefined): void {
     const listed = this.#unlisted;
     this.#unlisted = next;
-    if (next === undefined) this.sink.synced(this.cursor());
+    if (next === undefined) return this.whole === undefined ? this.sink.synced(this.cursor()) : undefined;
     // The page ended among expired keys, so no event has told the reader of its progress.
-    else if (listed === undefined || Buffer.compare(listed, next) < 0) this.sink.bookmark(this.cursor());
+    if (listed === undefined || Buffer.compare(listed, next) < 0) this.sink.bookmark(this.cursor());
   }
 
   /**
    * Delivers the changes that are new to this watcher, then advances to `through`. Returns false if it stopped early
    * because an event did not fit: every event carries a cursor, so one page of the log can become many megabytes.
    */
-  deliver(
-    partition: PartitionId,
-    entries: readonly EntryChanges[],
-    through: ChangePoint,
-    buffers?: Admission,
-  ): boolean {
-    for (const { index, changes, ordinals } of entries) {
-      const { index: delivered, done, incarnation } = this.#position(partition);
-      if (index <= delivered) continue;
-      for (const [at, change] of changes.entries()) {
-        const ordinal = ordinals?.[at] ?? at;
-        if (index === delivered + 1 && ordinal < done) continue;
-        if (!this.#concerns(change.key) || isReplaced(change, changes[at + 1])) continue;
-        if (buffers?.maybeAdmit(this, change) === false) return false;
-        const isLast = at === changes.length - 1;
-        this.#positions.set(
-          partition,
-          isLast ? { incarnation, index, done: 0 } : { incarnation, index: index - 1, done: ordinal + 1 },
-        );
-        this.sink.event(change, partition, this.cursor());
-      }
-      this.#positions.set(partition, { incarnation, index, done: 0 });
+  deliver(partition: PartitionId, page: ChangesPage, buffers?: Admission): boolean {
+    const whole = this.#unlisted === undefined ? this.whole : undefined;
+    if (whole?.isBlocked === true && page.entries.length > 0) return false;
+    const mayPrecedeFinish = whole !== undefined && page.locked?.overlaps(this.keys) === true;
+    for (const entry of page.entries) {
+      const { index: delivered, incarnation } = this.#position(partition);
+      if (entry.index <= delivered) continue;
+      const places = this.#newPlaces(partition, entry);
+      if (whole !== undefined) {
+        for (const part of partsOf(entry, places, incarnation))
+          whole.add({ partition, entry, ...part, mayPrecedeFinish });
+      } else if (!this.#sendEach(partition, entry, places, buffers)) return false;
+      this.#positions.set(partition, { incarnation, index: entry.index, done: 0 });
     }
     const { index, incarnation } = this.#position(partition);
-    if (through.index > index) this.#positions.set(partition, { incarnation, index: through.index, done: 0 });
+    if (page.through.index > index) this.#positions.set(partition, { incarnation, index: page.through.index, done: 0 });
+    whole?.send();
     return true;
   }
 
@@ -230,6 +261,34 @@ export class Watcher {
     if (this.ended) return;
     this.ended = true;
     this.sink.end(end);
+  }
+
+  /** The places in `entry.changes` of those that concern this watcher, and that it has not had. */
+  #newPlaces(partition: PartitionId, entry: EntryChanges): number[] {
+    const { index, done } = this.#position(partition);
+    const { changes } = entry;
+    const places: number[] = [];
+    for (const [at, change] of changes.entries()) {
+      if (entry.index === index + 1 && ordinalOf(entry, at) < done) continue;
+      if (this.#concerns(change.key) && !isReplaced(change, changes[at + 1])) places.push(at);
+    }
+    return places;
+  }
+
+  #sendEach(partition: PartitionId, entry: EntryChanges, places: readonly number[], buffers?: Admission): boolean {
+    const { index, changes } = entry;
+    const { incarnation } = this.#position(partition);
+    for (const at of places) {
+      const change = changes[at] as Change;
+      if (buffers?.maybeAdmit(this, change) === false) return false;
+      const isLast = at === changes.length - 1;
+      this.#positions.set(
+        partition,
+        isLast ? { incarnation, index, done: 0 } : { incarnation, index: index - 1, done: ordinalOf(entry, at) + 1 },
+      );
+      this.sink.event(change, partition, this.cursor());
+    }
+    return true;
   }
 
   #concerns(key: Uint8Array): boolean {
@@ -248,6 +307,23 @@ export class Watcher {
     this.#positions.set(partition, position);
     return position;
   }
+}
+
+function ordinalOf({ ordinals }: EntryChanges, at: number): number {
+  return ordinals?.[at] ?? at;
+}
+
+/** Groups the changes at `places`. Those of a batch are independent, so each is a transaction of its own. */
+function partsOf(
+  entry: EntryChanges,
+  places: readonly number[],
+  incarnation: number,
+): readonly Pick<ArrivingPart, 'changes' | 'before'>[] {
+  const groups = entry.transaction === undefined || places.length === 0 ? places.map((at) => [at]) : [places];
+  return groups.map((group) => ({
+    changes: group.map((at) => entry.changes[at] as Change),
+    before: { incarnation, index: entry.index - 1, done: ordinalOf(entry, group[0] as number) },
+  }));
 }
 
 /**

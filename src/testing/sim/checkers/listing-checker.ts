@@ -4,7 +4,7 @@
  */
 import type { Change } from '../../../core/kv/changes.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { Positions } from '../../../server/service/watch/cursor.ts';
+import type { WatchCursor } from '../../../server/service/watch/cursor.ts';
 import { Violation } from '../violation.ts';
 import { textOf, type KeyVersion, type WatchChecker } from './watch-checker.ts';
 
@@ -45,13 +45,16 @@ export class ListingChecker {
     this.#delivered.set(key, expected);
   }
 
-  synced(positions: Positions): void {
+  synced({ positions, overtaking }: Pick<WatchCursor, 'positions' | 'overtaking'>): void {
     for (const [partition, startIndex] of this.#startIndexes) {
       const index = positions.get(partition)?.index ?? 0;
       if (index < startIndex) throw violation(`ends at entry ${index}, but began after entry ${startIndex}`, partition);
     }
     for (const [key, versions] of this.#checker.histories) {
-      const stored = versions.findLast(({ partition, index }) => index <= (positions.get(partition)?.index ?? 0));
+      const stored = versions.findLast(
+        ({ partition, index }) =>
+          index <= (positions.get(partition)?.index ?? 0) || overtaking?.get(partition)?.has(index) === true,
+      );
       const delivered = this.#delivered.get(key);
       const isUnlisted = delivered === undefined && (stored?.value === undefined || stored.hasExpired === true);
       if (delivered === stored || isUnlisted || this.#isExempt(key)) continue;

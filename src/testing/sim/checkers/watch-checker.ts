@@ -10,6 +10,7 @@ import type { Change } from '../../../core/kv/changes.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
+import { AppliedTransactions } from './applied-transactions.ts';
 
 const rule = 'watches';
 const recentKeysMax = 50;
@@ -28,31 +29,6 @@ export interface KeyVersion {
 /** The keys that an entry changed. */
 type Entry = ReadonlyMap<string, KeyVersion>;
 
-/** The writes of a cross-partition transaction have the revision of its prepare, not of the entry that applies them. */
-class Prepares {
-  /** By the index of a prepare, the index of the entry that removed its intent. */
-  readonly settledAt = new Map<number, number>();
-  readonly #bySlot = new Map<number, number>();
-  #applied = 0;
-
-  /** Returns the index that gives the entry's writes their revision. Entries are first applied in order, and repeats are ignored. */
-  revisionOf(index: number, writes: readonly StateWrite[]): number {
-    if (index <= this.#applied) return index;
-    this.#applied = index;
-    let revision = index;
-    for (const write of writes) {
-      if (write.type !== 'transaction') continue;
-      const prepared = this.#bySlot.get(write.slot);
-      this.#bySlot.delete(write.slot);
-      if (write.record?.type === 'intent') this.#bySlot.set(write.slot, index);
-      if (prepared === undefined) continue;
-      this.settledAt.set(prepared, index);
-      revision = prepared;
-    }
-    return revision;
-  }
-}
-
 /** The expiry times of a partition's keys, as of one entry. */
 interface Expiries {
   readonly appliedIndex: number;
@@ -64,7 +40,7 @@ export class WatchChecker {
   readonly origins = new Map<PartitionId, { readonly parent: PartitionId; readonly index: number }>();
   /** The keys of the latest changes, with repeats. */
   readonly recentKeys: string[] = [];
-  readonly #prepares = new Map<PartitionId, Prepares>();
+  readonly transactions = new AppliedTransactions();
   readonly #partitions = new Map<PartitionId, Map<number, Entry>>();
   readonly #histories = new Map<string, KeyVersion[]>();
   readonly #revisionBases = new Map<PartitionId, number>();
@@ -76,10 +52,10 @@ export class WatchChecker {
   applied(partition: PartitionId, index: number, writes: readonly StateWrite[], revisionBase = 0): void {
     const entries = this.#entriesOf(partition);
     if (index <= this.last(partition)) return;
-    const prepares = this.#prepares.get(partition) ?? new Prepares();
-    this.#prepares.set(partition, prepares);
+    this.transactions.applied({ partition, index }, writes);
     this.#revisionBases.set(partition, revisionBase);
-    const revision = revisionBase + prepares.revisionOf(index, writes);
+    // The writes of a transaction across partitions have the revision of its prepare.
+    const revision = revisionBase + this.transactions.of({ partition, index }).preparedAt;
     const changed = writes.flatMap((write): [string, KeyVersion][] =>
       // A touch stores a value of an earlier revision again, which is no change.
       (write.type === 'put' && write.record.revision === revision) || write.type === 'delete'
@@ -135,7 +111,7 @@ export class WatchChecker {
   /** The entry that made a change. A prepare itself changes nothing, but it removes expired keys. */
   indexOf(partition: PartitionId, { type, revision }: Change): number {
     const index = revision - (this.#revisionBases.get(partition) ?? 0);
-    return (type === 'expire' ? undefined : this.#prepares.get(partition)?.settledAt.get(index)) ?? index;
+    return (type === 'expire' ? undefined : this.transactions.settledAt({ partition, index })) ?? index;
   }
 
   last(partition: PartitionId): number {
@@ -178,41 +154,19 @@ export class DeliveryChecker {
 
   event(partition: PartitionId, change: Change): void {
     const at = this.#place(partition);
-    const { type } = change;
-    const index = this.#checker.indexOf(partition, change);
-    const key = textOf(change.key);
-    if (!isWatched(this.#target, key)) throw new Violation(rule, `${JSON.stringify(key)} is not watched`, partition);
+    const { index, name } = checkChange(this.#checker, this.#target, partition, change);
     if (index < at.index) throw new Violation(rule, `entry ${index} is delivered after ${at.index}`, partition);
     if (index > at.index) {
       this.#expectDelivered(partition, at, index);
       at.index = index;
       at.keys = new Set();
     }
-    const written = this.#checker.entry(partition, index)?.get(key);
-    const hasValue = written?.value !== undefined;
-    // A put over an expired key produces two events in one entry: the expiry and the put.
-    const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
-    if (written === undefined || !isRight) {
-      throw new Violation(
-        rule,
-        `${type} of ${JSON.stringify(key)} is delivered for entry ${index}, which made no such change`,
-        partition,
-      );
-    }
-    if (change.revision !== written.revision) {
-      const what = `has revision ${change.revision}, but its write has ${written.revision}`;
-      throw new Violation(rule, `the ${type} event of ${JSON.stringify(key)} ${what}`, partition);
-    }
-    if (change.type === 'put' && textOf(change.value) !== written.value) {
-      throw new Violation(
-        rule,
-        `the put event of ${JSON.stringify(key)} in entry ${index} has another value`,
-        partition,
-      );
-    }
-    const name = type === 'expire' && hasValue ? `expired ${key}` : key;
     if (at.keys.has(name))
-      throw new Violation(rule, `${type} of ${JSON.stringify(key)} in entry ${index} is delivered twice`, partition);
+      throw new Violation(
+        rule,
+        `${change.type} of ${JSON.stringify(name)} in entry ${index} is delivered twice`,
+        partition,
+      );
     at.keys.add(name);
   }
 
@@ -284,6 +238,39 @@ export class DeliveryChecker {
     this.#at.set(child, at);
     return at;
   }
+}
+
+/** Checks that an entry has made this change. Returns the entry, and a name for the change that is unique within it. */
+export function checkChange(
+  checker: WatchChecker,
+  target: WatchTarget,
+  partition: PartitionId,
+  change: Change,
+): { readonly index: number; readonly name: string } {
+  const { type } = change;
+  const index = checker.indexOf(partition, change);
+  const key = textOf(change.key);
+  if (!isWatched(target, key)) throw new Violation(rule, `${JSON.stringify(key)} is not watched`, partition);
+  const written = checker.entry(partition, index)?.get(key);
+  const hasValue = written?.value !== undefined;
+  // A put over an expired key produces two events in one entry: the expiry and the put.
+  const isRight = hasValue === (type === 'put') || (type === 'expire' && hasValue);
+  if (written === undefined || !isRight) {
+    throw new Violation(
+      rule,
+      `${type} of ${JSON.stringify(key)} is delivered for entry ${index}, which made no such change`,
+      partition,
+    );
+  }
+  if (change.revision !== written.revision) {
+    const what = `has revision ${change.revision}, but its write has ${written.revision}`;
+    throw new Violation(rule, `the ${type} event of ${JSON.stringify(key)} ${what}`, partition);
+  }
+  if (change.type === 'put' && textOf(change.value) !== written.value) {
+    throw new Violation(rule, `the put event of ${JSON.stringify(key)} in entry ${index} has another value`, partition);
+  }
+  const name = type === 'expire' && hasValue ? `expired ${key}` : key;
+  return { index, name };
 }
 
 export function isWatched({ type, bytes }: WatchTarget, key: string): boolean {

@@ -1,9 +1,12 @@
 /**
  * Clients that watch. They resume from their last cursor on a random node when the watch ends, and sometimes for no
  * reason. Some stop reading for a while, and some start again with an initial listing. Most watch a key or a prefix that
- * was written lately, and often change to another, so the ranges of a node's polls keep changing.
+ * was written lately, and often change to another, so the ranges of a node's polls keep changing. Some ask for
+ * whole transactions.
  */
-import { parseCursor, type Positions, type WatchTarget } from '../../../server/service/watch/cursor.ts';
+import type { Change } from '../../../core/kv/changes.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import { parseCursor, type WatchCursor, type WatchTarget } from '../../../server/service/watch/cursor.ts';
 import type { Refusal } from '../../../server/service/refusal.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { WatchSink } from '../../../server/service/watch/watcher.ts';
@@ -12,12 +15,15 @@ import type { SimNode } from '../world/sim-node.ts';
 import { ListingChecker } from '../checkers/listing-checker.ts';
 import { mayRot } from '../faults/disk/rotten-values.ts';
 import { DeliveryChecker, hasOnePartition, isWatched } from '../checkers/watch-checker.ts';
+import { WholeChecker } from '../checkers/whole-checker.ts';
 import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 import { clientContext } from './context.ts';
 
-const watchers = 7;
-const watchersOfAllKeys = 2;
+const watchers = 9;
+const watchersOfAllKeys = 3;
+/** By their numbers: one of all keys, and two narrow ones. */
+const watchersOfTransactions = [2, 7, 8];
 const tickMs = 250;
 const movesEveryMs = 6000;
 const narrowMovesEveryMs = 750;
@@ -59,7 +65,10 @@ export class Watchers {
 
   start(): void {
     for (let number = 0; number < watchers; number += 1) {
-      const watcher = new SimWatcher(this.#options, { isNarrow: number >= watchersOfAllKeys });
+      const watcher = new SimWatcher(this.#options, {
+        isNarrow: number >= watchersOfAllKeys,
+        transactions: watchersOfTransactions.includes(number),
+      });
       this.#watchers.push(watcher);
       watcher.tick();
     }
@@ -83,13 +92,14 @@ export class Watchers {
 }
 
 class SimWatcher {
-  delivery: DeliveryChecker | undefined;
+  delivery: DeliveryChecker | WholeChecker | undefined;
   /** The node to which it is connected or connecting. */
   at: string | undefined;
   events = 0;
   listings = 0;
   readonly #options: WatchersOptions;
   readonly #isNarrow: boolean;
+  readonly #transactions: boolean;
   #target = all;
   #settled = false;
   /** Replaces `delivery` until `synced`. */
@@ -102,9 +112,10 @@ class SimWatcher {
   #unreadBytes = 0;
   #onDrained: () => void = () => undefined;
 
-  constructor(options: WatchersOptions, { isNarrow }: { readonly isNarrow: boolean }) {
+  constructor(options: WatchersOptions, { isNarrow, transactions }: Record<'isNarrow' | 'transactions', boolean>) {
     this.#options = options;
     this.#isNarrow = isNarrow;
+    this.#transactions = transactions;
     if (isNarrow) this.#target = drawTarget(options);
   }
 
@@ -155,7 +166,13 @@ class SimWatcher {
       if (this.#connection === connection) this.#leave();
     });
     const begin = (): WatchSink => this.#sink(connection);
-    const request = { target: this.#target, from, begin, initial: this.#listing !== undefined };
+    const request = {
+      target: this.#target,
+      from,
+      begin,
+      initial: this.#listing !== undefined,
+      transactions: this.#transactions,
+    };
     const scanKeysMax = random.whole(pageKeysMin, pageKeysMax);
     // Half of the listings read each partition several times for a page.
     const limits = { scanKeysMax, ...(scanKeysMax % 2 === 0 && { scanPieceKeysMax: Math.ceil(scanKeysMax / 10) }) };
@@ -215,6 +232,20 @@ class SimWatcher {
     this.#onDrained = () => undefined;
   }
 
+  #checkerFrom(start: WatchCursor): DeliveryChecker | WholeChecker {
+    const { watches } = this.#options.world;
+    if (this.#transactions) return new WholeChecker(watches, this.#target, start);
+    return new DeliveryChecker(watches, this.#target, start.positions);
+  }
+
+  #received(partition: PartitionId, change: Change): void {
+    const { trace } = this.#options.world;
+    trace.text(change.type);
+    trace.mix(partition, change.revision);
+    this.events += 1;
+    if (this.#stalled) this.#unreadBytes += change.key.length + (change.type === 'put' ? change.value.length : 0);
+  }
+
   #sink(connection: number): WatchSink {
     const { world } = this.#options;
     const guarded = (handle: () => void): void => {
@@ -228,29 +259,39 @@ class SimWatcher {
     return {
       event: (change, partition, cursor) =>
         guarded(() => {
-          world.trace.text(change.type);
-          world.trace.mix(partition, change.revision);
-          (this.#listing ?? this.delivery)?.event(partition, change);
-          this.events += 1;
+          const checker = this.#listing ?? this.delivery;
+          if (checker instanceof WholeChecker) throw new Violation('watches', 'a change is sent outside a transaction');
+          checker?.event(partition, change);
+          this.#received(partition, change);
           this.#cursor = cursor;
-          if (this.#stalled) this.#unreadBytes += change.key.length + (change.type === 'put' ? change.value.length : 0);
+        }),
+      transaction: (parts, cursor) =>
+        guarded(() => {
+          for (const { partition, changes } of parts) {
+            for (const change of changes) {
+              this.#listing?.event(partition, change);
+              this.#received(partition, change);
+            }
+          }
+          if (this.delivery instanceof WholeChecker) this.delivery.transaction(parts);
+          this.#cursor = cursor;
         }),
       bookmark: (cursor) =>
         guarded(() => {
           this.#cursor = cursor;
           if (this.#listing !== undefined) return;
-          const positions = positionsOf(this.#target, cursor);
-          this.delivery ??= new DeliveryChecker(world.watches, this.#target, positions);
-          this.delivery.bookmark(positions);
+          const parsed = parsedCursor(this.#target, cursor);
+          this.delivery ??= this.#checkerFrom(parsed);
+          this.delivery.bookmark(parsed.positions);
         }),
       synced: (cursor) =>
         guarded(() => {
           if (this.#listing === undefined) throw new Violation('watches', 'a watch without a listing is sent synced');
-          const positions = positionsOf(this.#target, cursor);
-          this.#listing.synced(positions);
+          const parsed = parsedCursor(this.#target, cursor);
+          this.#listing.synced(parsed);
           this.#listing = undefined;
           this.listings += 1;
-          this.delivery = new DeliveryChecker(world.watches, this.#target, positions);
+          this.delivery = this.#checkerFrom(parsed);
           this.#cursor = cursor;
         }),
       end: ({ type }) =>
@@ -273,8 +314,8 @@ function drawTarget({ world, random }: WatchersOptions): WatchTarget {
   return { type: 'prefix', bytes: key.subarray(0, random.whole(1, key.length)) };
 }
 
-function positionsOf(target: WatchTarget, cursor: string): Positions {
+function parsedCursor(target: WatchTarget, cursor: string): WatchCursor {
   const parsed = parseCursor(target, cursor);
   if (typeof parsed === 'string') throw new Error(`a cursor is ${parsed}`);
-  return parsed.positions;
+  return parsed;
 }

@@ -38,6 +38,7 @@ export class CheckedPartition {
       now: point,
       range,
       storage: { keptChanges: (_, index) => this.#log[index - 1]?.kept },
+      transactions: () => this.partition.transactions,
     });
     const after = (delayMs: number, callback: () => void): (() => void) => {
       if (delayMs > 0) this.#timers.push(callback);

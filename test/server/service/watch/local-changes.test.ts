@@ -29,7 +29,7 @@ function watch(prefixes: readonly string[], positions: Positions) {
     event: ({ key }, _partition, cursor) => void events.push({ key: Buffer.from(key).toString(), cursor }),
   };
   const watcher = new Watcher({ target, positions, sink: sink as WatchSink, cluster: 7, nowMs: 0 });
-  watcher.deliver(partition, received.entries, received.through);
+  watcher.deliver(partition, received);
   return events;
 }
 

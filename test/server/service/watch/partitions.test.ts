@@ -43,7 +43,7 @@ test("a watcher follows the child only after all of its parent's earlier changes
   const watcher = new Watcher({ target, positions, cluster: 7, sink: {} as WatchSink, nowMs: 0 });
   watcher.followChildren(p1, lineage);
   expect([...watcher.partitions()]).toEqual([p1]);
-  watcher.deliver(p1, [], at(11));
+  watcher.deliver(p1, { entries: [], through: at(11) });
   watcher.followChildren(p1, lineage);
   expect(watcher.at(p2)).toEqual(child.start);
 });

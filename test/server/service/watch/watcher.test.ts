@@ -57,20 +57,20 @@ describe('a watcher', () => {
     ['key', 'c', []],
   ])('of the %s %j receives only matching changes, and advances past all others', (type, text, expected) => {
     const { watcher, told } = watch({ type, bytes: Buffer.from(text) }, new Map([[one, at(2)]]));
-    watcher.deliver(one, entries, through(9));
+    watcher.deliver(one, { entries, through: through(9) });
     expect(whats(told)).toEqual(expected.map((what) => `1: delete ${what.replace('@', ' @')}`));
     expect(watcher.at(one)).toMatchObject(through(9));
   });
 
   test('compares bytes, not characters', () => {
     const { watcher, told } = watch({ type: 'prefix', bytes: Buffer.from([0xc3]) }, new Map([[one, at(0)]]));
-    watcher.deliver(one, [entry(1, 'ü', 'u', 'ó', '🚢')], through(1));
+    watcher.deliver(one, { entries: [entry(1, 'ü', 'u', 'ó', '🚢')], through: through(1) });
     expect(whats(told)).toEqual(['1: delete ü @1', '1: delete ó @1']);
   });
 
   test('has a cursor after each change of an entry, and the last one completes the entry', () => {
     const { watcher, told } = watch(everything, new Map([[one, at(2)], [two, at(7)]])); // prettier-ignore
-    watcher.deliver(one, [entry(3, 'a', 'b', 'c'), entry(5, 'd')], through(5));
+    watcher.deliver(one, { entries: [entry(3, 'a', 'b', 'c'), entry(5, 'd')], through: through(5) });
     const places = told.map(({ cursor }) => placesOf(everything, cursor));
     expect(places).toEqual([at(2, 1), at(2, 2), at(3), at(5)].map((place) => new Map([[one, place], [two, at(7)]]))); // prettier-ignore
   });
@@ -78,16 +78,16 @@ describe('a watcher', () => {
   test('of one key in an entry resumes after that change, not after the entry', () => {
     const target: WatchTarget = { type: 'key', bytes: Buffer.from('b') };
     const { watcher, told } = watch(target, new Map([[one, at(2)]]));
-    watcher.deliver(one, [entry(3, 'a', 'b', 'c')], through(3));
+    watcher.deliver(one, { entries: [entry(3, 'a', 'b', 'c')], through: through(3) });
     expect(told.map(({ cursor }) => placesOf(target, cursor))).toEqual([new Map([[one, at(2, 2)]])]);
     expect(placesOf(target, watcher.cursor())).toEqual(new Map([[one, at(3)]]));
   });
 
   test('receives nothing twice, and never moves backwards', () => {
     const { watcher, told } = watch(everything, new Map([[one, at(4)]]));
-    watcher.deliver(one, entries, through(6));
-    watcher.deliver(one, entries, through(6));
-    watcher.deliver(one, [], through(5));
+    watcher.deliver(one, { entries, through: through(6) });
+    watcher.deliver(one, { entries, through: through(6) });
+    watcher.deliver(one, { entries: [], through: through(5) });
     expect(whats(told)).toEqual(['1: delete A @6', '1: delete  @6', '1: delete ab @6']);
     expect(watcher.at(one)).toMatchObject(through(6));
   });
@@ -103,7 +103,7 @@ describe('a watcher', () => {
     // A node of 0.1 delivers the first expiry, and its cursors count it.
     for (const done of [0, 1]) {
       const { watcher, told } = watch(everything, new Map([[one, at(2, done)]]));
-      watcher.deliver(one, [{ index: 3, changes }], through(3));
+      watcher.deliver(one, { entries: [{ index: 3, changes }], through: through(3) });
       expect(whats(told)).toEqual(['1: put a @3', '1: expire b @3', '1: put c @3']);
       expect(placesOf(everything, told[0]?.cursor ?? '')).toEqual(new Map([[one, at(2, 2)]]));
     }
@@ -149,7 +149,7 @@ test('a watcher that is disconnected after any change and resumes from its curso
       const beginning = new Map([[one, at(0)], [two, at(0)]]); // prettier-ignore
       const tellAll = (from: Positions): Told[] => {
         const { watcher, told } = watch(target, from);
-        for (const page of pages) watcher.deliver(page.partition, page.entries, page.through);
+        for (const page of pages) watcher.deliver(page.partition, page);
         return told;
       };
       const whole = tellAll(beginning);

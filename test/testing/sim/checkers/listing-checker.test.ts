@@ -22,7 +22,7 @@ function list(revisions: readonly number[], syncedAt: number): void {
   const listing = new ListingChecker(checker, [partition], () => false);
   [2, 3].forEach(apply);
   for (const revision of revisions) listing.event(partition, putAt(revision));
-  listing.synced(new Map([[partition, { incarnation: 1, index: syncedAt, done: 0 }]]));
+  listing.synced({ positions: new Map([[partition, { incarnation: 1, index: syncedAt, done: 0 }]]) });
 }
 
 test('a listing may begin at any version, and follows the key from there', () => {

@@ -1,0 +1,216 @@
+/**
+ * Sends the changes of one watch as whole transactions.
+ *
+ * The watcher adds each page of changes here, in place of writing them to its sink. `TransactionOrder` says which can be
+ * sent. While any must wait, this class runs one round after another (`rounds.ts`), and counts them against the node's
+ * `HeldBudget`. A write within one partition normally passes through in the call that adds it.
+ *
+ * Invariant: from `synced` on, the events up to any cursor add up to a state with only whole transactions.
+ */
+import { sleep, type Clock } from '../../../../base/clock.ts';
+import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
+import type { PartitionId } from '../../../../core/ports/ids.ts';
+import { bytesOfChange, type WatchBuffers } from '../buffers.ts';
+import type { Watcher, WatchEnd } from '../watcher.ts';
+import type { ChangeHolder, HeldBudget } from './held-budget.ts';
+import type { Rounds } from './rounds.ts';
+import type { ArrivingPart, HeldPart, TransactionOrder } from './transaction-order.ts';
+
+export interface WholeStreamPorts {
+  readonly rounds: Pick<Rounds, 'run'>;
+  readonly budget: HeldBudget;
+  readonly buffers: Pick<WatchBuffers, 'maybeAdmitAll' | 'waitForSpace'>;
+  readonly clock: Clock;
+  readonly retryMs: number;
+  /** Whether the cluster has other partitions, whose transactions this watcher's could finish. */
+  readonly hasParticipants: () => boolean;
+}
+
+/** A stream that reads far back in the logs sends the oldest changes once it holds this much, if they are whole. */
+const overfullBytes = 4 * 1024 * 1024;
+
+export class WholeStream implements ChangeHolder {
+  readonly order: TransactionOrder;
+  readonly #watcher: Watcher;
+  readonly #ports: WholeStreamPorts;
+  /** The parts of the current page. Most are sent with it, and so never count against the budget. */
+  #added: HeldPart[] = [];
+  readonly #counted = new Set<HeldPart>();
+  #heldBytes = 0;
+  /** Set until `synced`. It returns the parts that must precede that event, once they are known and complete. */
+  #remainder: (() => readonly HeldPart[] | undefined) | undefined;
+  /** A bookmark is due when this many parts have been sent. */
+  #bookmarkAfter: number | undefined;
+  #isRunningRounds = false;
+  #isStarting = false;
+  #isBlocked = false;
+  #progress: PromiseWithResolvers<void> | undefined;
+
+  constructor(watcher: Watcher, order: TransactionOrder, ports: WholeStreamPorts) {
+    this.#watcher = watcher;
+    this.order = order;
+    this.#ports = ports;
+  }
+
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
+  /** The reader has not taken what was sent. The watcher must not add more. */
+  get isBlocked(): boolean {
+    return this.#isBlocked;
+  }
+
+  /** Sends `synced` once the watcher's position, with the changes before that event, splits no transaction. */
+  sync(): void {
+    this.#remainder = () => undefined;
+    void this.#start(undefined, () => (this.#remainder = this.order.remainder()));
+  }
+
+  /** Sends a bookmark as soon as a resumed stream has caught up with the positions that the leaders had at its start. */
+  catchUpWith(points: ReadonlyMap<PartitionId, ChangePoint>): void {
+    void this.#start(points, () => (this.#bookmarkAfter = this.order.arrivals));
+  }
+
+  /**
+   * The watcher has read everything that a periodic round asked for. Its bookmark must follow all of that.
+   *
+   * Safety: such a round may have begun before the stream did. Clients take any bookmark after the opening one to cover
+   * the start of the stream, so none is sent before the stream's own first round has finished.
+   */
+  bookmark(): void {
+    if (this.#isStarting || this.#remainder !== undefined) return;
+    this.#bookmarkAfter ??= this.order.arrivals;
+    this.send();
+  }
+
+  add(arriving: ArrivingPart): void {
+    const mayPrecedeFinish = arriving.mayPrecedeFinish && this.#ports.hasParticipants();
+    const part = this.order.add({ ...arriving, mayPrecedeFinish });
+    if (part === undefined) return;
+    this.#added.push(part);
+    this.#heldBytes += bytesOfPart(part);
+  }
+
+  /** Sends what can be sent. Call it after each page, when the watcher's position has advanced. */
+  send(): void {
+    this.#wake();
+    while (!this.#isBlocked && !this.#watcher.ended && this.#maybeSendNext());
+    if (this.#watcher.ended) return;
+    this.#countHeld();
+    void this.#runRounds();
+  }
+
+  evict(end: WatchEnd): void {
+    this.#watcher.end(end);
+    this.close();
+  }
+
+  /** Call it when the watcher has ended. */
+  close(): void {
+    const { budget } = this.#ports;
+    for (const { changes } of this.#counted) budget.release(changes);
+    this.#counted.clear();
+    budget.holders.delete(this);
+    this.order.clear();
+    this.#wake();
+  }
+
+  #maybeSendNext(): boolean {
+    const watcher = this.#watcher;
+    if (this.#bookmarkAfter !== undefined && this.order.hasSent(this.#bookmarkAfter)) {
+      this.#bookmarkAfter = undefined;
+      watcher.sink.bookmark(watcher.cursor());
+    }
+    this.order.isOverfull = this.#heldBytes > overfullBytes;
+    const isSyncDue = this.#remainder !== undefined;
+    const parts = this.#remainder === undefined ? this.order.next() : this.#remainder();
+    if (parts === undefined || (parts.length > 0 && !this.#maybeSend(parts, isSyncDue))) return false;
+    if (isSyncDue) {
+      this.#remainder = undefined;
+      watcher.sink.synced(watcher.cursor());
+    }
+    return true;
+  }
+
+  #maybeSend(parts: readonly HeldPart[], isSyncDue: boolean): boolean {
+    const watcher = this.#watcher;
+    const { buffers, budget } = this.#ports;
+    if (
+      !buffers.maybeAdmitAll(
+        watcher,
+        parts.flatMap(({ changes }) => changes),
+      )
+    ) {
+      void this.#waitForReader();
+      return false;
+    }
+    this.order.markSent(parts);
+    for (const part of parts) {
+      this.#heldBytes -= bytesOfPart(part);
+      if (this.#counted.delete(part)) budget.release(part.changes);
+    }
+    watcher.sink.transaction?.(parts, watcher.cursor({ isSyncDue }));
+    return true;
+  }
+
+  async #waitForReader(): Promise<void> {
+    this.#isBlocked = true;
+    await this.#ports.buffers.waitForSpace(this.#watcher);
+    this.#isBlocked = false;
+    this.send();
+  }
+
+  #countHeld(): void {
+    const { budget } = this.#ports;
+    const held = this.#added.filter(({ isSent }) => !isSent);
+    this.#added = [];
+    if (held.length === 0) return;
+    for (const part of held) {
+      this.#counted.add(part);
+      budget.hold(part.changes);
+    }
+    budget.holders.add(this);
+    budget.enforce();
+  }
+
+  async #start(points: ReadonlyMap<PartitionId, ChangePoint> | undefined, onFinished: () => void): Promise<void> {
+    this.#isStarting = true;
+    // The leaders have reported `points` before the watcher read anything.
+    await this.#round(points);
+    this.#isStarting = false;
+    onFinished();
+    this.send();
+  }
+
+  /** A blocked stream needs none: it cannot read the pages that a round would wait for. */
+  async #runRounds(): Promise<void> {
+    if (this.#isRunningRounds || this.#isStarting) return;
+    this.#isRunningRounds = true;
+    while (!this.order.isEmpty && !this.#isBlocked && !this.#watcher.ended) {
+      await this.#round(undefined);
+      this.send();
+    }
+    this.#isRunningRounds = false;
+  }
+
+  /** Tries until the round has finished or the watcher has ended, as it does if the leaders stay out of reach. */
+  async #round(points: ReadonlyMap<PartitionId, ChangePoint> | undefined): Promise<void> {
+    const { rounds, clock, retryMs } = this.#ports;
+    const progress = (): Promise<void> => (this.#progress ??= Promise.withResolvers()).promise;
+    this.order.beginRound();
+    while (!this.#watcher.ended) {
+      if (await rounds.run(this.#watcher, progress, points)) return this.order.finishRound();
+      await sleep(clock, retryMs);
+    }
+  }
+
+  #wake(): void {
+    this.#progress?.resolve();
+    this.#progress = undefined;
+  }
+}
+
+function bytesOfPart({ changes }: HeldPart): number {
+  return changes.reduce((bytes, change) => bytes + bytesOfChange(change), 0);
+}
