@@ -63,7 +63,7 @@ export class Watches {
   begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent>;
   begin(options: Options, limits: Limits): AsyncIterableIterator<TransactionWatchEvent> {
     const stop = new AbortController();
-    const decode = options.transactions === true ? wholeEventOf : eventOf;
+    const decode = options.transactions === true ? (line: WatchLine) => wholeEventOf(line, options) : eventOf;
     const events = this.#events(options, limits, stop, { acceptsPages: false, decode });
     return {
       [Symbol.asyncIterator]() {
@@ -81,7 +81,7 @@ export class Watches {
   /** A watch within `keys`, whose listing comes in pages where the node offers them. Only its signal ends it at once. */
   forMirror(keys: KeySpace, options: Options, limits: Limits): AsyncIterable<TransactionWatchEvent | ListedPage> {
     const decode = (line: WatchLine): TransactionWatchEvent | ListedPage | undefined =>
-      line.event === 'page' ? listedPageOf(line.data, keys) : wholeEventOf(line);
+      line.event === 'page' ? listedPageOf(line.data, keys) : wholeEventOf(line, options);
     return keys.strip(
       this.#events(keys.target(options), limits, new AbortController(), { acceptsPages: true, decode }),
     );
@@ -175,11 +175,15 @@ function eventOf(line: WatchLine): WatchEvent | undefined {
   return change && withJson(Object.assign(change, { cursor }));
 }
 
-/** A single change after the listing comes from a node of 0.8, and counts as a transaction of its own. */
-function wholeEventOf(line: WatchLine): TransactionWatchEvent | undefined {
+/**
+ * A single change after the listing comes from a node of 0.8, and counts as a transaction of its own. So does the rest
+ * of a listing that is resumed without `initial`, because the caller then expects only transactions.
+ */
+function wholeEventOf(line: WatchLine, { initial = false }: Options): TransactionWatchEvent | undefined {
   const { event, cursor = '', data } = line;
   const isSingle = event !== 'transaction';
-  if (event === 'bookmark' || event === 'synced' || (isSingle && isListingCursor(cursor))) return eventOf(line);
+  const isListed = initial && isSingle && isListingCursor(cursor);
+  if (event === 'bookmark' || event === 'synced' || isListed) return eventOf(line);
   const lines = isSingle ? [line] : (data as { readonly changes: readonly WatchLine[] }).changes;
   const changes = lines.map(changeOf).filter((change) => change !== undefined);
   return changes.length === 0 ? undefined : { type: 'transaction', changes: changes.map(withJson), cursor };

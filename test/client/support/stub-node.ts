@@ -131,6 +131,11 @@ export function watched(
   };
 }
 
+/** Like `watched`, from a node that sends whole transactions. */
+export function watchedWhole(...stream: Parameters<typeof watched>): StubStream {
+  return (response) => watched(...stream)(response.setHeader('Flotilla-Transactions', 'true'));
+}
+
 /** The client checks only the gzip framing of a backup. */
 export const backupFile = gzipSync('backup');
 export const backedUp: StubStream = (response) => void response.writeHead(200, node).end(backupFile);
@@ -148,6 +153,17 @@ export const bookmark = (cursor: string) => ({ event: 'bookmark', cursor });
 
 export function put(key: string, value: string, cursor: string) {
   return { event: 'put', cursor, data: { key, value, revision: 7, etag: '"1-7"', partition: 1 } };
+}
+
+/** A null value deletes its key. */
+export function transaction(values: Readonly<Record<string, string | null>>, cursor: string) {
+  const version = { revision: 8, etag: '"1-8"', partition: 1 };
+  const changes = Object.entries(values).map(([key, value]) =>
+    value === null
+      ? { event: 'delete', data: { key, ...version } }
+      : { event: 'put', data: { key, value, contentType: 'text/plain', ...version } },
+  );
+  return { event: 'transaction', cursor, data: { changes } };
 }
 
 export function ended(code: ErrorCode) {

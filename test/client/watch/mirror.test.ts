@@ -3,10 +3,9 @@ import type { ServerResponse } from 'node:http';
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encodeBinaryPage } from '../../../src/api/binary-page.ts';
-import { cursorVersions } from '../../../src/base/watch-cursor.ts';
 import type { Mirror, MirrorChange } from '../../../src/client/connect.ts';
 import { bookmark, ended, put, refusal, watched } from '../support/stub-node.ts';
-import { breaks, closeAll, errorOf, storeOf, take, watchStub } from './watch-stub.ts';
+import { breaks, closeAll, cursorOf, errorOf, send, storeOf, take, watchStub } from './watch-stub.ts';
 
 afterEach(async () => {
   vi.restoreAllMocks();
@@ -14,7 +13,7 @@ afterEach(async () => {
 });
 
 const until = <Value>(read: () => Value) => expect.poll(read);
-const listing = (step: number): string => Buffer.of(cursorVersions.listing, step).toString('base64url');
+const listing = (step: number): string => cursorOf('listing', step);
 const started = bookmark(listing(0));
 const synced = { event: 'synced', cursor: 'c1' };
 const entry = (key: string, revision: number, cursor = listing(1)) => ({
@@ -27,8 +26,6 @@ const pageWith = (key: string) => {
   const page = encodeBinaryPage({}, [{ ...item, expiresAtMs: 0, ttlMs: 0, leased: false }]);
   return { event: 'page', cursor: listing(1), data: page.toString('base64') };
 };
-const send = (response: ServerResponse | undefined, ...lines: object[]): void =>
-  void response?.write(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
 const contentOf = (mirror: Mirror): string[] => [...mirror].map(([key, { text }]) => `${String(key)}=${text()}`);
 
 describe('a watch with initial', () => {

@@ -1,6 +1,7 @@
 /** Helpers for watches against scripted nodes. */
 import type { ServerResponse } from 'node:http';
 import { expect } from 'vitest';
+import { cursorVersions } from '../../../src/base/watch-cursor.ts';
 import {
   connect,
   FlotillaError,
@@ -40,15 +41,15 @@ export function storeOf(servers: string | readonly string[], options?: ConnectOp
 
 export type Event = WatchEvent;
 
-export async function take(events: AsyncIterable<Event>, count: number): Promise<Event[]> {
-  const taken: Event[] = [];
+export async function take<Taken = Event>(events: AsyncIterable<Taken>, count: number): Promise<Taken[]> {
+  const taken: Taken[] = [];
   for await (const event of events) if (taken.push(event) === count) break;
   return taken;
 }
 
 export const cursorsOf = (events: readonly Event[]) => events.map(({ cursor }) => cursor);
 
-export async function errorOf(events: AsyncIterable<Event>): Promise<FlotillaError> {
+export async function errorOf(events: AsyncIterable<unknown>): Promise<FlotillaError> {
   const error = await take(events, Infinity).then(
     () => undefined,
     (caught: unknown) => caught,
@@ -56,6 +57,13 @@ export async function errorOf(events: AsyncIterable<Event>): Promise<FlotillaErr
   expect(error).toBeInstanceOf(FlotillaError);
   return error as FlotillaError;
 }
+
+export const send = (response: ServerResponse | undefined, ...lines: object[]): void =>
+  void response?.write(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
+
+/** A cursor that the client takes for one of this kind. */
+export const cursorOf = (kind: keyof typeof cursorVersions, step = 0): string =>
+  Buffer.of(cursorVersions[kind], step).toString('base64url');
 
 export const breaks = (response: ServerResponse): void => void setTimeout(() => response.destroy(), 5);
 export const ends = (response: ServerResponse): void => void response.end();
