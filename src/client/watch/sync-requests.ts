@@ -13,6 +13,8 @@ export class SyncRequests {
   /** By the number of the call, in ascending order. */
   readonly #waiting = new Map<number, (error?: Error) => void>();
   #calls = 0;
+  /** The calls that the last confirmed stream has covered. */
+  #confirmedCalls = 0;
   #stream: { readonly covers: number; readonly reconnect: () => void } | undefined;
 
   /** The number of calls so far. A stream that is requested now covers them. */
@@ -32,12 +34,8 @@ export class SyncRequests {
         if (error === undefined) resolve();
         else reject(error);
       };
-      const giveUp = (error: Error): void => {
-        settle(error);
-        this.#maybeReconnect();
-      };
-      const timer = setTimeout(() => giveUp(tooLate(timeoutMs)), timeoutMs);
-      const stopListening = signal && onAbort(signal, () => giveUp(new FlotillaError(abortedRefusal(signal))));
+      const timer = setTimeout(() => settle(tooLate(timeoutMs)), timeoutMs);
+      const stopListening = signal && onAbort(signal, () => settle(new FlotillaError(abortedRefusal(signal))));
       this.#waiting.set(call, settle);
       this.#maybeReconnect();
     });
@@ -51,7 +49,8 @@ export class SyncRequests {
 
   /** The mirror has every write that was acknowledged before its stream was requested. */
   confirm(): void {
-    for (const [call, settle] of this.#waiting) if (call <= (this.#stream?.covers ?? 0)) settle();
+    this.#confirmedCalls = this.#stream?.covers ?? 0;
+    for (const [call, settle] of this.#waiting) if (call <= this.#confirmedCalls) settle();
     this.#maybeReconnect();
   }
 
@@ -59,10 +58,12 @@ export class SyncRequests {
     for (const settle of this.#waiting.values()) settle(error);
   }
 
-  /** A stream stays until the calls that it covers are over, so constant calls cannot keep the mirror from reading. */
+  /**
+   * A stream that covers new calls stays until it has caught up, even if those calls give up. Otherwise constant calls
+   * with a short timeout would keep the mirror from reading.
+   */
   #maybeReconnect(): void {
-    const [oldest = 0] = this.#waiting.keys();
-    if (this.#stream !== undefined && oldest > this.#stream.covers) this.#stream.reconnect();
+    if (this.#waiting.size > 0 && this.#stream?.covers === this.#confirmedCalls) this.#stream.reconnect();
   }
 }
 
