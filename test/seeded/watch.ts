@@ -15,6 +15,7 @@ import { Nodes } from '../server/node/world.ts';
 import { Clients } from '../server/node/clients.ts';
 import { Listener, listen } from '../server/node/listener.ts';
 import { Random } from '../../src/testing/sim/random.ts';
+import * as whole from '../server/service/watch/whole/stories.ts';
 import type { Story } from './story.ts';
 
 /** A log from `firstIndex` to entry 6, with two entries per term. Each puts a key named after its index. */
@@ -113,6 +114,55 @@ const betweenReads: Interruption = {
 };
 
 export const stories: readonly Story[] = [
+  {
+    bug: 'whole-round-ignores-locks',
+    title: 'a share is finished after the round has asked its leader',
+    run: whole.shareFinishedDuringRound,
+    without: ['a+b'],
+    planted: ['a', 'b'],
+  },
+  {
+    bug: 'whole-after-earlier-round',
+    title: "a share arrives during another transaction's round",
+    run: whole.shareArrivedDuringRound,
+    without: ['a', 'c+d'],
+    planted: ['a', 'c', 'd'],
+  },
+  {
+    bug: 'whole-write-before-finish',
+    title: 'a write follows the response of a transaction, and precedes its finish',
+    run: whole.writeBeforeFinish,
+    without: ['a+b', 'ready'],
+    planted: ['ready', 'a+b'],
+  },
+  {
+    bug: 'whole-child-before-parent',
+    title: 'a key moves while its transaction waits for another share',
+    run: whole.writeInChild,
+    without: ['a+b', 'a'],
+    planted: ['a', 'a+b'],
+  },
+  {
+    bug: 'whole-listing-splits-transaction',
+    title: 'a transaction commits between the reads of a listing',
+    run: whole.listingWithinTransaction,
+    without: ['b', 'synced'],
+    planted: ['synced', 'b'],
+  },
+  {
+    bug: 'whole-starts-within-transaction',
+    title: 'a transaction commits between the responses of two leaders',
+    run: whole.startWithinTransaction,
+    without: ['later'],
+    planted: ['b', 'later'],
+  },
+  {
+    bug: 'whole-repeats-after-resume',
+    title: 'a watch resumes between a transaction and the write that it overtook',
+    run: whole.resumeAfterOvertaking,
+    without: ['ready'],
+    planted: ['b', 'ready'],
+  },
   {
     bug: 'watch-trusts-older-filter',
     title: 'the poll for another watcher returns a position after the write',

@@ -6,7 +6,7 @@ import { FlotillaError, type Store } from '../../client/connect.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import { ExportWriter, type ExportRecord } from '../../client/import-export/export-format.ts';
 import { exportRecords } from '../../client/import-export/exporter.ts';
-import { readMoment, type RecordBuffer } from '../../client/import-export/one-moment.ts';
+import { failureCauses, readMoment, type RecordBuffer } from '../../client/import-export/one-moment.ts';
 import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { isStream, removedAtSignal, writeAtomically, writeStream, type Write } from '../terminal/output-file.ts';
@@ -35,11 +35,6 @@ type RecordSource = (use: (records: AsyncIterable<ExportRecord>) => Promise<void
 
 /** Lines are collected up to this length before they are written. */
 const writeCharacters = 64 * 1024;
-
-const failureCauses = {
-  changed: 'The keys kept changing while they were read',
-  mark_expired: 'The cluster took too many writes to tell whether the keys changed while they were read',
-} as const;
 
 export async function runExport(prefixes: readonly string[], flags: ExportFlags): Promise<void> {
   const { output = '-' } = flags;

@@ -67,7 +67,7 @@ async function runUnderFaults(simulation: Simulation): Promise<void> {
   workload.start();
   if (swarm.neighbours !== undefined) await runBesideNeighbour(simulation);
   injector.start(durationMs);
-  if (swarm.watched) watchers.start();
+  if (swarm.watched) watchers.start(swarm);
   if (swarm.leased) leases.start();
   if (swarm.backedUp) backups.start();
   if (swarm.archived) increments.start();

@@ -96,6 +96,55 @@ export const watchMutants = {
     storyOnly: true,
     edits: [{ file: 'server/service/watch/listing', find: '!watcher.has(partition)', replace: 'false' }],
   },
+  'whole-round-ignores-locks': {
+    description:
+      'A round does not wait for locked keys, so a transaction is sent without a share that is not finished.',
+    edits: [
+      {
+        file: 'server/service/watch/whole/rounds',
+        find: 'unlockedPoint(point, partition, deadlineAt, keys)',
+        replace: 'point(partition, deadlineAt)',
+      },
+    ],
+  },
+  'whole-after-earlier-round': {
+    description: 'A transaction counts as complete after a round that began before its first share arrived.',
+    edits: [
+      {
+        file: 'server/service/watch/whole/transaction-order',
+        find: 'this.#begunRounds + 1',
+        replace: 'this.#finishedRounds + 1',
+      },
+    ],
+  },
+  'whole-write-before-finish': {
+    description:
+      'A write is sent before a transaction that was acknowledged earlier, but whose share is finished later.',
+    edits: [
+      { file: 'server/service/watch/whole/whole-stream', find: 'arriving.mayPrecedeFinish &&', replace: 'false &&' },
+    ],
+  },
+  'whole-child-before-parent': {
+    description: "A write in a split's child is sent before a held write to the same key in the parent.",
+    storyOnly: true,
+    edits: [
+      { file: 'server/service/watch/whole/transaction-order', find: 'this.#origins.set(child, origin)', replace: '' },
+    ],
+  },
+  'whole-listing-splits-transaction': {
+    description: 'A listing ends with some shares of a transaction, and the others follow as an event.',
+    edits: [{ file: 'server/service/watch/hub', find: 'positions.size === 1 || isUnchanged', replace: 'true' }],
+  },
+  'whole-starts-within-transaction': {
+    description: "A watch of whole transactions starts at the leaders' positions, which can lie between two shares.",
+    edits: [{ file: 'server/service/watch/hub', find: 'return maySplitTransaction', replace: 'return false' }],
+  },
+  'whole-repeats-after-resume': {
+    description: 'A resumed watch forgets which transactions were sent ahead of their place in the log.',
+    edits: [
+      { file: 'server/service/watch/hub', find: 'overtaking: start.overtaking', replace: 'overtaking: undefined' },
+    ],
+  },
   'watch-waits-for-all-intents': {
     description:
       'A watch starts only after every transaction in its partition has ended, so a stalled one blocks unrelated watches and locks.',

@@ -11,6 +11,7 @@ import type { Refusal } from '../../../server/service/refusal.ts';
 import type { WatchOutcome } from '../../../server/service/watch/hub.ts';
 import type { WatchSink } from '../../../server/service/watch/watcher.ts';
 import type { Random } from '../random.ts';
+import type { Swarm } from '../swarm.ts';
 import type { SimNode } from '../world/sim-node.ts';
 import { ListingChecker } from '../checkers/listing-checker.ts';
 import { mayRot } from '../faults/disk/rotten-values.ts';
@@ -20,10 +21,9 @@ import { Violation } from '../violation.ts';
 import type { World } from '../world/world.ts';
 import { clientContext } from './context.ts';
 
-const watchers = 9;
-const watchersOfAllKeys = 3;
-/** By their numbers: one of all keys, and two narrow ones. */
-const watchersOfTransactions = [2, 7, 8];
+/** The first of each kind watch all keys. */
+const watchersOfChanges = { count: 7, ofAllKeys: 2, transactions: false };
+const watchersOfTransactions = { count: 3, ofAllKeys: 1, transactions: true };
 const tickMs = 250;
 const movesEveryMs = 6000;
 const narrowMovesEveryMs = 750;
@@ -63,12 +63,14 @@ export class Watchers {
     return this.#watchers.reduce((sum, { listings }) => sum + listings, 0);
   }
 
-  start(): void {
-    for (let number = 0; number < watchers; number += 1) {
-      const watcher = new SimWatcher(this.#options, {
-        isNarrow: number >= watchersOfAllKeys,
-        transactions: watchersOfTransactions.includes(number),
-      });
+  start({ isBasic }: Pick<Swarm, 'isBasic'>): void {
+    this.#start(watchersOfChanges);
+    if (isBasic !== true) this.#start(watchersOfTransactions);
+  }
+
+  #start({ count, ofAllKeys, transactions }: typeof watchersOfChanges): void {
+    for (let number = 0; number < count; number += 1) {
+      const watcher = new SimWatcher(this.#options, { isNarrow: number >= ofAllKeys, transactions });
       this.#watchers.push(watcher);
       watcher.tick();
     }

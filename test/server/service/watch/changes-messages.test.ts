@@ -8,6 +8,7 @@ import {
   encodeChangesRequest,
   type ChangesResponse,
 } from '../../../../src/server/service/watch/changes-messages.ts';
+import { KeyRanges } from '../../../../src/core/kv/key-ranges.ts';
 import { revisionOf } from '../../../../src/core/kv/revision.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { decodePayload, encodePayload } from '../../../../src/network/transport/payloads.ts';
@@ -59,6 +60,14 @@ test('responses survive a round trip, also over the wire', () => {
   const answers: ChangesResponse[] = [
     answer,
     { ...answer, entries: [] },
+    { ...answer, locked: new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]) },
+    ...(
+      [
+        { type: 'local' },
+        { type: 'participant', id: '1-40', preparedAt: 39 },
+        { type: 'home', id: '1-40-3', preparedAt: 41, participants: 2 },
+      ] as const
+    ).map((transaction) => ({ ...answer, entries: [{ ...answer.entries[0]!, transaction }, answer.entries[1]!] })),
     { type: 'too_old', detail: 'the log begins at 60' },
     { type: 'not_here' },
   ];
@@ -68,6 +77,18 @@ test('responses survive a round trip, also over the wire', () => {
       one,
     );
   }
+});
+
+test.each([
+  { transactions: 7 },
+  { transactions: [[]] },
+  { transactions: [[41, 5, 40]] },
+  { transactions: [[41, '1-40']] },
+  { transactions: [[41, '1-40', 42]] },
+  { transactions: [[41, '1-40', 40, -1]] },
+  { locked: ['a'] },
+])('a response with %j is refused', (fields) => {
+  expect(decodeChanges({ ...encodeChanges(answer), ...fields })).toBeUndefined();
 });
 
 const bytes = fc.uint8Array({ maxLength: 4 }).map((array) => Buffer.from(array));

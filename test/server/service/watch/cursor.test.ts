@@ -39,6 +39,35 @@ function cursorWith(...bytes: number[]): string {
   return Buffer.from([1, ...nameOf(orders), cluster, ...bytes]).toString('base64url');
 }
 
+describe('a cursor of whole transactions', () => {
+  const place = fc.record({ incarnation: fc.nat(3), index: fc.nat(), done: fc.nat(3) });
+  const distances = fc.uniqueArray(fc.integer({ min: 1, max: 1000 }));
+  const places = fc.uniqueArray(fc.tuple(fc.nat(4095), place, distances), { selector: ([id]) => id });
+
+  test('survives a round trip', async () => {
+    await fc.assert(
+      fc.property(places, fc.boolean(), (list, isSyncDue) => {
+        const sent = list.filter(([, , after]) => after.length > 0);
+        const overtaking = new Map(
+          sent.map(([id, { index }, after]) => [id as PartitionId, new Set(after.map((one) => index + one))]),
+        );
+        const cursor = { ...of(positionsOf(...list.map(([id, at]) => [id, at] as const))), overtaking, isSyncDue };
+        const text = formatCursor(nameOf(orders), cursor);
+        expect([parseCursor(orders, text), isListingCursor(text)]).toEqual([cursor, isSyncDue]);
+      }),
+    );
+  });
+
+  test.each([[[]], [[cluster, 1, 1, 5, 0]], [[cluster, 1, 1, 5, 0, 2, 1]]])(
+    'is refused if it ends after %j',
+    (numbers) => {
+      expect(parseCursor(orders, Buffer.from([3, ...nameOf(orders), ...numbers]).toString('base64url'))).toBe(
+        'malformed',
+      );
+    },
+  );
+});
+
 describe('a cursor', () => {
   test('survives a round trip', async () => {
     await fc.assert(

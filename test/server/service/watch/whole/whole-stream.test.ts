@@ -1,0 +1,352 @@
+/** What a watch of whole transactions sends, and when. */
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { defaults } from '../../../../../src/config/config.ts';
+import { Logs, type Reader } from './logs.ts';
+import * as stories from './stories.ts';
+
+const { commit } = stories;
+
+describe('within one partition', () => {
+  test('a transaction is one event, a batch is several, and neither costs a round', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    const { points } = logs;
+    logs.of(1).transact('a', '_other', 'b');
+    logs.of(1).put('c', 'd');
+    await logs.run();
+    expect([told, logs.points]).toEqual([['a+b', 'c', 'd'], points]);
+  });
+
+  test('a watch resumes between the writes of a batch', async () => {
+    const logs = new Logs();
+    const first = await logs.watch();
+    logs.of(1).put('a', 'b', 'c');
+    await logs.run();
+    expect((await logs.watch({ from: first.cursors[0] })).told).toEqual(['b', 'c']);
+  });
+
+  test('a cluster of one partition needs no round, however far the watch lags', async () => {
+    const logs = new Logs(1);
+    const { told } = await logs.watch();
+    logs.pageEntriesMax = 1;
+    logs.of(1).isLeaderSlow = true;
+    for (const key of ['a', 'b']) logs.of(1).put(key);
+    await logs.run();
+    expect(told).toEqual(['a', 'b']);
+  });
+});
+
+describe('across partitions', () => {
+  test('a transaction is sent with its last share, without waiting for a round', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    logs.of(2).isLeaderSlow = true;
+    commit(logs, 'T', 'a', 'b');
+    await logs.run();
+    expect(told).toEqual([]);
+    logs.of(2).finish('T');
+    await logs.run();
+    expect(told).toEqual(['a+b']);
+  });
+
+  test.each([
+    ['shareFinishedDuringRound', ['a+b']],
+    ['shareArrivedDuringRound', ['a', 'c+d']],
+    ['writeBeforeFinish', ['a+b', 'ready']],
+    ['writeInChild', ['a+b', 'a']],
+    ['listingWithinTransaction', ['b', 'synced']],
+    ['startWithinTransaction', ['later']],
+    ['resumeAfterOvertaking', ['ready']],
+  ] as const)('%s', async (story, told) => {
+    expect(await stories[story]()).toEqual(told);
+  });
+
+  test('a write waits for an intent only until it is released', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    logs.of(2).prepare('T', 'b');
+    logs.of(2).put('c');
+    await logs.run();
+    expect(told).toEqual([]);
+    logs.of(2).release('T');
+    await logs.run();
+    expect(told).toEqual(['c']);
+  });
+
+  test('transactions whose order cannot be told are one event', async () => {
+    const logs = new Logs(3);
+    const { told } = await logs.watch();
+    for (const [partition, id, key] of [
+      [1, 'T', 'a'],
+      [1, 'U', 'b'],
+      [2, 'T', 'c'],
+      [2, 'U', 'd'],
+      [3, 'U', 'e'],
+      [3, 'T', 'f'],
+    ] as const) {
+      logs.of(partition).prepare(id, key);
+    }
+    for (const id of ['T', 'U']) {
+      logs.of(1).decide(id, 2);
+      for (const partition of [2, 3]) logs.of(partition).finish(id);
+    }
+    await logs.run();
+    expect(told.map((event) => event.split('+').sort().join(''))).toEqual(['abcdef']);
+  });
+
+  test('a chain of overlapping transactions that never ends does not stop the watch', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    // Each transaction is prepared before a write that precedes the commit of the one before it.
+    const homeOf = (n: number) => logs.of(1 + (n % 2));
+    const otherOf = (n: number) => logs.of(2 - (n % 2));
+    otherOf(0).prepare('0', 'p0');
+    otherOf(0).put('w0');
+    for (let n = 0; n < 100; n += 1) {
+      otherOf(n + 1).prepare(`${n + 1}`, `p${n + 1}`);
+      otherOf(n + 1).put(`w${n + 1}`);
+      homeOf(n).prepare(`${n}`, `h${n}`);
+      homeOf(n).decide(`${n}`);
+      otherOf(n).finish(`${n}`);
+      await logs.run();
+    }
+    const sent = told.flatMap((event) => event.split('+'));
+    expect(sent).toContain('w50');
+    for (const event of told)
+      expect(event.match(/h\d+/g)?.sort()).toEqual(
+        event
+          .replaceAll('p', 'H')
+          .match(/H\d+/g)
+          ?.map((key) => key.toLowerCase())
+          .sort(),
+      );
+  });
+
+  test('many watches of the same keys share the requests of a round', async () => {
+    const logs = new Logs();
+    const readers = await Promise.all(Array.from({ length: 20 }, () => logs.watch()));
+    const { points } = logs;
+    commit(logs, 'T', 'a', '_b');
+    await logs.run();
+    expect([new Set(readers.map(({ told }) => told.join())), logs.points - points]).toEqual([new Set(['a']), 2]);
+  });
+});
+
+describe('bookmarks', () => {
+  test('a periodic one follows the transactions that were held when its round ended', async () => {
+    const logs = new Logs();
+    const reader = await logs.watch();
+    reader.queuedBytes = Infinity;
+    logs.of(1).put('a');
+    await logs.run(defaults.watch.bookmarkMs + 1);
+    expect(reader.bookmarks).toEqual([0]);
+    reader.drain();
+    await logs.run(100);
+    expect([reader.told, reader.bookmarks]).toEqual([['a'], [0, 1]]);
+  });
+
+  test('a resumed watch gets one as soon as it has every write from before its start', async () => {
+    const logs = new Logs();
+    const { cursor, close } = await logs.watch();
+    close();
+    commit(logs, 'T', 'a', 'b');
+    logs.of(2).finish('T');
+    logs.of(2).put('c');
+    const { told, bookmarks } = await logs.watch({ from: cursor });
+    expect([told, bookmarks]).toEqual([
+      ['a+b', 'c'],
+      [0, 2],
+    ]);
+  });
+});
+
+describe('a listing', () => {
+  test('during which nothing was written needs no round', async () => {
+    const logs = new Logs();
+    const { told } = await logs.list(() => undefined);
+    expect([told, logs.points]).toEqual([['synced'], 2]);
+  });
+
+  test('that is resumed after its last transaction still ends with synced', async () => {
+    const logs = new Logs();
+    const first = await logs.list(() => commit(logs, 'T', 'a', 'b'));
+    logs.of(2).finish('T');
+    await logs.run();
+    expect((await logs.watch({ from: first.cursors[0] })).told).toEqual(['synced']);
+  });
+});
+
+describe('limits', () => {
+  function holdLargeWrites(logs: Logs, count: number): void {
+    commit(logs, 'T', 'a', 'b');
+    logs.of(1).valueBytes = 10_000;
+    for (let n = 0; n < count; n += 1) logs.of(1).put(`k${n}`);
+  }
+
+  test('watches that hold the same changes count them once, and free them when they close', async () => {
+    const logs = new Logs(2, { buffersBytesMax: 100_000 });
+    const readers = await Promise.all(Array.from({ length: 20 }, () => logs.watch()));
+    holdLargeWrites(logs, 5);
+    await logs.run();
+    expect(readers.flatMap(({ told }) => told)).toEqual([]);
+    expect(logs.hub.queuedBytes).toBeGreaterThan(50_000);
+    for (const { close } of readers) close();
+    expect(logs.hub.queuedBytes).toBe(0);
+  });
+
+  test('the cursor of a watch that would hold too much expires', async () => {
+    const logs = new Logs(2, { buffersBytesMax: 100_000 });
+    const { told } = await logs.watch();
+    holdLargeWrites(logs, 11);
+    await logs.run();
+    expect([told, logs.hub.queuedBytes]).toEqual([['too_old'], 0]);
+  });
+
+  test('a long backlog is sent as it is read', async () => {
+    const logs = new Logs(2, { buffersBytesMax: 8_000_000 });
+    const { cursor, close } = await logs.watch();
+    close();
+    logs.of(1).valueBytes = 100_000;
+    for (let n = 0; n < 200; n += 1) logs.of(1).put(`k${n}`);
+    logs.pageEntriesMax = 1;
+    const { told } = await logs.watch({ from: cursor });
+    await logs.run(1000);
+    expect(told).toEqual(Array.from({ length: 200 }, (_, n) => `k${n}`));
+  });
+
+  test('a cursor that would name over a thousand transactions has expired', async () => {
+    const logs = new Logs();
+    const reader = await logs.watch();
+    const ids = Array.from({ length: 1025 }, (_, n) => `${n}`);
+    for (const id of ids) commit(logs, id, `a${id}`, `b${id}`);
+    logs.of(2).put('ready');
+    for (const id of ids) logs.of(2).finish(id);
+    await logs.run();
+    expect((await logs.watch({ from: reader.cursors[1023] })).told).toEqual(
+      ['a1024+b1024', 'ready'].map((keys) => expect.toBeOneOf([keys, 'b1024+a1024']) as string),
+    );
+    expect((await logs.watch({ from: reader.cursors[1024] })).outcome).toBe('too_old');
+  });
+
+  test('a watch of single changes refuses a cursor that names a transaction', async () => {
+    const logs = new Logs();
+    const { cursors } = await logs.watch();
+    commit(logs, 'T', 'a', 'b');
+    logs.of(2).put('ready');
+    logs.of(2).finish('T');
+    await logs.run();
+    expect((await logs.watch({ from: cursors[0], transactions: false })).outcome).toBe('bad_cursor');
+  });
+});
+
+interface Write {
+  /** Each is named by its partition and the write's number, and is unwatched if it starts with `_`. */
+  readonly keys: readonly (readonly [partition: number, key: string])[];
+  readonly steps: (() => void)[];
+  /** The writes that had been acknowledged when this one began. */
+  readonly after: readonly Write[];
+  isAcknowledged: boolean;
+}
+
+function writeOf(logs: Logs, writes: readonly Write[], shares: readonly (readonly [number, boolean])[]): Write {
+  const id = `${writes.length}`;
+  const keys = shares.map(
+    ([partition, isWatched]) => [partition, `${isWatched ? '' : '_'}${partition}.${id}`] as const,
+  );
+  const [[home, homeKey], ...others] = keys as [(typeof keys)[number]];
+  const acknowledge = (step: () => void) => () => {
+    step();
+    write.isAcknowledged = true;
+  };
+  const steps =
+    keys.length === 1
+      ? [acknowledge(() => logs.of(home).put(homeKey))]
+      : [
+          ...keys.map(
+            ([partition, key]) =>
+              () =>
+                logs.of(partition).prepare(id, key),
+          ),
+          acknowledge(() => logs.of(home).decide(id, others.length)),
+          ...keys.slice(1).map(
+            ([partition]) =>
+              () =>
+                logs.of(partition).finish(id),
+          ),
+        ];
+  const write: Write = { keys, steps, after: writes.filter((one) => one.isAcknowledged), isAcknowledged: false };
+  return write;
+}
+
+const partitions = fc.integer({ min: 1, max: 3 });
+const watchedMostly = fc.nat(4).map((n) => n > 0);
+const actions = fc.oneof(
+  {
+    weight: 3,
+    arbitrary: fc.record({
+      begin: fc.uniqueArray(fc.tuple(partitions, watchedMostly), {
+        minLength: 1,
+        selector: ([partition]) => partition,
+      }),
+    }),
+  },
+  { weight: 12, arbitrary: fc.record({ step: fc.nat(20) }) },
+  { weight: 2, arbitrary: fc.record({ delay: partitions }) },
+  { weight: 2, arbitrary: fc.record({ slowLeader: partitions }) },
+  { weight: 1, arbitrary: fc.record({ resumeBefore: fc.nat(3) }) },
+);
+
+test('under any interleaving, each write arrives once, whole, and after those of its partitions that preceded it', async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(actions, { minLength: 20, maxLength: 80 }),
+      fc.constantFrom(1, 2, Infinity),
+      async (script, pageEntriesMax) => {
+        const logs = new Logs(3);
+        logs.pageEntriesMax = pageEntriesMax;
+        let reader: Reader = await logs.watch();
+        let from = reader.cursor;
+        const told: string[] = [];
+        const writes: Write[] = [];
+        const unfinished = () => writes.filter(({ steps }) => steps.length > 0);
+        for (const action of script) {
+          if ('begin' in action) writes.push(writeOf(logs, writes, action.begin));
+          if ('step' in action) unfinished()[action.step % unfinished().length]?.steps.shift()?.();
+          if ('delay' in action) logs.of(action.delay).isDelayed = !logs.of(action.delay).isDelayed;
+          if ('slowLeader' in action)
+            logs.of(action.slowLeader).isLeaderSlow = !logs.of(action.slowLeader).isLeaderSlow;
+          if ('resumeBefore' in action && reader.outcome === 'watching') {
+            // The last events were lost with the connection.
+            const kept = Math.max(0, reader.told.length - action.resumeBefore);
+            reader.close();
+            told.push(...reader.told.slice(0, kept));
+            from = reader.cursors[kept - 1] ?? from;
+            reader = await logs.watch({ from });
+          }
+          await logs.run();
+        }
+        for (const { steps } of writes) for (const step of steps.splice(0)) step();
+        for (const partition of [1, 2, 3]) Object.assign(logs.of(partition), { isDelayed: false, isLeaderSlow: false });
+        await logs.run(1);
+        const events = [...told, ...reader.told].map((event) => event.split('+'));
+        const watchedKeys = ({ keys }: Write) => keys.filter(([, key]) => !key.startsWith('_'));
+        const placeOf = (key: string) => events.findIndex((keys) => keys.includes(key));
+        expect(events.flat().sort()).toEqual(
+          writes
+            .flatMap(watchedKeys)
+            .map(([, key]) => key)
+            .sort(),
+        );
+        for (const write of writes) {
+          expect(new Set(watchedKeys(write).map(([, key]) => placeOf(key))).size).toBeLessThan(2);
+          for (const [partition, key] of watchedKeys(write)) {
+            const earlier = write.after.flatMap(watchedKeys).filter(([other]) => other === partition);
+            for (const [, before] of earlier)
+              expect(placeOf(before), `${before} before ${key}`).toBeLessThanOrEqual(placeOf(key));
+          }
+        }
+      },
+    ),
+  );
+});
