@@ -54,6 +54,6 @@ export const watch = section(description, {
   buffersBytesMax: bytes({
     default: 64 * MiB,
     range: [KiB, 64 * GiB],
-    description: 'Unread events buffered for all watchers.',
+    description: 'Unread events buffered for all watchers. As much again may wait for the rest of a transaction.',
   }),
 });

@@ -19,6 +19,7 @@ test.each([
   ['docs/reference/errors.md', 1],
   ['docs/reference/command-line.md', 12],
   ['docs/guides/migration.md', 8],
+  ['docs/guides/configuration.md', 12],
   ['docs/operations/monitoring.md', 2],
   ['docs/reference/metrics.md', 1],
   ['docs/guides/client.md', 16],
@@ -31,7 +32,6 @@ test.each([
   expect(await terminal.runExamples(read(page))).toBeGreaterThanOrEqual(examplesMin);
 });
 
-// Before the recipes as printed, which leave a bad configuration behind.
 describe('the recipes do what their text claims', () => recipeCases(() => terminal));
 
 test('each recipe is a complete program', async () => {

@@ -32,23 +32,6 @@ export function recipeCases(terminal: () => ManualTerminal): void {
       ['renewed true', 'as another user false', 'false true'],
     ));
 
-  test('the configuration keeps its last good value through bad ones, and follows the next good one', () =>
-    expectOutput(
-      'Live configuration',
-      `for (const text of ['{"uploadMb":7}', '{"a":10,', '', 'null', '{"uploadMb":"9"}', '{"uploadMb":8}', undefined]) {
-      await Promise.all([once(config, 'change'), store.update('config/limits', () => text ?? null)]);
-      console.log(limits.uploadMb);
-    }
-    await store.close();`,
-      [
-        '7',
-        ...['ignored: invalid_json', '7', 'ignored: invalid_json', '7'],
-        ...['ignored: uploadMb must be a number', '7', 'ignored: uploadMb must be a number', '7'],
-        '8',
-        '1',
-      ],
-    ));
-
   test('the SQL statement accepts the current and later holders, and refuses an earlier one', () => {
     const statement = /^```sql\n(.*?)^```/ms.exec(recipes)![1]!;
     const script = `import sqlite3, sys

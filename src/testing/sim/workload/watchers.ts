@@ -4,6 +4,7 @@
  * was written lately, and often change to another, so the ranges of a node's polls keep changing. Some ask for
  * whole transactions.
  */
+import { isTransactionsCursor } from '../../../base/watch-cursor.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../../server/service/watch/cursor.ts';
@@ -31,6 +32,7 @@ const narrowMovesEveryMs = 750;
 const retargetShare = 0.5;
 /** The share of narrow watches that go to the node with the fewest replicas. Watches of all keys avoid it as often. */
 const gatherShare = 0.8;
+const overtakingLeaveChance = 0.5;
 const stallChance = 0.02;
 const stallMsMax = 3000;
 const beginsWithinMs = 3000;
@@ -125,7 +127,8 @@ class SimWatcher {
     const { world, random } = this.#options;
     if (this.at === undefined) this.#begin();
     else if (!this.#settled) {
-      if (random.chance(tickMs / (this.#isNarrow ? narrowMovesEveryMs : movesEveryMs))) this.#move();
+      if (random.chance(tickMs / (this.#isNarrow || this.#transactions ? narrowMovesEveryMs : movesEveryMs)))
+        this.#move();
       else if (!this.#stalled && random.chance(stallChance)) this.#stall();
     }
     world.scheduler.after(random.between(0, 2 * tickMs), () => this.tick());
@@ -249,7 +252,7 @@ class SimWatcher {
   }
 
   #sink(connection: number): WatchSink {
-    const { world } = this.#options;
+    const { world, random } = this.#options;
     const guarded = (handle: () => void): void => {
       if (this.#connection !== connection) return;
       try {
@@ -277,6 +280,8 @@ class SimWatcher {
           }
           if (this.delivery instanceof WholeChecker) this.delivery.transaction(parts);
           this.#cursor = cursor;
+          // Such a cursor is soon replaced, so a move at a random time would hardly ever resume from one.
+          if (isTransactionsCursor(cursor) && !this.#settled && random.chance(overtakingLeaveChance)) this.#leave();
         }),
       bookmark: (cursor) =>
         guarded(() => {
