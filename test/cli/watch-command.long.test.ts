@@ -12,7 +12,9 @@ import {
   put,
   refusal,
   startStub,
+  transaction,
   watched,
+  watchedWhole,
   type StubNode,
   type StubStream,
 } from '../client/support/stub-node.ts';
@@ -154,6 +156,46 @@ describe('the runs', () => {
     writeFileSync(join(directory, 'crlf.sh'), '#!/bin/sh\r\n', { mode: 0o755 });
     const { code, stderr } = await watch(await stub(watched(twoPuts)), ['', '--', join(directory, 'crlf.sh')]).finished;
     expect([code, stderr]).toEqual([127, expect.stringContaining('the interpreter in its first line was not found')]);
+  });
+});
+
+describe('a transaction', () => {
+  const transfer = transaction({ a: '1', b: null }, 'c1');
+  const stream = watchedWhole([bookmark('c0'), transfer, transaction({ c: '3' }, 'c2'), expired]);
+  const describeRun = script(`
+    const { FLOTILLA_EVENT_TYPE, FLOTILLA_EVENT_KEY, FLOTILLA_EVENT_COUNT, FLOTILLA_EVENT_CURSOR } = process.env;
+    const input = fs.readFileSync(0, 'utf8').trim();
+    console.log(FLOTILLA_EVENT_TYPE, FLOTILLA_EVENT_KEY, FLOTILLA_EVENT_COUNT, FLOTILLA_EVENT_CURSOR, input);
+  `);
+  const askedFor = (node: StubNode) =>
+    node.requests.find(({ url }) => url.pathname === '/v1/watch')?.headers['flotilla-transactions'];
+
+  it('runs the command once, with the event as JSON, unless it has only one change', async () => {
+    const node = await stub(stream);
+    const environment = { FLOTILLA_EVENT_KEY: 'outer', FLOTILLA_EVENT_COUNT: 'outer' };
+    const { stdout } = await watch(node, ['', '--', ...describeRun], { environment }).finished;
+    expect(stdout).toBe(`transaction undefined 2 c1 ${JSON.stringify(transfer)}\nput c undefined c2 3\n`);
+    expect(askedFor(node)).toBe('true');
+  });
+
+  it('is repeated as a whole if the command fails', async () => {
+    expect(await watch(await stub(stream), ['', '--', ...script('process.exit(42)')]).finished).toMatchObject({
+      code: 42,
+      stderr:
+        'flotilla: the command failed with exit code 42 for a transaction of 2 changes. Resuming repeats it.\n' +
+        'flotilla: go on with --from c0\n',
+    });
+  });
+
+  it('is not asked for with --no-transactions', async () => {
+    const node = await stub(watched([...twoPuts, expired]));
+    const { stdout } = await watch(node, ['', '--no-transactions', '--', ...printKey]).finished;
+    expect([stdout, askedFor(node)]).toEqual(['a\nb\n', undefined]);
+  });
+
+  it('counts with all its changes in a burst', async () => {
+    const { stdout } = await watch(await stub(stream), ['', '--coalesce', '--', ...describeRun]).finished;
+    expect(stdout).toBe('put c 3 c2 3\n');
   });
 });
 

@@ -7,10 +7,13 @@ import {
   put,
   refusal,
   startStub,
+  transaction,
   watched,
+  watchedWhole,
   type StubNode,
   type StubStream,
 } from '../client/support/stub-node.ts';
+import { runInProcess } from './in-process.ts';
 import { run, start } from './program.ts';
 import { skipWithout } from '../system.ts';
 
@@ -56,6 +59,7 @@ describe('watch', () => {
     );
     expect({ code, stderr }).toEqual({ code: 0, stderr: 'flotilla: go on with --from c6\n' });
     expect(node.requests[0]?.url.search).toBe('?prefix=user%2F');
+    expect(node.requests[0]?.headers['flotilla-transactions']).toBeUndefined();
   });
 
   it("prints the API's JSON with bookmarks, for one key and from a cursor", async () => {
@@ -106,5 +110,30 @@ describe('watch', () => {
     const running = start(['watch', '--json', '--server', node.url]);
     running.child.stdout?.once('data', () => running.child.stdout?.destroy());
     expect(await running.finished).toMatchObject({ code: 0, stderr: 'flotilla: go on with --from c1\n' });
+  });
+});
+
+describe('--transactions', () => {
+  const lines = [bookmark('c0'), transaction({ a: '1', 'b\n': null }, 'c1'), transaction({ c: '3' }, 'c2')];
+  const stream = watchedWhole([...lines, ended('cursor_expired')]);
+
+  it('prints the changes of a transaction under a heading, unless it has only one', async () => {
+    const { stdout } = await run(['watch', '--transactions', '--server', (await stub(stream)).url]);
+    expect(stdout).toBe('transaction of 2 changes\n  put a = 1\n  delete b\\n\nput c = 3\n');
+  });
+
+  it("prints the API's JSON with --json", async () => {
+    const { stdout } = await run(['watch', '--transactions', '--json', '--server', (await stub(stream)).url]);
+    expect(stdout).toBe(lines.map((line) => `${JSON.stringify(line)}\n`).join(''));
+  });
+
+  it('makes "flotilla cursor" ask for a cursor between transactions', async () => {
+    const node = await stub(stream);
+    for (const flags of [['--transactions'], []]) {
+      const ran = await runInProcess(['cursor', 'p/', ...flags, '--server', node.url]);
+      expect(ran).toEqual({ code: 0, stdout: 'c0\n', stderr: '' });
+    }
+    const watches = node.requests.filter(({ url }) => url.pathname === '/v1/watch');
+    expect(watches.map(({ headers }) => headers['flotilla-transactions'])).toEqual(['true', undefined]);
   });
 });
