@@ -1,10 +1,14 @@
-/** Watches in a cluster of the newest release and today's. With one replica per partition, each build polls the other. */
+/** Watches and mirrors in a cluster of the newest release and today's. */
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../src/client/connect.ts';
+import { start } from '../cli/program.ts';
+import { expectSynced, startTransfers, totalOf, watchTotals } from '../process/support/transfers.ts';
 import { workingTree } from './support/builds.js';
 import { replacer, startReleased, useRelease } from './support/upgrade.ts';
 
 const release = useRelease();
+
+const settings = { watch: { bookmarkMs: 300 } };
 
 /** Reads a watch from one node. The client would choose the node by itself. */
 async function watchAt(url: string, prefix: string, cursor?: string) {
@@ -37,7 +41,7 @@ async function watchAt(url: string, prefix: string, cursor?: string) {
 }
 
 test('every node delivers each event once while other ranges come and go, and resumes any cursor', async () => {
-  const settings = { watch: { bookmarkMs: 300 } };
+  // With one replica per partition, each build polls the other.
   const { cluster, urls } = await startReleased(release, 6, { nodes: 3, replicationFactor: 1, settings });
   const replace = replacer(cluster, () => Promise.resolve());
   for (const member of cluster.nodes.slice(1)) await replace(member, workingTree);
@@ -71,4 +75,44 @@ test('every node delivers each event once while other ranges come and go, and re
       }
     }
   }
+}, 300_000);
+
+test('mirrors and commands work through a rolling upgrade, and get whole transactions after it', async () => {
+  const { cluster, client, urls } = await startReleased(release, 3, { settings });
+  const store = connect(urls, { timeoutMs: 60_000 });
+  const releasedStore = client.connect(urls, { timeoutMs: 60_000 });
+  for (const one of [store, releasedStore]) onTestFinished(() => one.close());
+  const mirror = await store.mirror('bank/');
+  const releasedMirror = await releasedStore.mirror('bank/');
+  const from = await store.watchCursor('pair/', { transactions: true });
+  const printKeys = `
+    const { FLOTILLA_EVENT_KEY: key } = process.env;
+    console.log(key ?? JSON.parse(fs.readFileSync(0)).data.changes.map(({ data }) => data.key).sort().join(' '));`;
+  const words = ['watch', 'pair/', '--from', from, '--server', urls.join(), '--', process.execPath, '-e', printKeys];
+  const command = start(words);
+  onTestFinished(() => void command.child.kill('SIGKILL'));
+
+  const transfers = startTransfers(store, 4);
+  const written: string[] = [];
+  const expectProgress = async (): Promise<void> => {
+    const keys = ['a', 'b'].map((name) => `pair/${written.length}/${name}`);
+    await store.txn({ then: keys.map((key) => ({ op: 'put', key, value: '' })) });
+    written.push(...keys);
+    for (const one of [mirror, releasedMirror]) await transfers.advance(one);
+    await expectSynced(mirror, transfers.receipts);
+    const handled = () => ({ keys: command.stdout().trim().split(/\s/).sort(), stderr: command.stderr() });
+    await expect.poll(handled).toEqual({ keys: written.toSorted(), stderr: '' });
+  };
+  await expectProgress();
+  const replace = replacer(cluster, expectProgress);
+  for (const member of cluster.nodes) await replace(member, workingTree);
+
+  const totals = watchTotals(mirror);
+  const runs = command.stdout();
+  await expectProgress();
+  await transfers.stop();
+  expect(totals).toEqual(new Set([0]));
+  expect(command.stdout()).toBe(`${runs}${written.slice(-2).join(' ')}\n`);
+  await mirror.sync();
+  await expect.poll(() => [releasedMirror.size, totalOf(releasedMirror)]).toEqual([mirror.size, 0]);
 }, 300_000);
