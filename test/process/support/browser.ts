@@ -22,6 +22,12 @@ export function browserMissing(): string | undefined {
 }
 
 export function openBrowser(args: readonly string[] = []): Promise<Browser> {
-  // The sandbox needs privileges that a container lacks. The browser loads only our own pages.
-  return chromium.launch({ executablePath: executable ?? '', args: ['--no-sandbox', '--disable-gpu', ...args] });
+  return chromium.launch({
+    executablePath: executable ?? '',
+    // The sandbox needs privileges that a container lacks. The browser loads only our own pages.
+    args: ['--no-sandbox', '--disable-gpu', '--enable-bfcache', ...args],
+    // Users' browsers keep a page that they leave in the back/forward cache, with all its state. Playwright turns that
+    // off, and the headless shell also needs `--enable-bfcache`. A page that returns from it fires no load event.
+    ignoreDefaultArgs: ['--disable-back-forward-cache'],
+  });
 }
