@@ -69,7 +69,7 @@ export type ChangesOutcome =
       readonly through: ChangePoint;
       /** Lists at least the splits up to `through`. The later changes of a child's keys are in the child's log. */
       readonly lineage?: Lineage;
-      /** With `entries`: contains every key that a transaction had locked at `through`. Absent if there is none. */
+      /** With `entries`: contains every key that a transaction of another home had locked at `through`, if any. */
       readonly locked?: KeyRanges;
     }
   /** The position precedes the log, or belongs to another generation. */
@@ -104,7 +104,7 @@ export interface ChangeLogOptions {
   readonly range: () => RangeRecord;
   readonly storage: Pick<Storage, 'keptChanges'>;
   /** As of `now`. */
-  readonly transactions: () => Pick<ReadonlyTransactionTable, 'hasLocks' | 'locks'>;
+  readonly transactions: () => Pick<ReadonlyTransactionTable, 'locks'>;
 }
 
 const fingerprintedBytes = 256;
@@ -120,11 +120,11 @@ export class ChangeLog {
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
     const outcome = this.#read(after, bytesMax, undefined);
     if (outcome.type !== 'changes' || outcome.entries.length === 0) return outcome;
-    const { now, transactions } = this.#options;
+    const { partition, now, transactions } = this.#options;
     // Only the locks of the present are known.
     if (outcome.through.index < now().index) return { ...outcome, locked: KeyRanges.all };
-    const table = transactions();
-    return table.hasLocks ? { ...outcome, locked: new KeyRanges(lockedRanges(table)) } : outcome;
+    const locks = [...transactions().locks()].filter(([, { id }]) => id.home !== partition);
+    return locks.length === 0 ? outcome : { ...outcome, locked: new KeyRanges(lockedRanges({ locks: () => locks })) };
   }
 
   /**

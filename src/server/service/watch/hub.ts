@@ -275,18 +275,14 @@ export class WatchHub {
   }
 
   #watcherOf({ target, fromLeader = false, transactions }: WatchCall, start: WatchStart, sink: WatchSink): Watcher {
-    const { map, clock, limits } = this.#options;
+    const { map, clock } = this.#options;
     const watcher = new Watcher({ ...start, target, sink, fromLeader, nowMs: clock.monotonicMs() });
     if (transactions !== true) return watcher;
     const order = new TransactionOrder({ hasOnePartition: start.hash !== undefined, overtaking: start.overtaking });
     watcher.whole = new WholeStream(watcher, order, {
-      ...{
-        rounds: this.#transactionRounds,
-        budget: this.#held,
-        buffers: this.#buffers,
-        clock,
-        retryMs: limits.retryMs,
-      },
+      rounds: this.#transactionRounds,
+      budget: this.#held,
+      buffers: this.#buffers,
       hasParticipants: () => map.partitions.length > 1,
     });
     return watcher;

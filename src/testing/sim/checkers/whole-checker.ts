@@ -37,6 +37,12 @@ export class WholeChecker {
       }
       this.#progress.set(partition, { through: index, later, lastPrepareStep: 0 });
     }
+    // A watch of one hash may start in a child. What the ancestors did to its keys precedes it.
+    for (const partition of this.#progress.keys()) {
+      const origin = checker.origins.get(partition);
+      if (origin !== undefined && !this.#progress.has(origin.parent))
+        this.#progressIn(origin.parent).through = Infinity;
+    }
   }
 
   transaction(parts: readonly PartitionChanges[]): void {
@@ -99,8 +105,7 @@ export class WholeChecker {
 
   #expectDelivered(partition: PartitionId, through: number, before: string): void {
     const origin = this.#checker.origins.get(partition);
-    if (origin !== undefined && this.#progress.has(origin.parent))
-      this.#expectDelivered(origin.parent, origin.index, before);
+    if (origin !== undefined) this.#expectDelivered(origin.parent, origin.index, before);
     const missing = this.#firstMissing(partition, through);
     if (missing !== undefined) throw violation(`delivers ${before} before entry ${missing}`, partition);
   }

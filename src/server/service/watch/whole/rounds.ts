@@ -5,7 +5,7 @@
  * They are separate from the periodic rounds of `bookmarks.ts`, which wait for the locks on the keys of all watchers.
  * Watchers of the same keys share their requests, of which each partition has one in flight.
  */
-import type { Clock } from '../../../../base/clock.ts';
+import { sleep, type Clock } from '../../../../base/clock.ts';
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
 import type { WatchConfig } from '../../../../config/config.ts';
 import type { KeyBounds } from '../../../../core/kv/key-bounds.ts';
@@ -17,15 +17,15 @@ import type { Watcher } from '../watcher.ts';
 export interface RoundsPorts {
   readonly point: AskPoint;
   readonly clock: Clock;
-  readonly limits: Pick<WatchConfig, 'confirmMs'>;
+  readonly limits: Pick<WatchConfig, 'confirmMs' | 'contactMs' | 'retryMs'>;
   readonly feedOf: (partition: PartitionId) => Pick<Feed, 'reaches'> | undefined;
 }
 
-/** Undefined if the leader or the feed has failed. */
-type ReachedPoint = Promise<ChangePoint | undefined>;
+/** Undefined if the leader has not responded. */
+type LeaderPoint = Promise<ChangePoint | undefined>;
 
 interface SharedRequest {
-  readonly reached: ReachedPoint;
+  readonly point: LeaderPoint;
   /** Safety: a watcher may join only a request that has not begun. */
   hasBegun: boolean;
 }
@@ -40,44 +40,60 @@ export class Rounds {
   }
 
   /**
-   * Resolves to whether the round has finished. `known` has positions that the leaders have reported for this round.
-   * `progress` resolves when the watcher has read more, or has ended.
+   * Resolves when the round has finished, or the watcher has ended, as it does if a leader stays out of reach. `known`
+   * has positions that the leaders have reported for this round. `progress` resolves when the watcher has read more.
    */
   async run(
     watcher: Watcher,
     progress: () => Promise<void>,
     known?: ReadonlyMap<PartitionId, ChangePoint>,
-  ): Promise<boolean> {
-    const reach = async (partition: PartitionId): Promise<boolean> => {
-      const point = known?.get(partition);
-      const goal = await (point === undefined ? this.#share(partition, watcher.keys) : this.#feedTo(partition, point));
-      // The feed is there, so only a watcher that reads the log by itself can still be short of the goal.
-      while (goal !== undefined && !watcher.ended) {
-        if (!watcher.has(partition)) return true;
-        const { incarnation, index } = watcher.at(partition);
-        if (incarnation !== goal.incarnation) return false;
-        if (index >= goal.index) return true;
-        await progress();
-      }
-      return false;
-    };
+  ): Promise<void> {
     // A partition may lead the watcher to a child, which can have a share too.
     const asked = new Set<PartitionId>();
     for (;;) {
       const partitions = [...watcher.partitions()].filter((partition) => !asked.has(partition));
-      if (partitions.length === 0) return true;
+      if (partitions.length === 0) return;
       for (const partition of partitions) asked.add(partition);
-      if ((await Promise.all(partitions.map(reach))).includes(false)) return false;
+      await Promise.all(
+        partitions.map((partition) => this.#reach(watcher, partition, progress, known?.get(partition))),
+      );
     }
   }
 
-  #share(partition: PartitionId, keys: KeyBounds): ReachedPoint {
+  /** A retry keeps its goal, because a new one would have later locks and entries to wait for. */
+  async #reach(
+    watcher: Watcher,
+    partition: PartitionId,
+    progress: () => Promise<void>,
+    known: ChangePoint | undefined,
+  ): Promise<void> {
+    const { clock, limits, feedOf } = this.#ports;
+    let goal = known;
+    while (!watcher.ended && watcher.has(partition)) {
+      const { incarnation, index } = watcher.at(partition);
+      if (goal?.incarnation === incarnation && index >= goal.index) return;
+      if (goal === undefined) {
+        goal = await this.#share(partition, watcher.keys);
+        if (goal === undefined) await sleep(clock, limits.retryMs);
+      } else if (
+        (await feedOf(partition)?.reaches(goal, limits.confirmMs)) !== true ||
+        goal.incarnation !== incarnation
+      ) {
+        await sleep(clock, limits.retryMs);
+      } else if (!watcher.ended && watcher.has(partition) && watcher.at(partition).index < goal.index) {
+        // The feed is there, and the watcher reads the log by itself.
+        await progress();
+      }
+    }
+  }
+
+  #share(partition: PartitionId, keys: KeyBounds): LeaderPoint {
     const name = `${partition} ${rangeName(keys)}`;
     const latest = this.#requests.get(name);
-    if (latest?.hasBegun === false) return latest.reached;
+    if (latest?.hasBegun === false) return latest.point;
     const request: SharedRequest = {
       hasBegun: false,
-      reached: Promise.resolve(latest?.reached)
+      point: Promise.resolve(latest?.point)
         .then(() => {
           request.hasBegun = true;
           return this.#ask(partition, keys);
@@ -87,19 +103,14 @@ export class Rounds {
         }),
     };
     this.#requests.set(name, request);
-    return request.reached;
+    return request.point;
   }
 
-  async #ask(partition: PartitionId, keys: KeyBounds): ReachedPoint {
+  async #ask(partition: PartitionId, keys: KeyBounds): LeaderPoint {
     const { point, clock, limits } = this.#ports;
-    // Requests with the same deadline share a call to their leaders' node.
-    const deadlineAt = Math.ceil(clock.monotonicMs()) + limits.confirmMs;
+    // Under load, locks outlast the time that a leader has to respond. Requests with one deadline share a call.
+    const deadlineAt = Math.ceil(clock.monotonicMs()) + limits.contactMs;
     const outcome = await unlockedPoint(point, partition, deadlineAt, keys);
-    return outcome.type === 'point' ? this.#feedTo(partition, outcome.point) : undefined;
-  }
-
-  async #feedTo(partition: PartitionId, goal: ChangePoint): ReachedPoint {
-    const { feedOf, limits } = this.#ports;
-    return (await feedOf(partition)?.reaches(goal, limits.confirmMs)) === true ? goal : undefined;
+    return outcome.type === 'point' ? outcome.point : undefined;
   }
 }

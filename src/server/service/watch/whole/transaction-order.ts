@@ -12,7 +12,7 @@
  *    client has its response, so the log cannot tell a concurrent transaction from one that was acknowledged first.
  *
  * Edges of the second kind can form a cycle, whose transactions are sent as one. Under constant load they can also form a
- * chain without end, so they are followed for `chainRoundsMax` rounds, and no further. Wholeness never depends on them.
+ * chain without end, so a watch that holds many transactions cuts it. Wholeness never depends on these edges.
  */
 import type { EntryChanges } from '../../../../cluster/replica/change-log.ts';
 import type { Change } from '../../../../core/kv/changes.ts';
@@ -64,8 +64,8 @@ interface PartitionQueue {
 /** How far a search has got in each list, so that it visits each part once. */
 type Visited = Map<PartList, number>;
 
-/** A transaction's true predecessors are all within two rounds of it. The rest covers those that are sent with it. */
-const chainRoundsMax = 8;
+/** With more transactions across partitions held than this, chains of edges of the second kind are cut. */
+const chainLengthMax = 32;
 
 export class TransactionOrder {
   readonly #hasOnePartition: boolean;
@@ -228,30 +228,37 @@ export class TransactionOrder {
 
   #isFirst(transaction: HeldTransaction): boolean {
     if (!this.#isComplete(transaction)) return false;
-    return transaction.parts.every(
-      (part) => this.#predecessors(part, !this.isOverfull, new Map()).next().done === true,
-    );
+    return transaction.parts.every((part) => this.#predecessors(part, Infinity, new Map()).next().done === true);
   }
 
-  /** Returns the parts in order of arrival, or else a transaction that is not complete. */
+  /**
+   * Returns the parts in order of arrival, or else a transaction that is not complete.
+   *
+   * Whatever was acknowledged before one of `first` began has arrived by the end of that one's round. A chain is cut
+   * beyond those, so it can lose only a predecessor of a transaction that is concurrent with `first`.
+   */
   #withPredecessors(first: readonly HeldTransaction[]): HeldPart[] | HeldTransaction {
-    const lastRound = first.reduce((last, { round }) => Math.max(last, round), 0) + chainRoundsMax;
+    const isCut = this.#byId.size > chainLengthMax;
+    const lastRound = isCut ? first.reduce((last, { round }) => Math.max(last, round), 0) + 1 : Infinity;
     const transactions = new Set(first);
     const visited: Visited = new Map();
     for (const transaction of transactions) {
       if (!this.#isComplete(transaction)) return transaction;
-      const withFinishes = !this.isOverfull && transaction.round <= lastRound;
       for (const part of transaction.parts) {
-        for (const earlier of this.#predecessors(part, withFinishes, visited)) transactions.add(earlier.transaction);
+        for (const earlier of this.#predecessors(part, lastRound, visited)) transactions.add(earlier.transaction);
       }
     }
     return [...transactions].flatMap(({ parts }) => parts).sort((one, other) => one.arrival - other.arrival);
   }
 
-  *#predecessors(part: HeldPart, withFinishes: boolean, visited: Visited): Generator<HeldPart, void, undefined> {
+  /** Omits those of the second kind that have a later round than `lastRound`. */
+  *#predecessors(part: HeldPart, lastRound: number, visited: Visited): Generator<HeldPart, void, undefined> {
     const { parts, finishes } = this.#queues.get(part.partition) as PartitionQueue;
     yield* parts.leading(({ index, arrival }) => index <= part.preparedAt && arrival < part.arrival, visited);
-    if (withFinishes) yield* finishes.leading(({ preparedAt }) => preparedAt < part.preparedAt, visited);
+    if (!this.isOverfull) {
+      const preparedEarlier = finishes.leading(({ preparedAt }) => preparedAt < part.preparedAt, visited);
+      for (const earlier of preparedEarlier) if (earlier.transaction.round <= lastRound) yield earlier;
+    }
     yield* this.#inParents(part.partition, visited);
   }
 

@@ -7,7 +7,6 @@
  *
  * Invariant: from `synced` on, the events up to any cursor add up to a state with only whole transactions.
  */
-import { sleep, type Clock } from '../../../../base/clock.ts';
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
 import { bytesOfChange, type WatchBuffers } from '../buffers.ts';
@@ -20,8 +19,6 @@ export interface WholeStreamPorts {
   readonly rounds: Pick<Rounds, 'run'>;
   readonly budget: HeldBudget;
   readonly buffers: Pick<WatchBuffers, 'maybeAdmitAll' | 'waitForSpace'>;
-  readonly clock: Clock;
-  readonly retryMs: number;
   /** Whether the cluster has other partitions, whose transactions this watcher's could finish. */
   readonly hasParticipants: () => boolean;
 }
@@ -194,15 +191,11 @@ export class WholeStream implements ChangeHolder {
     this.#isRunningRounds = false;
   }
 
-  /** Tries until the round has finished or the watcher has ended, as it does if the leaders stay out of reach. */
   async #round(points: ReadonlyMap<PartitionId, ChangePoint> | undefined): Promise<void> {
-    const { rounds, clock, retryMs } = this.#ports;
     const progress = (): Promise<void> => (this.#progress ??= Promise.withResolvers()).promise;
     this.order.beginRound();
-    while (!this.#watcher.ended) {
-      if (await rounds.run(this.#watcher, progress, points)) return this.order.finishRound();
-      await sleep(clock, retryMs);
-    }
+    await this.#ports.rounds.run(this.#watcher, progress, points);
+    this.order.finishRound();
   }
 
   #wake(): void {
