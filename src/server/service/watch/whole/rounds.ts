@@ -69,21 +69,16 @@ export class Rounds {
   ): Promise<void> {
     const { clock, limits, feedOf } = this.#ports;
     let goal = known;
-    while (!watcher.ended && watcher.has(partition)) {
+    const isDone = (): boolean => {
+      if (watcher.ended || !watcher.has(partition)) return true;
       const { incarnation, index } = watcher.at(partition);
-      if (goal?.incarnation === incarnation && index >= goal.index) return;
-      if (goal === undefined) {
-        goal = await this.#share(partition, watcher.keys);
-        if (goal === undefined) await sleep(clock, limits.retryMs);
-      } else if (
-        (await feedOf(partition)?.reaches(goal, limits.confirmMs)) !== true ||
-        goal.incarnation !== incarnation
-      ) {
-        await sleep(clock, limits.retryMs);
-      } else if (!watcher.ended && watcher.has(partition) && watcher.at(partition).index < goal.index) {
-        // The feed is there, and the watcher reads the log by itself.
-        await progress();
-      }
+      return goal?.incarnation === incarnation && index >= goal.index;
+    };
+    while (!isDone()) {
+      goal ??= await this.#share(partition, watcher.keys);
+      const isFeedThere = goal !== undefined && (await feedOf(partition)?.reaches(goal, limits.confirmMs)) === true;
+      // Once the feed is there, only a watcher that reads the log by itself can be short of the goal.
+      if (!isDone()) await (isFeedThere ? progress() : sleep(clock, limits.retryMs));
     }
   }
 
