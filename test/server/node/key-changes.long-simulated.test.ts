@@ -1,6 +1,6 @@
 /** What a search of the logs reports, and where it says that its knowledge ends. */
 import { afterEach, expect, test, vi } from 'vitest';
-import type { PartitionId } from '../../../src/core/ports/ids.ts';
+import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { ChangeLog } from '../../../src/cluster/replica/change-log.ts';
 import { StepQueue } from '../../../src/cluster/scheduler/step-queue.ts';
 import { del, put } from '../../core/kv/partition.ts';
@@ -64,6 +64,35 @@ test('a write that meets an expired key is not the author of its expiry', async 
   const [written, expired] = (await search(nodes, 'k')).changes;
   expect(written).toMatchObject({ type: 'put', tokenId: 't' });
   expect(expired).toMatchObject({ type: 'expire', tokenId: undefined, revision: written!.revision });
+});
+
+/** A replica of partition 1 has been replaced by one that began with a snapshot, and that now leads. */
+async function ledByNewReplica(): Promise<{ nodes: Nodes; old: string[]; leader: string }> {
+  const world = await SplitWorld.start({ nodes: 4, replicationFactor: 3, settings: shortLog });
+  const { nodes } = world;
+  const [drained, ...old] = nodes.members.toReversed() as [string, ...string[]];
+  const leader = nodes.others[0]!;
+  await writeAll(world, 'other', numbered('v', 100), 100);
+  await writeAll(world, 'k', ['a', 'b'], 5000);
+  const { appliedIndex } = nodes.replica(drained).machineState();
+  const admin = world.client.node.admin()!;
+  const drain = { type: 'remove_node', nodeId: drained as NodeId } as const;
+  await nodes.done(admin.changeCluster(drain, { dryRun: false, deadlineAt: nodes.now() + 5000 }));
+  await nodes.until(() => world.client.node.map()!.node(drain.nodeId)?.standing === 'removed', 120_000);
+  await nodes.lead(leader);
+  await world.write(put('k', 'c'));
+  expect(nodes.replica(leader).status().firstIndex).toBeGreaterThan(appliedIndex);
+  return { nodes, old, leader };
+}
+
+test('a search continues in the longest log when the leader began with a snapshot', async () => {
+  const { nodes, old, leader } = await ledByNewReplica();
+  const found = ['c', 'b', 'a', 'compacted 1'];
+  for (const at of [leader, ...old]) expect(outline(await search(nodes, 'k', { at }))).toEqual(found);
+  const { revision } = (await search(nodes, 'k', { at: leader })).changes[2]!;
+  expect(outline(await search(nodes, 'k', { at: leader, revision }))).toEqual(['a']);
+  nodes.node(old[0]!).kill();
+  expect(outline(await search(nodes, 'k*', { at: leader }))).toEqual(found);
 });
 
 test('a compacted child has a horizon where it matters, and its parent does not fill the gap', async () => {

@@ -4,6 +4,9 @@
  *
  * A history starts at a position that its leader has confirmed and at which no earlier transaction locks its keys, so it
  * has every acknowledged write. A child continues its parent's log time, so one offset converts all of it to wall time.
+ *
+ * The leader's log may be the shortest, as when it began with a snapshot. Applied entries of one generation are the same
+ * in every replica, so where the leader's log ends, the search continues at that index in the longest one.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
@@ -16,7 +19,15 @@ import { keysOf } from '../watch/cursor.ts';
 import type { AskPoint } from '../watch/positions.ts';
 import { soleHashOf } from '../watch/watched-partitions.ts';
 import { bytesOf, detached } from './log-search.ts';
-import type { Authors, AuthorsRequest, FoundChange, SearchPage, SearchPosition, SearchRequest } from './messages.ts';
+import type {
+  Authors,
+  AuthorsRequest,
+  FoundChange,
+  LogSpan,
+  SearchPage,
+  SearchPosition,
+  SearchRequest,
+} from './messages.ts';
 import type { ChangesQuery, ChangesReport, Horizon } from './types.ts';
 
 export interface ClusterSearchPorts {
@@ -25,7 +36,12 @@ export interface ClusterSearchPorts {
   readonly point: AskPoint;
   readonly search: (args: LeaderCallArgs<SearchRequest>) => Promise<SearchPage | Unanswered>;
   readonly authors: (args: LeaderCallArgs<AuthorsRequest>) => Promise<Authors | Unanswered>;
+  /** Empty if the node does not respond, or is of a release that lacks the call. */
+  readonly spans: (nodeId: NodeId, deadlineAt: number) => Promise<readonly LogSpan[]>;
+  readonly searchReplica: (nodeId: NodeId, args: LeaderCallArgs<SearchRequest>) => Promise<SearchPage | undefined>;
 }
+
+type ReadPage = (args: LeaderCallArgs<SearchRequest>) => Promise<SearchPage | Unanswered | undefined>;
 
 /** How far the history of some hashes has been read. */
 interface HashHistory {
@@ -47,6 +63,8 @@ const valueBytesMax = 4 * 1024 * 1024;
 const lanesPerNode = 4;
 /** A long timeout is for long logs. A partition without a leader must not hold the report back for all of it. */
 const leaderWaitMsMax = 5000;
+/** A node that does not describe its logs may take this much, and at most half of the time that is left. */
+const spansWaitMsMax = 1000;
 /** The shares of the time within which searches begin, searches end, and transactions are traced to their tokens. */
 const timeShares = { begin: 0.7, end: 0.8, trace: 0.95 };
 
@@ -65,6 +83,8 @@ export class ClusterSearch {
   readonly #horizons: Horizon[] = [];
   /** The last page that was queued in each lane. */
   readonly #lanes = new Map<string, Promise<LogEnd>>();
+  /** The logs of each node that was asked, by partition. */
+  readonly #spans = new Map<NodeId, Promise<ReadonlyMap<number, LogSpan>>>();
   #pages = 0;
   /** The newest so far. One more than the limit shows that there are more. */
   #changes: FoundChange[] = [];
@@ -128,8 +148,8 @@ export class ClusterSearch {
     history: HashHistory,
   ): Promise<Horizon['reason'] | undefined> {
     const first = history.position;
-    let end: LogEnd = 'paused';
-    while (end === 'paused') end = await this.#inLane(leader, () => this.#readPage(partition, history));
+    let end = await this.#readLog(leader, () => this.#readPage(partition, history, this.#ports.search));
+    if (end === 'compacted') end = await this.#readLongerLogs(partition, history);
     if (end === 'done') return undefined;
     if (end === 'unavailable' && history.position !== first) return 'unread';
     const parent = this.#ports.map.partition(partition)?.parent;
@@ -146,9 +166,46 @@ export class ClusterSearch {
     return inherited === 'unavailable' ? 'split' : inherited;
   }
 
-  #inLane(leader: NodeId, read: () => Promise<LogEnd>): Promise<LogEnd> {
+  /** Tries the longest log first, and the next one if that fails. */
+  async #readLongerLogs(partition: PartitionId, history: HashHistory): Promise<Exclude<LogEnd, 'paused'>> {
+    const replicas = this.#ports.map.partition(partition)?.replicas ?? [];
+    const reported = replicas.map(async ({ nodeId }) => {
+      const span = (await this.#spansOf(nodeId)).get(partition);
+      return span?.generation === history.generation ? [{ nodeId, ...span }] : [];
+    });
+    const logs = (await Promise.all(reported)).flat().sort((a, b) => a.firstIndex - b.firstIndex);
+    for (const { nodeId, firstIndex, appliedIndex } of logs) {
+      if (history.position.index < firstIndex || history.position.index > appliedIndex) continue;
+      const read: ReadPage = (args) => this.#ports.searchReplica(nodeId, args);
+      const end = await this.#readLog(nodeId, () => this.#readPage(partition, history, read));
+      if (end !== 'compacted' && end !== 'unavailable') return end;
+    }
+    return 'compacted';
+  }
+
+  #spansOf(nodeId: NodeId): Promise<ReadonlyMap<number, LogSpan>> {
+    let asked = this.#spans.get(nodeId);
+    if (asked === undefined) {
+      const now = this.#ports.clock.monotonicMs();
+      const deadlineAt = Math.min(now + spansWaitMsMax, (now + this.#deadline('begin')) / 2);
+      asked = this.#ports
+        .spans(nodeId, deadlineAt)
+        .then((spans) => new Map(spans.map((span) => [span.partition, span])));
+      this.#spans.set(nodeId, asked);
+    }
+    return asked;
+  }
+
+  async #readLog(nodeId: NodeId, readPage: () => Promise<LogEnd>): Promise<Exclude<LogEnd, 'paused'>> {
+    for (;;) {
+      const end = await this.#inLane(nodeId, readPage);
+      if (end !== 'paused') return end;
+    }
+  }
+
+  #inLane(nodeId: NodeId, read: () => Promise<LogEnd>): Promise<LogEnd> {
     this.#pages += 1;
-    const lane = `${leader} ${this.#pages % lanesPerNode}`;
+    const lane = `${nodeId} ${this.#pages % lanesPerNode}`;
     const queued = Promise.resolve(this.#lanes.get(lane)).then((previous) => {
       if (this.#ports.clock.monotonicMs() < this.#deadline('begin')) return read();
       return previous === 'unavailable' ? previous : 'unread';
@@ -157,7 +214,7 @@ export class ClusterSearch {
     return queued;
   }
 
-  async #readPage(partition: PartitionId, history: HashHistory): Promise<LogEnd> {
+  async #readPage(partition: PartitionId, history: HashHistory, read: ReadPage): Promise<LogEnd> {
     if (this.#isOutOfMemory) return 'done';
     const { target, limit, untilMs, revision, account, mayHold } = this.#query;
     const { hashes, generation, position, offsetMs } = history;
@@ -176,8 +233,8 @@ export class ClusterSearch {
       account: account && encodeAccount(account),
     };
     const askedAtMs = Math.floor(this.#ports.clock.wallMs());
-    const page = await this.#ports.search({ partition, payload, deadlineAt: this.#deadline('end') });
-    if (isUnanswered(page)) return 'unavailable';
+    const page = await read({ partition, payload, deadlineAt: this.#deadline('end') });
+    if (page === undefined || isUnanswered(page)) return 'unavailable';
     history.position = page.position;
     history.offsetMs = page.offsetMs;
     history.sinceMs = page.sinceMs ?? history.sinceMs ?? askedAtMs;

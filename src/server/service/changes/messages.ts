@@ -1,8 +1,10 @@
-/** The calls with which a node searches the log of a partition's leader. */
-import { fieldsOf, isCount, type Fields } from '../../../base/shapes.ts';
+/** The calls with which a node searches the logs of a partition's replicas. */
+import { decodeAll, fieldsOf, isCount, type Fields } from '../../../base/shapes.ts';
 import type { TransactionId } from '../../../core/kv/intents.ts';
 import type { HashRange } from '../../../core/kv/range-record.ts';
-import { isBytes } from '../../../network/rpc/shapes.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
+import type { Rpc } from '../../../network/rpc/rpc.ts';
+import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
 import type { ChangesQuery, LoggedChange } from './types.ts';
 
 /** The newest entry that is still to be read, and how many of its matches were returned already. */
@@ -46,6 +48,20 @@ export type SearchPage = {
 export type AuthorsRequest = { readonly ids: readonly TransactionId[]; readonly account: unknown };
 /** One for each id, and empty if it is unknown. */
 export type Authors = { readonly tokenIds: readonly string[] };
+
+/** The applied entries that a replica's log holds: those with `firstIndex` <= index <= `appliedIndex`. */
+export interface LogSpan {
+  readonly partition: number;
+  readonly generation: number;
+  readonly firstIndex: number;
+  readonly appliedIndex: number;
+}
+
+export interface ReplicaSearchRequest {
+  readonly partition: PartitionId;
+  readonly payload: SearchRequest;
+  readonly remainingMs: number;
+}
 
 type Check = (value: unknown) => boolean;
 
@@ -97,6 +113,32 @@ export const authorsCall = {
   kind: 'changes.authors',
   decodePayload: decoder<AuthorsRequest>({ ids: listOf(isTransactionId), account: optional(Array.isArray) }),
   decodeResponse: decoder<Authors>({ tokenIds: listOf(isText) }),
+};
+
+const decodeSpan = decoder<LogSpan>({
+  partition: isCount,
+  generation: isCount,
+  firstIndex: isCount,
+  appliedIndex: isCount,
+});
+
+/** Covers all of a node's replicas, so that a node that does not respond delays a report only once. */
+export const spansRpc: Rpc<null, readonly LogSpan[]> = {
+  name: 'changes.spans',
+  decodeRequest: () => null,
+  decodeResponse: (payload) => decodeAll(payload, (span) => decodeSpan(fieldsOf(span))),
+};
+
+/** Like `searchCall`, but served by the node that is asked, in any role. Null if its replica cannot be searched. */
+export const replicaSearchRpc: Rpc<ReplicaSearchRequest, SearchPage | null> = {
+  name: 'changes.search_replica',
+  decodeRequest(request) {
+    const { partition, payload, remainingMs } = fieldsOf(request);
+    const decoded = searchCall.decodePayload(fieldsOf(payload));
+    if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
+    return { partition, payload: decoded, remainingMs };
+  },
+  decodeResponse: (payload) => searchCall.decodeResponse(fieldsOf(payload)) ?? null,
 };
 
 function decoder<Message>(checks: Record<keyof Message, Check>): (fields: Fields) => Message | undefined {
