@@ -60,6 +60,7 @@ const member = object(
     holdsMetadata: { ...flag, description: 'It has a replica of the metadata group, which `replicas` does not count.' },
   },
   {
+    unreachable: { ...flag, description: 'The node is `joining` or `draining`, and would otherwise be `down`.' },
     embedded: { ...flag, description: 'The node runs an embedded store, so nothing listens at its addresses.' },
   },
 );

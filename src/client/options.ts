@@ -538,6 +538,8 @@ export interface NodeStatus {
   readonly replicas: number;
   /** The node has a replica of the metadata group, which `replicas` does not count. */
   readonly holdsMetadata?: boolean;
+  /** The node is `joining` or `draining`, and would otherwise be `down`. */
+  readonly unreachable?: boolean;
   /** The node runs an embedded store, so nothing listens at its addresses. */
   readonly embedded?: boolean;
 }

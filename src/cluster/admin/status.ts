@@ -198,6 +198,8 @@ export function clusterStatus(
     peer: node.peer,
     labels: node.labels,
     state: stateOf(node, reports),
+    ...((node.standing === 'joining' || node.standing === 'draining') &&
+      !reports.has(node.nodeId) && { unreachable: true }),
     leads: partitions.filter(({ leader }) => leader === node.nodeId).length,
     replicas: partitions.filter(({ replicas }) => replicas.some(({ nodeId }) => nodeId === node.nodeId)).length,
     holdsMetadata: metadata.replicas.some(({ nodeId }) => nodeId === node.nodeId),

@@ -124,6 +124,16 @@ test('the cluster lists the state and leader count of each node', () => {
   ]);
 });
 
+test.each(['joining', 'draining'] as const)('a %s node that does not report is marked as unreachable', (standing) => {
+  const changing = { ...map, nodes: map.nodes.map((node) => (node.nodeId === 'n1' ? node : { ...node, standing })) };
+  const { nodes } = clusterStatus({ clusterId: 'c', name: 'dev' }, changing, reports([replica('n2', 1)]));
+  expect(nodes.map(({ state, unreachable }) => [state, unreachable])).toEqual([
+    ['down', undefined],
+    [standing, undefined],
+    [standing, true],
+  ]);
+});
+
 test('the cluster status shows the metadata group and its nodes, but not its size', () => {
   const { metadata, nodes } = clusterStatus(
     { clusterId: 'c', name: 'dev' },
