@@ -69,7 +69,7 @@ describe('health', () => {
 
 describe('advice', () => {
   /** A group lists its nodes by number. The first group is partition 0. */
-  function advice(count: number, down: string, groups: string[], changes: Record<string, Partial<Replica>> = {}) {
+  function health(count: number, down: string, groups: string[], changes: Record<string, Partial<Replica>> = {}) {
     const nodes = Array.from({ length: count }, (_, n): Member => {
       const state = down.includes(String(n + 1)) ? 'down' : 'up';
       return { nodeId: `n${n + 1}`, http: '', peer: '', labels: {}, state, leads: 0, replicas: 1 };
@@ -82,8 +82,10 @@ describe('advice', () => {
       const counters = { epoch: 1, incarnation: 1, term: 1, commitIndex: 1, appliedIndex: 1 };
       return { id, range: [0, 1], leader: 'n1', ...counters, replicas };
     });
-    return healthOf({ nodes, partitions, metadata, stats: [], nowMs: 0 }).advice;
+    return healthOf({ nodes, partitions, metadata, stats: [], nowMs: 0 });
   }
+
+  const advice = (...layout: Parameters<typeof health>) => health(...layout).advice;
 
   it.each([
     [3, '3', ['123', '123', '123'], 'One more node failure stops the cluster.'],
@@ -108,6 +110,16 @@ describe('advice', () => {
 
   it('notices a failed replica of the metadata group on a node that is up', () => {
     expect(advice(4, '', ['124', '123'], { 4: { state: 'stopped' } })).toMatch('can stop the metadata group');
+  });
+
+  it.each([
+    ['', ['123', '123'], undefined],
+    ['3', ['123', '123'], 'All keys are still available.'],
+    ['45', ['145', '123'], 'All keys are still available. Nodes, tokens and roles cannot be changed.'],
+    ['45', ['123', '123', '145'], 'The keys of the other partition are still available, but listings fail.'],
+    ['23', ['123', '123'], 'No key can be written, and only stale values can be read.'],
+  ])('says what still works with “%s” down and the groups %j', (down, groups, expected) => {
+    expect(health(5, down, groups).service).toBe(expected);
   });
 
   it('says what to do', () => {

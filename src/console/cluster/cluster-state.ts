@@ -3,7 +3,7 @@ import { createContext } from 'preact';
 import { useContext, useMemo, useRef } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { nodeNow } from '../api/http.ts';
-import type { Cluster, History, NodeStats, Partition, PartitionLoad, Sample } from '../api/types.ts';
+import type { Cluster, History, Member, NodeStats, Partition, PartitionLoad, Sample } from '../api/types.ts';
 import type { Access } from '../session/access.ts';
 import { usePoll } from '../ui/use-poll.ts';
 import { downNodes, healthOf, type Health } from './health.ts';
@@ -25,6 +25,8 @@ export interface ClusterState extends HistoryState {
   readonly partitions: readonly Partition[];
   /** The ids of the nodes that are down. */
   readonly down: readonly string[];
+  /** The ids of the nodes that have left the cluster since this tab first saw them. */
+  readonly departed: readonly string[];
   readonly stats: readonly NodeStats[];
   readonly health: Health;
   /** Why the state above is outdated. */
@@ -52,6 +54,7 @@ export function useClusterState({ isMonitor }: Access): ClusterState {
     cluster: cluster.data,
     partitions: state.partitions,
     down: downNodes(state.nodes),
+    departed: useDeparted(state.nodes),
     stats,
     ...useHistory(isMonitor),
     health,
@@ -59,6 +62,12 @@ export function useClusterState({ isMonitor }: Access): ClusterState {
     updatedAt: cluster.updatedAt,
     refresh: () => [cluster, partitions].forEach(({ refresh }) => refresh()),
   };
+}
+
+function useDeparted(nodes: readonly Member[]): string[] {
+  const members = useRef(new Set<string>()).current;
+  for (const { nodeId, state } of nodes) if (state !== 'removed') members.add(nodeId);
+  return nodes.filter(({ nodeId, state }) => state === 'removed' && members.has(nodeId)).map(({ nodeId }) => nodeId);
 }
 
 /** The whole history is large, so it is fetched rarely. Frequent requests for its end cover the time in between. */

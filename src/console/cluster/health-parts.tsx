@@ -2,13 +2,17 @@
 import { useCluster } from './cluster-state.ts';
 import { NodeText } from './node-link.tsx';
 
-/** The problem and, on a line of its own, its consequence and remedy. */
+/** The problem and, on a line of its own, what still works and the remedy. */
 export function HealthText() {
-  const { reason, advice } = useCluster().health;
+  const { reason, service, advice } = useCluster().health;
   return (
     <>
       <NodeText text={reason} />
-      {advice !== undefined && <strong class="advice">{advice}</strong>}
+      {advice !== undefined && (
+        <strong class="advice">
+          {service} {advice}
+        </strong>
+      )}
     </>
   );
 }
@@ -23,7 +27,9 @@ export function OutageBanner() {
   );
 }
 
-/** Stands in for data that only a quorum can serve. */
+/** Stands in for data that has not arrived, and names the outage that holds it up. */
 export function Loading() {
-  return <>{useCluster().health.label === 'Unavailable' ? 'Waiting for a quorum…' : 'Loading…'}</>;
+  const { error, health } = useCluster();
+  if (error !== undefined) return <>Waiting for the node that serves this page…</>;
+  return <>{health.label === 'Unavailable' ? 'Waiting for a quorum…' : 'Loading…'}</>;
 }

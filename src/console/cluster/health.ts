@@ -10,6 +10,8 @@ export interface Health {
   readonly tone: 'good' | 'warn' | 'bad' | 'neutral';
   readonly label: string;
   readonly reason: string;
+  /** After a failure: what clients can still do. */
+  readonly service?: string | undefined;
   /** After a failure: what another one would do, and what the operator should do. */
   readonly advice?: string | undefined;
 }
@@ -61,8 +63,12 @@ function allReplicas(input: HealthInput): Replica[] {
   return allGroups(input).flatMap(({ replicas }) => replicas);
 }
 
+export function isDown({ state, unreachable }: Member): boolean {
+  return state === 'down' || unreachable === true;
+}
+
 export function downNodes(nodes: readonly Member[]): string[] {
-  return nodes.filter(({ state }) => state === 'down').map(({ nodeId }) => nodeId);
+  return nodes.filter(isDown).map(({ nodeId }) => nodeId);
 }
 
 export function needsAttention(partition: Partition): boolean {
@@ -82,13 +88,30 @@ export function healthOf(input: HealthInput): Health {
   if (unavailable > 0) {
     const lost = `${describePartitions(unavailable, partitions.length)}${partitions.length === 1 ? ' is' : ''} without a leader or a quorum`;
     const reason = [lost, ...problems, members].join('; ');
-    return { tone: 'bad', label: 'Unavailable', reason, advice: outageAdvice(downNodes(nodes)) };
+    return {
+      tone: 'bad',
+      label: 'Unavailable',
+      reason,
+      service: describeService(input),
+      advice: outageAdvice(downNodes(nodes)),
+    };
   }
   if (problems.length > 0) {
     const advice = hasFailure(input) ? `${describeTolerance(layoutOf(input))} ${failureAdvice(input)}` : undefined;
-    return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; '), advice };
+    const service = hasFailure(input) ? describeService(input) : undefined;
+    return { tone: 'warn', label: 'Degraded', reason: [...problems, members].join('; '), service, advice };
   }
   return { tone: 'good', label: 'Healthy', reason: `${members}; every partition has a leader` };
+}
+
+function describeService({ partitions, metadata }: HealthInput): string {
+  const available = partitions.filter((partition) => !isUnavailable(partition)).length;
+  if (available === 0) return 'No key can be written, and only stale values can be read.';
+  const keys =
+    available === partitions.length
+      ? 'All keys are still available'
+      : `The keys of the other ${available === 1 ? 'partition' : plural(available, 'partition')} are still available, but listings fail`;
+  return isUnavailable(metadata) ? `${keys}. Nodes, tokens and roles cannot be changed.` : `${keys}.`;
 }
 
 function outageAdvice(down: readonly string[]): string {

@@ -1,10 +1,11 @@
 import type { ComponentChildren } from 'preact';
+import { ApiError, connectedNode } from '../api/http.ts';
 import type { Member, NodeStats } from '../api/types.ts';
 import { formatBytes, formatCount, formatDuration, plural } from '../format.ts';
 import { useAccess } from '../session/access.ts';
 import { Panel, Status, Table, type Tone } from '../ui/parts.tsx';
 import { useCluster } from './cluster-state.ts';
-import { diskFreeBytesLow } from './health.ts';
+import { diskFreeBytesLow, isDown } from './health.ts';
 import { NodeLink } from './node-link.tsx';
 import { RoundTripCell, SurvivalLine, ZoneRow } from './zone-parts.tsx';
 import { groupByZone } from './zones.ts';
@@ -83,7 +84,7 @@ function NodeRow({ node, hasRoundTrips, rowAction }: NodeRowProps) {
         <small class="narrow">{own && resourceSummary(own)}</small>
       </th>
       <td>
-        <NodeState state={node.state} />
+        <NodeState node={node} />
       </td>
       <td class="number">{formatCount(node.leads)}</td>
       <td class="number wide">
@@ -97,8 +98,14 @@ function NodeRow({ node, hasRoundTrips, rowAction }: NodeRowProps) {
   );
 }
 
-export function NodeState({ state }: Pick<Member, 'state'>) {
-  return <Status tone={tones[state]}>{state}</Status>;
+/** While the cluster cannot be read, a node's state is only the last one known. */
+export function NodeState({ node }: { readonly node: Member }) {
+  const { error } = useCluster();
+  const text = node.unreachable === true ? `${node.state}, down` : node.state;
+  if (error === undefined) return <Status tone={isDown(node) ? 'bad' : tones[node.state]}>{text}</Status>;
+  const didRespond = error instanceof ApiError && error.problem !== undefined;
+  if (node.nodeId === connectedNode() && !didRespond) return <Status tone="bad">not responding</Status>;
+  return <Status tone="neutral">was {text}</Status>;
 }
 
 function TransactionSummary({ stats }: { readonly stats: readonly NodeStats[] }) {

@@ -22,14 +22,15 @@ export function replicaState({ nodeId, state }: Replica, down: readonly string[]
 export const replicaColumns = ['Role', 'State', ['Entries behind', 'number']] as const;
 
 export function ReplicaCells({ partition, replica }: { readonly partition: Partition; readonly replica: Replica }) {
-  const { down } = useCluster();
+  const { down, error } = useCluster();
   const lag = knownLag(partition, replica);
   const isOutOfSync = outOfSync(partition).includes(replica.nodeId);
+  const healthy = error === undefined ? 'good' : 'neutral';
   return (
     <>
       <td>{replica.state === 'unreachable' ? <span class="muted">unknown</span> : replica.role}</td>
       <td>
-        <Status tone={isFailed(replica) ? 'bad' : isOutOfSync || isLagging(replica) ? 'warn' : 'good'}>
+        <Status tone={isFailed(replica) ? 'bad' : isOutOfSync || isLagging(replica) ? 'warn' : healthy}>
           {isOutOfSync ? 'out of sync' : replicaState(replica, down)}
         </Status>
       </td>

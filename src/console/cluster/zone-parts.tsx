@@ -10,8 +10,8 @@ import { downNodes } from './health.ts';
 import type { ZoneGroup } from './zones.ts';
 
 export function SurvivalLine() {
-  const { cluster, partitions } = useCluster();
-  if (cluster === undefined || partitions.length === 0) return null;
+  const { cluster, partitions, error } = useCluster();
+  if (cluster === undefined || error !== undefined || partitions.length === 0) return null;
   const layout = layoutOf({ ...cluster, partitions });
   const survival = reportSurvival(layout);
   const isExposed = spansZones(layout.nodes) && criticalZones(survival).length > 0;

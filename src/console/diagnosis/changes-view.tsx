@@ -1,12 +1,14 @@
 /** The changes of a key, or of the keys with a prefix, that the logs still hold. */
+import type { ComponentChildren } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { requestJson } from '../api/http.ts';
-import { keyParameter } from '../api/keys.ts';
+import { errorCode, requestJson } from '../api/http.ts';
+import { keyParameter, readEntry, writeEntry, type Write } from '../api/keys.ts';
 import type { Changes, KeyChange } from '../api/types.ts';
 import { formatBytes, formatCount, formatNames } from '../format.ts';
 import { Breadcrumbs, KeyName, ValuePreview } from '../keys/entry-parts.tsx';
 import { bytesOf, encodeUtf8, keyFromJson, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
+import { useWriteGuard } from '../keys/write-guard.tsx';
 import { changesHref, folderHref, keyHref } from '../route.ts';
 import { download } from '../ui/download.ts';
 import { Button, Empty, ErrorNote, Note, PageHead, Panel } from '../ui/parts.tsx';
@@ -59,13 +61,13 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
         <MissingNodes missing={missing} />
         {data && changes.length === 0 && (
           <Empty>
-            No change was found.{' '}
-            {!isPrefix && (
+            {emptyText(horizons)}{' '}
+            {!isPrefix && !horizons.some(isUnread) && (
               <a href={changesHref(name, { delimiter, isPrefix: true })}>Search all keys that start with this name</a>
             )}
           </Empty>
         )}
-        <ol>
+        <ol onClickCapture={ignoreSecondClick}>
           {changes.map((change, index) => {
             const key = keyFromJson(change);
             const previous = changes[keys.indexOf(key, index + 1)];
@@ -76,7 +78,14 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
                     <KeyName name={key} />
                   </a>
                 )}
-                <Change key={previous?.revision} change={change} previous={previous} isComplete={isComplete} />
+                <Change
+                  key={previous?.revision}
+                  change={change}
+                  previous={previous}
+                  newest={changes[keys.indexOf(key)] ?? change}
+                  isComplete={isComplete}
+                  onOutdated={repeat}
+                />
               </li>
             );
           })}
@@ -98,8 +107,23 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
   );
 }
 
+/** A restore moves the list down, and with it another revision's button under the pointer. */
+function ignoreSecondClick(event: MouseEvent): void {
+  if (event.detail > 1) event.stopPropagation();
+}
+
 function search(query: string, signal?: AbortSignal): Promise<Changes> {
   return requestJson(`/v1/cluster/changes?${query}`, { signal, timeoutMs: searchTimeoutMs });
+}
+
+/** The log may hold more than the search has seen. */
+function isUnread({ reason }: Changes['horizons'][number]): boolean {
+  return reason === 'unavailable' || reason === 'unread';
+}
+
+function emptyText(horizons: Changes['horizons']): string {
+  if (horizons.some(isUnread)) return 'The changes could not be read.';
+  return horizons.length === 0 ? 'No change was found.' : 'No change was found in what is left of the log.';
 }
 
 const formatTime = (at: string | number): string => new Date(at).toLocaleString();
@@ -123,17 +147,22 @@ function Horizons({ horizons }: Pick<Changes, 'horizons'>) {
 interface ChangeProps {
   readonly change: KeyChange;
   readonly previous: KeyChange | undefined;
+  /** The latest change to the same key in the list, which may be `change` itself. */
+  readonly newest: KeyChange;
   /** The list has every change, so a key did not exist before its first one. */
   readonly isComplete: boolean;
+  /** The key has a change that the list lacks. */
+  readonly onOutdated: () => void;
 }
 
 const verbs = { put: 'Set', delete: 'Deleted', expire: 'Expired' };
 
-function Change({ change, previous, isComplete }: ChangeProps) {
+function Change({ change, previous, newest, isComplete, onOutdated }: ChangeProps) {
   const { at, type, revision, size, contentType, caller } = change;
   const [after, setAfter] = useState(() => valueAfter(change));
   const [before, setBefore] = useState(() => (previous ? valueAfter(previous) : new Uint8Array()));
   const action = useAction();
+  const restoring = useRestore({ change, newest, onOutdated });
   // The page renders again with every poll of the cluster, which must not repeat the comparison.
   const body = useMemo(() => {
     if (before === undefined || after === undefined) return undefined;
@@ -183,11 +212,76 @@ function Change({ change, previous, isComplete }: ChangeProps) {
             Download
           </Button>
         )}
+        {type === 'put' && change !== newest && restoring.button}
       </div>
       <ErrorNote error={action.error} />
+      {restoring.outcome}
       {body}
     </>
   );
+}
+
+interface Restoring {
+  readonly button: ComponentChildren;
+  readonly outcome: ComponentChildren;
+}
+
+/** Writes a revision's value and content type back, on condition that the key is still as `newest` left it. */
+function useRestore({ change, newest, onOutdated }: Pick<ChangeProps, 'change' | 'newest' | 'onOutdated'>): Restoring {
+  const action = useAction();
+  const guard = useWriteGuard();
+  const [result, setResult] = useState<number | 'conflict'>();
+
+  /** Resolves with the new revision, or with undefined if the user declines the write. */
+  async function writeBack(): Promise<number | 'conflict' | undefined> {
+    const key = keyFromJson(change);
+    const bytes = valueAfter(change) ?? (await fetchValue(change));
+    // A change has no ETag, so the condition comes from a read of the same revision.
+    const current = await readEntry(key);
+    if (current?.revision !== (newest.type === 'put' ? newest.revision : undefined)) return 'conflict';
+    const { contentType = '' } = change;
+    const write: Write = { key, bytes, contentType, expiry: { type: 'never' }, expected: current?.etag ?? null };
+    if (!(await guard.allows(write, current))) return undefined;
+    try {
+      return (await writeEntry(write)).revision;
+    } catch (error) {
+      if (errorCode(error) !== 'precondition_failed') throw error;
+      return 'conflict';
+    }
+  }
+
+  async function restore(): Promise<void> {
+    setResult(undefined);
+    const written = await writeBack();
+    setResult(written);
+    if (written !== undefined) onOutdated();
+  }
+
+  const button = (
+    <Button
+      kind="small"
+      label={`Restore revision ${change.revision}`}
+      busy={action.busy}
+      onClick={() => action.run(restore)}
+    >
+      Restore
+    </Button>
+  );
+  const outcome = (
+    <>
+      <ErrorNote error={action.error} isWrite />
+      {result === 'conflict' && (
+        <Note tone="warn">
+          Nothing was restored, because the key has changed. Check its newest change, and try again.
+        </Note>
+      )}
+      {typeof result === 'number' && (
+        <Note tone="good">Restored as revision {formatCount(result)}, without an expiry or a lease.</Note>
+      )}
+      {guard.dialog}
+    </>
+  );
+  return { button, outcome };
 }
 
 /** Empty after a removal. Undefined if the node has omitted the value for its size. */

@@ -33,7 +33,6 @@ export function SizesView(query: SizesQuery) {
   const { prefix, delimiter } = query;
   const read = useRead<Measurement>((signal, show) => measure(query, signal, show));
   const { keys, bytes, entries, missing, isComplete } = read.data ?? unmeasured;
-  const total = `${formatBytes(bytes)} in ${plural(keys, 'key')}`;
   const rest = (name: 'keys' | 'bytes', all: number): number =>
     entries.reduce((left, entry) => left - entry[name], all);
   return (
@@ -46,7 +45,7 @@ export function SizesView(query: SizesQuery) {
       <Panel
         title="Sizes"
         class="ranking sizes"
-        summary={<span role="status">{read.busy ? `Measuring… ${total} so far` : total}</span>}
+        summary={<span role="status">{summaryOf(read.data ?? unmeasured, read.busy)}</span>}
         actions={
           <Button kind="small" onClick={read.busy ? read.stop : read.repeat}>
             {read.busy ? 'Stop' : 'Measure again'}
@@ -55,7 +54,7 @@ export function SizesView(query: SizesQuery) {
       >
         <ErrorNote error={read.error} />
         <MissingNodes missing={missing} />
-        {!read.busy && !isComplete && (
+        {!read.busy && !isComplete && keys > 0 && (
           <Note tone="warn">The measurement is incomplete, so larger folders may be missing.</Note>
         )}
         {entries.length > 0 && (
@@ -73,6 +72,14 @@ export function SizesView(query: SizesQuery) {
       </Panel>
     </>
   );
+}
+
+/** Only a complete measurement can say that there are no keys. */
+function summaryOf({ keys, bytes, isComplete }: Measurement, isBusy: boolean): string {
+  const total = `${formatBytes(bytes)} in ${plural(keys, 'key')}`;
+  if (isComplete) return total;
+  if (keys === 0) return isBusy ? 'Measuring…' : 'Not measured';
+  return isBusy ? `Measuring… ${total} so far` : `At least ${total}`;
 }
 
 async function measure(

@@ -1,7 +1,8 @@
 /** One node. The node that serves the page reports on it, so the page also works while this node is down. */
 import type { Member, NodeStats } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
-import { isUnavailable } from '../cluster/health.ts';
+import { Loading } from '../cluster/health-parts.tsx';
+import { isDown, isUnavailable } from '../cluster/health.ts';
 import { NodeLinks } from '../cluster/node-link.tsx';
 import { Disk, NodeState } from '../cluster/nodes-panel.tsx';
 import { PeerRoundTrips } from '../cluster/zone-parts.tsx';
@@ -10,6 +11,7 @@ import { EventsPanel } from '../overview/events-panel.tsx';
 import { Plots } from '../overview/plots.tsx';
 import { nodeHref } from '../route.ts';
 import { useAccess } from '../session/access.ts';
+import { TokenLacks } from '../session/token-lacks.tsx';
 import { Empty, Facts, Note, PageHead } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { ReplicasPanel } from './replicas-panel.tsx';
@@ -33,7 +35,11 @@ export function NodeView({ id }: { readonly id: string }) {
           </nav>
         )}
       </PageHead>
-      {cluster === undefined && <Empty>Loading…</Empty>}
+      {cluster === undefined && (
+        <Empty>
+          <Loading />
+        </Empty>
+      )}
       {cluster && node === undefined && (
         <Note tone="warn">
           The cluster has no node with this id. Its nodes are <NodeLinks ids={members} />.
@@ -41,11 +47,12 @@ export function NodeView({ id }: { readonly id: string }) {
       )}
       {node && (
         <>
-          {(node.state === 'down' || own?.reachable === false) && <Outage id={id} />}
+          {(isDown(node) || own?.reachable === false) && <Outage id={id} />}
           <section class="panel padded" aria-label="Details">
             <NodeFacts node={node} stats={own} />
             <PeerRoundTrips stats={own} />
           </section>
+          {!isMonitor && <TokenLacks action="see plots, resources or events" lacks="the monitor role" />}
           {isMonitor && node.state !== 'removed' && <Plots node={id} />}
           <div class="overview">
             <div class="stack cluster">
@@ -80,7 +87,7 @@ function NodeFacts({ node, stats }: { readonly node: Member; readonly stats: Nod
   return (
     <Facts
       rows={{
-        State: <NodeState state={node.state} />,
+        State: <NodeState node={node} />,
         Version: version ?? unknown,
         Uptime: uptimeMs === undefined ? unknown : formatDuration(uptimeMs),
         'API address': node.embedded === true ? 'none (embedded)' : node.http,

@@ -1,6 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { Partition, Replica } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { isFailed, isLagging, isUnavailable } from '../cluster/health.ts';
 import { LoadFigure, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
@@ -41,7 +42,7 @@ export function ReplicasPanel({ nodeId }: { readonly nodeId: string }) {
       summary={held.length > 0 && `${plural(held.length, 'partition')}, leads ${formatCount(leads)}`}
     >
       {held.length === 0 ? (
-        <Empty>{partitions.length === 0 ? 'Loading…' : emptyText}</Empty>
+        <Empty>{partitions.length === 0 ? <Loading /> : emptyText}</Empty>
       ) : (
         <Table
           label={`Replicas on ${nodeId}`}

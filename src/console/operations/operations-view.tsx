@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Member } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { MovesPanel, useMoves } from '../cluster/moves-panel.tsx';
@@ -6,6 +6,7 @@ import { NodesPanel } from '../cluster/nodes-panel.tsx';
 import { SplitsPanel, type Split } from '../cluster/splits-panel.tsx';
 import { WaitingPanel } from '../cluster/waiting-panel.tsx';
 import { useAccess } from '../session/access.ts';
+import { TokenLacks } from '../session/token-lacks.tsx';
 import { Button, Note, PageHead } from '../ui/parts.tsx';
 import { BackupPanel } from './backup-panel.tsx';
 import { CancelSplitsDialog } from './cancel-splits-dialog.tsx';
@@ -19,10 +20,12 @@ type OpenDialog =
 
 export function OperationsView() {
   const { isAdmin } = useAccess();
-  const { refresh } = useCluster();
+  const { departed, refresh } = useCluster();
   const moves = useMoves();
   const [dialog, setDialog] = useState<OpenDialog>();
   const [message, setMessage] = useState<string>();
+  // The end of a drain replaces the news of its start.
+  useEffect(() => setMessage(undefined), [departed.length]);
   const close = (): void => setDialog(undefined);
   const cancel = (split: Split | undefined): void => setDialog({ type: 'cancel', split });
 
@@ -55,7 +58,14 @@ export function OperationsView() {
         {isAdmin && <Button onClick={() => setDialog({ type: 'transfer' })}>Transfer leadership…</Button>}
         {isAdmin && <Button onClick={() => setDialog({ type: 'rebalance' })}>Rebalance…</Button>}
       </PageHead>
+      {!isAdmin && <TokenLacks action="change the cluster or download a backup" lacks="the admin role" />}
       {message !== undefined && <Note tone="good">{message}</Note>}
+      {departed.map((nodeId) => (
+        <Note key={nodeId} tone="good">
+          The drain of {nodeId} has finished, and it has left the cluster. You can stop it and delete its data
+          directory.
+        </Note>
+      ))}
       <NodesPanel rowAction={isAdmin ? drainButton : undefined} />
       <WaitingPanel moves={moves} />
       <MovesPanel moves={moves} />

@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { ResponseBody } from '../../api/schemas.ts';
 import { requestJson } from '../api/http.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
@@ -14,12 +14,25 @@ interface TransferDialogProps {
 export function TransferDialog({ initialPartition, onTransferred, onClose }: TransferDialogProps) {
   const { partitions, refresh } = useCluster();
   const [id, setId] = useState(String(initialPartition));
-  const [chosen, setChosen] = useState('');
-  const followers = partitions
-    .find((partition) => String(partition.id) === id)
-    ?.replicas.filter(({ role, state }) => role === 'follower' && state === 'ok')
-    .map(({ nodeId }) => nodeId);
-  const nodeId = followers?.find((follower) => follower === chosen) ?? followers?.[0];
+  const [nodeId, setNodeId] = useState<string>();
+  const partition = partitions.find((one) => String(one.id) === id);
+  const followers = (partition?.replicas ?? [])
+    .filter(({ role, state }) => role === 'follower' && state === 'ok')
+    .map((replica) => replica.nodeId);
+  // Once a node is shown as the choice, only the user replaces it.
+  useLayoutEffect(() => setNodeId(nodeId ?? followers[0]), [nodeId, followers[0]]);
+  const isEligible = nodeId !== undefined && followers.includes(nodeId);
+
+  function selectPartition(selected: string): void {
+    setId(selected);
+    setNodeId(undefined);
+  }
+
+  function obstacle(): string {
+    if (nodeId !== undefined && nodeId === partition?.leader) return `${nodeId} leads this partition now.`;
+    if (nodeId === undefined || followers.length === 0) return 'This partition has no healthy follower.';
+    return `${nodeId} is no longer a healthy follower. Choose another node.`;
+  }
 
   async function transfer(): Promise<void> {
     const path = `/v1/cluster/partitions/${id}/leader`;
@@ -29,24 +42,29 @@ export function TransferDialog({ initialPartition, onTransferred, onClose }: Tra
   }
 
   return (
-    <FormDialog title="Transfer leadership" submit={nodeId && 'Transfer'} onSubmit={transfer} onClose={onClose}>
+    <FormDialog
+      title="Transfer leadership"
+      submit={isEligible ? 'Transfer' : undefined}
+      onSubmit={transfer}
+      onClose={onClose}
+    >
       <div class="fields">
         <Select
           label="Partition"
           value={id}
           options={partitions.map((one) => [String(one.id), `${one.id}, led by ${one.leader ?? 'no node'}`])}
-          onSelect={setId}
+          onSelect={selectPartition}
         />
         {nodeId !== undefined && (
           <Select
             label="New leader"
             value={nodeId}
-            options={followers?.map((one) => [one, one]) ?? []}
-            onSelect={setChosen}
+            options={[...new Set([...followers, nodeId])].sort().map((one) => [one, one])}
+            onSelect={setNodeId}
           />
         )}
       </div>
-      {nodeId === undefined && <Note tone="warn">This partition has no healthy follower.</Note>}
+      {!isEligible && <Note tone="warn">{obstacle()}</Note>}
       <p class="muted">No data moves. The cluster may move the leadership again, to spread or gather its leaders.</p>
     </FormDialog>
   );

@@ -2,7 +2,7 @@ import type { ResponseBody } from '../../api/schemas.ts';
 import { withGroupName } from '../../base/replication.ts';
 import { NodeText } from '../cluster/node-link.tsx';
 import { plural } from '../format.ts';
-import { Empty, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
+import { Empty, Note, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { usePoll } from '../ui/use-poll.ts';
 import { burstsOf, type Burst } from './bursts.ts';
@@ -17,6 +17,7 @@ export function EventsPanel({ node }: { readonly node?: string }) {
   const bursts = burstsOf(events).slice(0, rowsMax);
   return (
     <Panel title="Recent events" class="events">
+      {error && bursts.length > 0 && <Note tone="warn">Newer events may be missing. {error.message}</Note>}
       {bursts.length === 0 ? (
         <Empty>{error?.message ?? (data ? 'No elections or moves yet.' : 'Loading…')}</Empty>
       ) : (

@@ -11,6 +11,7 @@ import { useQueueList } from '../queues/queues.ts';
 import { nodeHref } from '../route.ts';
 import type { Key } from '../keys/key.ts';
 import { covers, useAccess } from '../session/access.ts';
+import { TokenLacks } from '../session/token-lacks.tsx';
 import { Status } from '../ui/parts.tsx';
 import { DataPanel } from './data-panel.tsx';
 import { EventsPanel } from './events-panel.tsx';
@@ -42,7 +43,7 @@ function ClusterOverview() {
         {read.length + write.length > 0 && <QuickPanel />}
         <div class="stack cluster">
           {read.length > 0 && <QueuesIfAny />}
-          {isMonitor && <Plots />}
+          {isMonitor ? <Plots /> : <TokenLacks action="see plots, resources or events" lacks="the monitor role" />}
           <NodesPanel />
           {isMonitor && <CurrentMoves />}
           <PartitionsPanel />

@@ -1,6 +1,7 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
+import { Loading } from '../cluster/health-parts.tsx';
 import { isFailed, isUnavailable, needsAttention } from '../cluster/health.ts';
 import { HotPartitions, useLoadSpread } from '../cluster/load-parts.tsx';
 import { NodeLink } from '../cluster/node-link.tsx';
@@ -16,7 +17,7 @@ import { Matrix, MatrixLegend } from './matrix.tsx';
 const pagePartitions = 256;
 
 export function PartitionsPanel() {
-  const { cluster, partitions } = useCluster();
+  const { cluster, partitions, error } = useCluster();
   const spread = useLoadSpread();
   const [selectedId, select] = useState<number>();
   const [onlyProblems, setOnlyProblems] = useState(false);
@@ -38,8 +39,8 @@ export function PartitionsPanel() {
   return (
     <Panel
       title="Partitions"
-      class="partitions"
-      summary={partitions.length > 0 && availability(partitions)}
+      class={error === undefined ? 'partitions' : 'partitions outdated'}
+      summary={partitions.length > 0 && `${error === undefined ? '' : 'Last known: '}${availability(partitions)}`}
       actions={
         <>
           {spread && <HotPartitions spread={spread} onSelect={reveal} />}
@@ -50,7 +51,7 @@ export function PartitionsPanel() {
       }
     >
       {shown.length === 0 ? (
-        <Empty>{partitions.length === 0 ? 'Loading…' : 'No partition has a problem.'}</Empty>
+        <Empty>{partitions.length === 0 ? <Loading /> : 'No partition has a problem.'}</Empty>
       ) : (
         <div class="padded stack">
           <Matrix

@@ -93,7 +93,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await cluster.nodes[2]!.kill();
     await node('n3', 'down').waitFor();
     await health('Degradedn3 is down');
-    await health('One more node failure stops the cluster. Start or replace n3');
+    await health('All keys are still available. One more node failure stops the cluster. Start or replace n3');
     await sees('4 of 4 available, 4 under-replicated');
     await tab.page.setViewportSize({ width: 390, height: 664 });
     await expect.poll(() => tab.isInSight(node('n3', 'down'))).toBe(true);
@@ -168,6 +168,9 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect(await tab.button('Drain n3').count()).toBe(0);
     await press('Cancel');
 
+    // A new replica replays a short log, and starts from a snapshot only after one of this size.
+    for (let n = 0; n < 3; n += 1) await put('moved', 'x'.repeat(600_000));
+    await put('moved', 'before the drain');
     await cluster.addNode();
     await node('n4', 'up').waitFor();
     await press('Rebalance…');
@@ -181,5 +184,18 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect(changes.slice(2)).toEqual(['rebalance', 'nodes/n3?dry_run=true']);
     await press('Drain n3');
     await node('n3', 'removed').waitFor();
+    await sees('The drain of n3 has finished');
+    expect(await tab.page.getByText('Draining n3 has started').count()).toBe(0);
+  });
+
+  it('finds a value that is older than the log of the new replica that leads', async () => {
+    await using store = connect(cluster.nodes[0]!.url, { timeoutMs: 30_000 });
+    const { partition } = (await cluster.request('GET', '/v1/locate/moved')).json() as { partition: number };
+    await store.cluster.moveLeader(partition, 'n4');
+    await store.set('moved', 'after the drain');
+    await open('/#/changes/moved');
+    await sees('after the drain');
+    expect(await panel('Changes').getByRole('listitem').count()).toBe(5);
+    await sees('before the drain');
   });
 });

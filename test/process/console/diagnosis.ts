@@ -107,6 +107,53 @@ export function diagnosisCases(tab: ConsoleTab, shared: () => { cluster: SecureT
     await tab.expectAccessible();
   });
 
+  it('restores a revision with its content type, and without the expiry of the write after it', async () => {
+    const bytes = Buffer.from([0xff, 0, 1]);
+    const { revision } = await writer.set('undo/logo', bytes, { contentType: 'image/x-icon' });
+    const bad = await writer.set('undo/logo', 'bad', { ttl: '1h' });
+    await signInAt('#/changes/undo/logo');
+    await tab.button(`Restore revision ${revision}`).waitFor();
+    expect(await tab.button(`Restore revision ${bad.revision}`).count()).toBe(0);
+    await press(`Restore revision ${revision}`);
+    await sees('Restored as revision');
+    await change(2).waitFor();
+    // The second click of a double click finds the bad write's button where the first one was.
+    await tab.button(`Restore revision ${bad.revision}`).dispatchEvent('click', { detail: 2 });
+    expect(await tab.button(`Restore revision ${bad.revision}`).getAttribute('aria-disabled')).toBe('false');
+    const { headers } = await cluster.request('GET', '/v1/kv/undo/logo');
+    expect([headers['content-type'], headers['flotilla-expires-at']]).toEqual(['image/x-icon', undefined]);
+    expect((await writer.get('undo/logo'))?.value).toEqual(bytes);
+    await tab.expectAccessible();
+  });
+
+  it('restores a deleted key, but never over a write that the list has not shown', async () => {
+    tab.allowFailedRequests('412');
+    const { revision } = await writer.set('undo/raced', 'first');
+    await writer.delete('undo/raced');
+    const stored = async () => (await writer.get('undo/raced'))?.text();
+    const restore = () => press(`Restore revision ${revision}`);
+    await signInAt('#/changes/undo/raced');
+    await change(1).waitFor();
+    await writer.set('undo/raced', 'before the click');
+    await restore();
+    await sees('Nothing was restored, because the key has changed');
+    await change(2).waitFor();
+    expect(await stored()).toBe('before the click');
+
+    const race = (route: Route) => writer.set('undo/raced', 'during the click').then(() => route.continue());
+    await tab.page.route(/v1\/kv\/undo/, race, { times: 1 });
+    await restore();
+    await change(3).waitFor();
+    expect(await stored()).toBe('during the click');
+
+    await writer.delete('undo/raced');
+    await press('Refresh');
+    await change(4).waitFor();
+    await restore();
+    await sees('Restored as revision');
+    expect(await stored()).toBe('first');
+  });
+
   it('loads an omitted binary value and older changes on request, and says where its knowledge ends', async () => {
     const put = { at: '2026-01-01T00:00:00Z', type: 'put', key: 'k', partition: 3, size: 1 };
     const changes = [
@@ -135,6 +182,20 @@ export function diagnosisCases(tab: ConsoleTab, shared: () => { cluster: SecureT
       added: [expect.stringContaining('0000  ff')],
     });
     expect([...(await tab.download('Download revision 9')).bytes]).toEqual([0xff]);
+  });
+
+  it('says which role a token lacks for the operations, and for plots and events', async () => {
+    await signInAt('#/operations', writerToken);
+    await sees('may not change the cluster or download a backup: it lacks the admin role');
+    await tab.expectAccessible();
+    await press('Sign out');
+    await signInAt('#/', (await shared().store.auth.createToken({ name: 'plain', roles: ['writer'] })).token);
+    await sees('it lacks the monitor role');
+    await tab.expectAccessible();
+    await open('#/node/n1');
+    await panel('Details').waitFor();
+    await sees('it lacks the monitor role');
+    await tab.expectAccessible();
   });
 
   it('offers none of this to a token without the admin role', async () => {

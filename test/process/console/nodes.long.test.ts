@@ -135,4 +135,21 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await cluster.nodes[1]!.kill();
     await sees('Without a leader or a quorum: 12 of its 12 partitions.');
   });
+
+  it('does not call changes and sizes empty that it cannot read without a quorum', async () => {
+    tab.allowFailedRequests('503|504');
+    await tab.page.route(/cluster\/(changes|sizes)/, (route) =>
+      route.continue({ headers: { ...route.request().headers(), 'flotilla-timeout-ms': '500' } }),
+    );
+    await open('#/changes/cold/0');
+    await sees('may be missing');
+    expect(await panel('Changes').locator('.empty').innerText()).toBe('The changes could not be read.');
+    await sees('No key can be written, and only stale values can be read.');
+    await tab.expectAccessible();
+    await open('#/sizes/');
+    await panel('Sizes').getByRole('alert').waitFor();
+    expect(await panel('Sizes').innerText()).toContain('Not measured');
+    expect(await panel('Sizes').innerText()).not.toContain('0 keys');
+    await tab.expectAccessible();
+  });
 });

@@ -171,6 +171,62 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     ]);
   });
 
+  it('shows that a draining node is down, and still offers to cancel its drain', async () => {
+    const status = await front.node.clusterStatus();
+    const dead = { state: 'draining', unreachable: true } as const;
+    const nodes = status.nodes.map((node) => (node.nodeId === 'n2' ? { ...node, ...dead } : node));
+    front.node.clusterStatus = () => Promise.resolve({ ...status, nodes });
+    await open('#/operations');
+    await tab.button('Cancel drain of n2').waitFor();
+    expect(await row('n2').locator('.status.bad').allInnerTexts()).toEqual(['draining, down']);
+    await open('#/');
+    await sees('n2 is down');
+  });
+
+  it('shows no node or replica as healthy while the node that serves the page is gone', async () => {
+    tab.allowFailedRequests('net::ERR_');
+    const states = () => tab.panel('Nodes').locator('.status').allInnerTexts();
+    await open('');
+    await expect.poll(states).toEqual(['up', 'up']);
+    await tab.page.getByRole('option').first().click();
+    await tab.page.route(/\/v1\//, (route) => route.abort());
+    await sees('which serves this page, is not responding');
+    expect(await states()).toEqual(['not responding', 'was up']);
+    expect(await tab.page.locator(':is(.nodes, .partitions) .status.good').count()).toBe(0);
+    await sees('Last known: 1 of 1 available');
+    await tab.expectAccessible();
+    await tab.page.unrouteAll();
+    await expect.poll(states).toEqual(['up', 'up']);
+  });
+
+  it('keeps the new leader that it has shown when that node dies, and says so', async () => {
+    const [first] = (await front.node.partitionStatus()) as [PartitionStatus];
+    function report(dead: string): void {
+      const replicas = ['n1', 'n2', 'n3'].map((name) => ({
+        ...first.replicas[0]!,
+        nodeId: name as NodeId,
+        role: name === 'n1' ? ('leader' as const) : ('follower' as const),
+        state: name === dead ? ('unreachable' as const) : ('ok' as const),
+      }));
+      front.node.partitionStatus = () => Promise.resolve([{ ...first, replicas }]);
+    }
+    report('');
+    await open('#/operations');
+    await tab.press('Transfer leadership…');
+    await expect.poll(() => tab.field('New leader').inputValue()).toBe('n2');
+    report('n2');
+    await tab.page.locator('.health-badge', { hasText: 'Degraded' }).waitFor();
+    expect([await tab.field('New leader').inputValue(), await tab.button('Transfer').count()]).toEqual(['n2', 0]);
+    await sees('n2 is no longer a healthy follower');
+    await tab.expectAccessible();
+    await tab.field('New leader').selectOption('n3');
+    await tab.page.route(/\/leader$/, (route) =>
+      route.fulfill({ json: { leader: (route.request().postDataJSON() as { nodeId: string }).nodeId } }),
+    );
+    await tab.press('Transfer');
+    await sees('n3 now leads partition 1.');
+  });
+
   it('names the zones that must not fail, as text', async () => {
     const status = await front.node.clusterStatus();
     const nodes = status.nodes.map((node) => ({ ...node, labels: { zone: `<b>${node.nodeId}` } }));

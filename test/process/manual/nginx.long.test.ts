@@ -4,6 +4,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { freePorts } from '../../../src/testing/ports.ts';
+import { browserMissing } from '../support/browser.ts';
+import { ConsoleTab } from '../support/console-tab.ts';
 import { ManualPage, PageShell, type Background } from '../support/page-shell.ts';
 
 const patience = { timeout: 120_000 };
@@ -69,6 +71,34 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
   test('the prefix without a slash leads to the console', async () => {
     const response = await fetch(url, { headers: { Accept: 'text/html' } });
     expect([response.url, response.status]).toEqual([`${url}/`, 200]);
+  });
+
+  describe.skipIf(browserMissing() !== undefined)('in a browser', () => {
+    const tab = new ConsoleTab();
+
+    test('the console signs in, follows a folder, saves a key and restores it', async () => {
+      const path = '/v1/kv/site/a%2F%2Fb%3F';
+      const stored = async () => (await request(path)).text();
+      const strays: string[] = [];
+      tab.page.on('request', (sent) => sent.url().startsWith(url) || strays.push(sent.url()));
+      await tab.page.goto(`${url}#/keys/site/a//`);
+      await tab.page.locator('input[type=password]').fill(token);
+      await tab.page.keyboard.press('Enter');
+      await tab.isLive();
+      const written = await request(path, { method: 'PUT', body: 'first' });
+      const { revision } = (await written.json()) as { revision: number };
+      await tab.link('b?').click();
+      await expect.poll(() => tab.field('Value').innerText()).toBe('first');
+      await tab.field('Value').fill('second');
+      await tab.press('Save');
+      await tab.sees(/^Saved$/);
+      expect(await stored()).toBe('second');
+      await tab.link('Changes').click();
+      await tab.press(`Restore revision ${revision}`);
+      await tab.sees('Restored as revision');
+      expect(await stored()).toBe('first');
+      expect(strays).toEqual([]);
+    });
   });
 
   test.each([
