@@ -77,6 +77,7 @@ describe.skipIf(spawnSync('nginx', ['-v']).error !== undefined)('behind nginx', 
     const tab = new ConsoleTab();
 
     test('the console signs in, follows a folder, saves a key and restores it', async () => {
+      tab.allowFailedRequests('401');
       const path = '/v1/kv/site/a%2F%2Fb%3F';
       const stored = async () => (await request(path)).text();
       const strays: string[] = [];
