@@ -228,7 +228,8 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const replica = this.readable(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => {
-      if (outcome.type === 'point' && stamp !== undefined && 'reportsLocks' in request)
+      // Watches ask with one of these fields, and then wait for their node's replica to reach the position.
+      if (outcome.type === 'point' && stamp !== undefined && ('reportsLocks' in request || 'keys' in request))
         replica.notices.reported(stamp.nodeId, outcome.index);
       respond(this.#local(replica, outcome));
     };

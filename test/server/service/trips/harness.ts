@@ -9,7 +9,7 @@ import type { ComposedNode } from '../../../../src/server/node/composition.ts';
 import type { KvService } from '../../../../src/server/service/kv-service.ts';
 import { TrafficWorld } from '../../../../src/testing/sim/traffic/world.ts';
 
-const roundTripMs = 60;
+export const roundTripMs = 60;
 /** Long enough for the background work of earlier calls to end. */
 const pauseMs = 10 * roundTripMs;
 
