@@ -1,7 +1,7 @@
 /**
  * Compares calls through the client library and the npm package etcd3, with a delay between all processes.
  *
- *   npm run bench -- distance [--parts trips,callers] [--rows NAME,NAME] [--targets flotilla,etcd3]
+ *   npm run bench -- distance [--parts trips,callers,mirrors] [--rows NAME,NAME] [--targets flotilla,etcd3]
  *       [--leaders auto,spread] [--round-trip 60] [--samples 7] [--callers-round-trip 10] [--pause 100]
  *       [--seconds 4] [--warm-up 2] [--partitions 12] [--out FILE]
  *
@@ -14,6 +14,9 @@
  *   callers  At --callers-round-trip milliseconds, one caller and then sixteen run for --seconds. Each pauses for a
  *            random time of up to --pause milliseconds before a call. The figure is the mean time of a call with
  *            sixteen, divided by that with one. The rows are get, set and transaction.
+ *   mirrors  Runs only if --parts names it. Counts the trips from a write until a mirror has it, in this build and in the
+ *            newest release, and those of mirror.sync(). The mirror's node leads all partitions, none, or a third. It
+ *            ignores --rows, --targets and --leaders, and needs at least three partitions.
  *
  * --targets and --leaders are those of `everyday`. Exits with 1 if a call fails or a goal is missed.
  */
@@ -21,6 +24,7 @@ import { rows as everyday } from './everyday.js';
 import { rows as fleet } from './fleet.js';
 import { Contender } from './lib/contender.js';
 import { chooseSides } from './lib/library-runs.js';
+import { checkMirrorTrips, countMirrorTrips } from './lib/mirror-trips.js';
 import { Bars, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { etcdVersion } from './lib/targets.js';
 
@@ -70,18 +74,27 @@ const defaults = {
 };
 
 export async function distance(args) {
+  const { flags, bars, ...report } = await compareAtDistance(args);
+  writeReport(flags, { ...report, bars: bars.results });
+  if (!bars.kept) process.exitCode = 1;
+}
+
+/** Runs the parts that `args` select, prints the figures and the goals, and returns them with the flags. */
+export async function compareAtDistance(args) {
   const flags = parseFlags(args, defaults);
-  const parts = namesIn(flags, 'parts', ['trips', 'callers']);
+  const parts = namesIn(flags, 'parts', ['trips', 'callers', 'mirrors']);
   const names = namesIn(flags, 'rows', Object.keys(rows));
   for (const name of ['round-trip', 'samples', 'callers-round-trip', 'seconds', 'partitions']) {
     if (flags[name] < 1) throw new Error(`--${name} must be at least 1`);
   }
+  if (parts.includes('mirrors') && flags.partitions < 3) throw new Error('--partitions must be at least 3 for mirrors');
   const trips = parts.includes('trips') ? await countTrips(names, flags) : [];
   const callers = parts.includes('callers') ? await compareCallers(names, flags) : [];
+  const mirrors = parts.includes('mirrors') ? await countMirrorTrips(flags) : [];
   const bars = checkGoals({ trips, callers });
-  const etcd = chooseSides(flags).includes('etcd3') ? etcdVersion() : undefined;
-  writeReport(flags, { etcd, trips, callers, bars: bars.results });
-  if (!bars.kept) process.exitCode = 1;
+  checkMirrorTrips(bars, mirrors);
+  const etcd = [...trips, ...callers].some(({ byTarget }) => 'etcd3' in byTarget) ? etcdVersion() : undefined;
+  return { flags, etcd, trips, callers, mirrors, bars };
 }
 
 function countTrips(names, flags) {

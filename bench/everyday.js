@@ -5,9 +5,9 @@
  *       [--seconds 1] [--seconds-large 3] [--turns 3] [--warm-up 30] [--keys 20000] [--partitions 12] [--out FILE]
  *
  * The rows are get, set, mixed, watch, atomic, list-10, list-100, transaction, transaction-32, lock, mirror,
- * keep-alive, set-large and set-at-start. Four more run only if --rows names them: list-10-tables and list-100-tables,
- * after 64 MiB of other writes have moved the keys into table files, and get-120 and list-10-120, with 120
- * partitions.
+ * keep-alive, set-large and set-at-start. Six more run only if --rows names them: mirror-10 and mirror-all, which open
+ * a mirror of 10 and of all keys, list-10-tables and list-100-tables, after 64 MiB of other writes have moved the keys
+ * into table files, and get-120 and list-10-120, with 120 partitions.
  *
  * Each target has three nodes, and a client in a process of its own. Flotilla runs once for each value of --leaders,
  * which sets placement.leaders, or with auto bootstrap.partitions; all other settings are the defaults. etcd3 talks to
@@ -39,7 +39,21 @@ export const rows = {
   transaction: { title: 'two-key transaction', operation: 'swap', callers: 1, goal: 0.55, warmUpCalls: 2000 },
   'transaction-32': { title: 'two-key transaction', operation: 'swap', callers: 32, goal: 1.3, warmUpCalls: 6000 },
   lock: { title: 'lock and release', operation: 'lock', callers: 1, goal: 1, warmUpCalls: 1500 },
+  'mirror-10': {
+    title: 'open a mirror of 10 keys',
+    operation: 'mirror10',
+    callers: 1,
+    warmUpCalls: 2000,
+    onRequest: true,
+  },
   mirror: { title: 'open a mirror of 1,000 keys', operation: 'mirror', callers: 1, warmUpCalls: 300 },
+  'mirror-all': {
+    title: 'open a mirror of all keys',
+    operation: 'mirrorAll',
+    callers: 1,
+    warmUpCalls: 10,
+    onRequest: true,
+  },
   'keep-alive': { title: 'renew a lease', operation: 'keepAlive', callers: 16 },
   'set-large': {
     title: 'set of 16 KiB',

@@ -17,6 +17,12 @@
  * then take turns in alternating order. Its ratio is the median of the turns' ratios, so a host that changes its speed
  * affects both sides alike.
  *
+ * Three more run only if --loads names them. Each call lasts until the mirrors of its client have the write:
+ *
+ *   mirror   one caller sets a key, which may take 5% longer than in the release
+ *   flood    256 callers set keys
+ *   mirrors  four callers write two keys in a transaction, for 1,000 mirrors of one prefix
+ *
  * --costs compares the cost of single calls instead: the CPU time of the client and of the nodes, which together may
  * exceed the release's by 3%. One client with 16 callers runs the loads get, set, transaction and insert. One caller
  * then runs many-tagged and many-spread, a getMany of five keys in one partition and in any. These may take no more
@@ -31,18 +37,20 @@ import { buildOnce, cachedBuild, newestRelease } from '../test/release/support/b
 import { costLoads } from './lib/cost-loads.js';
 import { busyLoads, loads } from './lib/heavy-loads.js';
 import { Helper } from './lib/helper.js';
+import { mirrorLoads } from './lib/mirror-loads.js';
 import { cpuSeconds, waitBriefly } from './lib/processes.js';
 import { Bars, median, namesIn, parseFlags, Table, writeReport } from './lib/report.js';
 import { startFlotilla } from './lib/targets.js';
 import { printUnsteady, warmUpSecondsMax } from './lib/warm-up.js';
 
 const ratioMin = 0.97;
+const mirrorTimeRatioMax = 1.05;
 const cpuRatioMax = 1.03;
 /** Allows for the few requests that are no calls, such as those for the metrics. */
 const requestRatioMax = 1.02;
 /** A count of requests hardly varies. */
 const countingTurnsMax = 3;
-const allLoads = { ...loads, ...busyLoads, ...costLoads };
+const allLoads = { ...loads, ...busyLoads, ...costLoads, ...mirrorLoads };
 
 const defaults = {
   costs: false,
@@ -59,15 +67,18 @@ const defaults = {
 /** The two comparisons: their loads, their table, and the goal of a row. */
 const rates = {
   usualLoads: ['sets', 'gets', 'small', 'hot', 'http'],
-  otherLoads: ['scan', 'count', 'large'],
-  columns: [['load', 6], ['calls/s'], ["release's"], ['ratio'], ['lowest'], ['highest'], ['servers µs'], ["release's"]],
+  otherLoads: ['scan', 'count', 'large', ...Object.keys(mirrorLoads)],
+  columns: [['load', 7], ['calls/s'], ["release's"], ['ratio'], ['lowest'], ['highest'], ['servers µs'], ["release's"]],
   cellsOf: (row) => [
     row.load,
     ...both(row, 'perSecond', 0),
     ...spreadOf(row.ratios),
     ...both(row, 'serverCpuMicros', 1),
   ],
-  check: (summary, { load, ratio }) => summary.least(`${load}: rate relative to the release`, ratio, ratioMin),
+  check(summary, { load, ratio }) {
+    if (load === 'mirror') summary.check(`${load}: time relative to the release`, 1 / ratio, mirrorTimeRatioMax);
+    else summary.least(`${load}: rate relative to the release`, ratio, ratioMin);
+  },
 };
 
 const costs = {
@@ -97,6 +108,13 @@ const costs = {
 };
 
 export async function release(args) {
+  const { flags, rows, warmUps, summary } = await compareWithRelease(args);
+  writeReport(flags, { rows, warmUps, summary: summary.results });
+  if (!summary.kept) process.exitCode = 1;
+}
+
+/** Runs the loads that `args` select, prints the figures and the goals, and returns them with the flags. */
+export async function compareWithRelease(args) {
   const flags = parseFlags(args, defaults);
   const { usualLoads, otherLoads, columns, cellsOf, check } = flags.costs ? costs : rates;
   const names = flags.loads === '' ? usualLoads : namesIn(flags, 'loads', [...usualLoads, ...otherLoads]);
@@ -124,8 +142,7 @@ export async function release(args) {
   const summary = new Bars();
   console.log('');
   for (const row of rows) check(summary, row);
-  writeReport(flags, { rows, warmUps, summary: summary.results });
-  if (!summary.kept) process.exitCode = 1;
+  return { flags, rows, warmUps, summary };
 }
 
 async function releasedCheckout({ baseline, release: commit }) {

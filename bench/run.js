@@ -28,6 +28,7 @@ const benches = {
   neighbours: async () => (await import('./neighbours.js')).neighbours(args),
   release: async () => (await import('./release.js')).release(args),
   distance: async () => (await import('./distance.js')).distance(args),
+  mirrors: async () => (await import('./mirrors.js')).mirrors(args),
   zones: async () => (await import('./zones.js')).zones(args),
   routing: async () => (await import('./routing.js')).routing(args),
   curves: async () => (await import('./curves.js')).runCurves(args),

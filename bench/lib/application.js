@@ -27,10 +27,10 @@ export function checkValues(found, count) {
 }
 
 /**
- * Serves jobs until the process is stopped. `operations` get the client, the number of preloaded keys and a function
- * that connects another client, and return `{ call, close }` for all runs of a row. An operation that uses up its data
- * also returns `prepare`, which writes it, and `isDone`, which ends a run. `setups` are further jobs, and may replace
- * `preload`.
+ * Serves jobs until the process is stopped. `operations` get the client, the number of preloaded keys, a function
+ * that connects another client, and the row's options. They return `{ call, close }` for all runs of a row. An operation
+ * that uses up its data also returns `prepare`, which writes it, and `isDone`, which ends a run. `setups` are further
+ * jobs, and may replace `preload`.
  */
 export function serveJobs({ operations, setups }) {
   let begun;
@@ -40,8 +40,9 @@ export function serveJobs({ operations, setups }) {
       for (const n of numbersBelow(8)) await client.set(keyOf(n), anyOf(values));
       await inParallel(numbersBelow(keys), 64, (n) => client.set(keyOf(n), anyOf(values)));
     },
-    async begin(client, { library, urls, isDistant, operation, keys }) {
-      begun = await operations[operation](client, keys, () => libraries[library](urls, { isDistant }));
+    async begin(client, { library, urls, isDistant, checkout, operation, keys, options }) {
+      const connect = (own) => libraries[library](own?.urls ?? urls, { isDistant, checkout, ...own });
+      begun = await operations[operation](client, keys, connect, options);
     },
     prepare: () => begun.prepare(),
     async end() {

@@ -1,6 +1,5 @@
 /** One side of a comparison of client libraries. */
-import { Zones } from '../../dist/testing/chaos/zones.js';
-import { startCluster } from '../../dist/testing/cluster.js';
+import { importBuilt } from './checkout.js';
 import { Helper } from './helper.js';
 import { cpuSeconds } from './processes.js';
 import { startEtcd } from './targets.js';
@@ -15,13 +14,15 @@ export class Contender {
   #partitions;
   #roundTripMs;
   #program;
+  #checkout;
   #running;
 
   /**
    * `name` is `etcd3` or a layout of Flotilla's leaders. `roundTripMs` separates any two of its processes. The client's
-   * process runs `program`.
+   * process runs `program`. With `checkout`, the nodes and the client run the build in that directory.
    */
-  constructor(name, { keys, partitions, roundTripMs, program = 'library-load.js' }) {
+  constructor(name, { keys, partitions, roundTripMs, program = 'library-load.js', checkout }) {
+    this.#checkout = checkout;
     this.#name = name;
     this.#program = program;
     this.#roundTripMs = roundTripMs;
@@ -42,8 +43,11 @@ export class Contender {
     return this.#running?.pids ?? [];
   }
 
-  /** Keeps the running cluster unless the row needs another partition count. etcd has no partitions. */
-  async begin({ operation, partitions = this.#partitions, setup }) {
+  /**
+   * Keeps the running cluster unless the row needs another partition count. etcd has no partitions.
+   * `optionsFor(cluster)` returns the options of the operation.
+   */
+  async begin({ operation, partitions = this.#partitions, setup, optionsFor }) {
     if (this.#running === undefined || (this.isFlotilla && this.#running.partitions !== partitions)) {
       await this.#start(partitions);
       await this.#ask({ job: 'preload' });
@@ -52,7 +56,7 @@ export class Contender {
       await this.#ask({ job: setup });
       this.#running.setups.add(setup);
     }
-    await this.#ask({ job: 'begin', operation });
+    await this.#ask({ job: 'begin', operation, options: await optionsFor?.(this.#running.cluster) });
   }
 
   /** Writes the data that the next run uses up. */
@@ -105,7 +109,9 @@ export class Contender {
       settings: { placement: { leaders: isAuto ? 'together' : this.#name } },
       timeoutMs: 60_000,
     };
-    const network = this.#roundTripMs === undefined ? undefined : equidistant(layout, this.#roundTripMs);
+    const { startCluster } = await importBuilt('testing/cluster.js', this.#checkout);
+    const network =
+      this.#roundTripMs === undefined ? undefined : await equidistant(layout, this.#roundTripMs, this.#checkout);
     const cluster = await (isEtcd ? startEtcd(network) : (network?.startCluster() ?? startCluster(layout)));
     const pids = isEtcd ? cluster.pids() : cluster.nodes.map(({ pid }) => pid);
     this.#running = { cluster, network, pids, partitions, helper: new Helper(this.#program), setups: new Set() };
@@ -114,11 +120,13 @@ export class Contender {
   async #ask(job) {
     const { cluster, network, helper } = this.#running;
     const urls = this.#library === 'etcd3' ? [await cluster.leaderUrl()] : cluster.nodes.map(({ url }) => url);
-    return helper.ask({ library: this.#library, urls, isDistant: network !== undefined, keys: this.#keys, ...job });
+    const target = { library: this.#library, urls, isDistant: network !== undefined, checkout: this.#checkout };
+    return helper.ask({ ...target, keys: this.#keys, ...job });
   }
 }
 
 /** The relay takes etcd's members for clients when they dial, which gives the same distance. */
-function equidistant(layout, roundTripMs) {
+async function equidistant(layout, roundTripMs, checkout) {
+  const { Zones } = await importBuilt('testing/chaos/zones.js', checkout);
   return new Zones({ ...layout, zones: ['a', 'b', 'c'], clientZone: 'client', roundTripMs });
 }

@@ -8,6 +8,7 @@ const largeValues = valuesOf(largeValueBytes);
 /** More than two memtables of the default size. */
 const fillBytes = 64 * 2 ** 20;
 const firstThousand = keyOf(0).slice(0, -3);
+const allKeys = keyOf(0).replaceAll('0', '');
 /** One for each caller. They outlast the turns of the other targets. */
 const renewedLeases = 16;
 const renewedTtlSeconds = 3600;
@@ -37,6 +38,10 @@ export const operations = {
   mirror: (client, keys) => ({
     call: async () => checkValues(await client.openMirror(firstThousand), Math.min(keys, 1000)),
   }),
+  mirror10: (client, keys) => ({
+    call: async () => checkValues(await client.openMirror(keyOf(below(keys)).slice(0, -1)), 10),
+  }),
+  mirrorAll: (client, keys) => ({ call: async () => checkValues(await client.openMirror(allKeys), keys) }),
   scanAndSet: (client, keys) => ({
     async call() {
       const key = keyOf(below(keys));

@@ -5,6 +5,7 @@ import { closedLoop } from './closed-loop.js';
 import { costLoads } from './cost-loads.js';
 import { busyLoads, fill, loads } from './heavy-loads.js';
 import { libraries } from './libraries.js';
+import { mirrorLoads } from './mirror-loads.js';
 import { warmUp } from './warm-up.js';
 
 const timeoutMs = 60_000;
@@ -64,7 +65,7 @@ const jobs = {
   },
 
   async prepare({ name, ...target }) {
-    load = await (loads[name] ?? busyLoads[name] ?? costLoads[name]).prepare(contextOf(target));
+    load = await (loads[name] ?? busyLoads[name] ?? costLoads[name] ?? mirrorLoads[name]).prepare(contextOf(target));
     return { isTimed: load.isTimed, isSteady: load.burst === undefined };
   },
 

@@ -6,15 +6,17 @@ const lockTtlSeconds = 10;
 const leaseTtlSeconds = 60;
 /** With HTTP/2's default of 64 KiB, a large response from a distant etcd would take several more round trips. */
 const wideWindow = { 'grpc-node.flow_control_window': 16 * 2 ** 20 };
+/** A mirror's listing is one response, which gRPC would refuse above 4 MiB. */
+const largeResponses = { ...wideWindow, 'grpc.max_receive_message_length': -1 };
 
 /**
  * Both make each call in their fastest form that gives the same guarantee. On loopback, they have default options,
- * unless `timeoutMs` is set.
+ * unless `timeoutMs` is set or `etcd3` opens a mirror.
  */
 export const libraries = {
-  async flotilla(urls, { checkout, timeoutMs } = {}) {
+  async flotilla(urls, { checkout, timeoutMs, discovery = true } = {}) {
     const { connect } = await importBuilt('client/connect.js', checkout);
-    const store = connect(urls, timeoutMs === undefined ? {} : { timeoutMs });
+    const store = connect(urls, { discovery, ...(timeoutMs !== undefined && { timeoutMs }) });
     const putAll = async (puts) => {
       const results = await store.batch(puts.map((put) => ({ op: 'put', ...put })));
       assert(results.every(({ type }) => type === 'put'));
@@ -48,6 +50,10 @@ export const libraries = {
           const [first, second] = await tx.getMany(keys);
           tx.set(keys[0], second.value);
           tx.set(keys[1], first.value);
+        }),
+      setTogether: (keys, value) =>
+        store.transaction(async (tx) => {
+          for (const key of keys) tx.set(key, value);
         }),
       lock: async (name) => (await store.lock(name, { ttl: lockTtlSeconds })).release(),
       count: (prefix) => store.count({ prefix }),
@@ -102,7 +108,7 @@ export const libraries = {
           request_put: { key: Buffer.from(key), value: Buffer.from(value), lease },
         })),
       });
-    let idleWatch;
+    let mirroring;
     const readTogether = async (keys) => {
       const success = keys.map((key) => ({ request_range: { key: Buffer.from(key) } }));
       return (await client.kv.txn({ success })).responses.map((response) => response.response_range.kvs[0]);
@@ -119,10 +125,13 @@ export const libraries = {
       },
       listKeys: (prefix) => client.getAll().prefix(prefix).keys(),
       async openMirror(prefix) {
-        // Without another watch, etcd3 would close its stream after each mirror, and reopen it.
-        idleWatch ??= await client.watch().key('idle').create();
-        const { header, kvs } = await client.getAll().prefix(prefix).exec();
-        const watcher = await client.watch().prefix(prefix).startRevision(nextRevision(header)).create();
+        if (mirroring === undefined) {
+          mirroring = new Etcd3({ hosts, grpcOptions: largeResponses });
+          // Without another watch, etcd3 would close its stream after each mirror, and reopen it.
+          await mirroring.watch().key('idle').create();
+        }
+        const { header, kvs } = await mirroring.getAll().prefix(prefix).exec();
+        const watcher = await mirroring.watch().prefix(prefix).startRevision(nextRevision(header)).create();
         // Closing a mirror does not wait for the server either.
         void watcher.cancel();
         return kvs.map(({ value }) => value);
@@ -205,7 +214,10 @@ export const libraries = {
         watcher.on('put', ({ value }) => onValue(value.toString()));
         return () => watcher.cancel();
       },
-      close: () => client.close(),
+      close() {
+        mirroring?.close();
+        client.close();
+      },
     };
   },
 };

@@ -9,6 +9,7 @@ import { byLayout, cold, manyCallers, plainHttp } from './comparisons.js';
 import { distance } from './distance.js';
 import { headline } from './families.js';
 import { source } from './format.js';
+import { mirrors } from './mirrors.js';
 import { neighbours, neighboursHeadline } from './neighbours.js';
 import { archive, backup, capacity, cliffs, embedded, failover, queue, split } from './operations.js';
 import { release } from './release.js';
@@ -26,6 +27,7 @@ const sections = {
   ...{ split, capacity, cliffs, failover, backup, archive, embedded, queue, zones },
   cold,
   distance,
+  mirrors,
   neighbours,
   release,
   routing,
