@@ -3,7 +3,8 @@
  * read every write to its keys that was committed before the round began.
  *
  * They are separate from the periodic rounds of `bookmarks.ts`, which wait for the locks on the keys of all watchers.
- * Watchers of the same keys share their requests, of which each partition has one in flight.
+ * Watchers of the same keys share their requests, of which each partition has one in flight. They also wait together,
+ * so that a watcher that follows its feeds has no work of its own for each partition.
  */
 import { sleep, type Clock } from '../../../../base/clock.ts';
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
@@ -30,10 +31,21 @@ interface SharedRequest {
   hasBegun: boolean;
 }
 
+/** The leaders' positions. Undefined for a leader that has not responded. */
+type RoundGoals = ReadonlyMap<PartitionId, ChangePoint | undefined>;
+
+interface SharedRound {
+  readonly requests: readonly SharedRequest[];
+  /** Resolves once each feed has reached its goal, or has failed to. */
+  readonly goals: Promise<RoundGoals>;
+}
+
 export class Rounds {
   readonly #ports: RoundsPorts;
   /** The latest request, by partition and `rangeName`. */
   readonly #requests = new Map<string, SharedRequest>();
+  /** The latest round, by `rangeName`. */
+  readonly #rounds = new Map<string, SharedRound>();
 
   constructor(ports: RoundsPorts) {
     this.#ports = ports;
@@ -48,16 +60,39 @@ export class Rounds {
     progress: () => Promise<void>,
     known?: ReadonlyMap<PartitionId, ChangePoint>,
   ): Promise<void> {
+    const goals = known ?? (await this.#join(watcher));
     // A partition may lead the watcher to a child, which can have a share too.
     const asked = new Set<PartitionId>();
     for (;;) {
       const partitions = [...watcher.partitions()].filter((partition) => !asked.has(partition));
-      if (partitions.length === 0) return;
       for (const partition of partitions) asked.add(partition);
-      await Promise.all(
-        partitions.map((partition) => this.#reach(watcher, partition, progress, known?.get(partition))),
-      );
+      const short = partitions.filter((partition) => !hasReached(watcher, partition, goals.get(partition)));
+      if (short.length === 0) return;
+      await Promise.all(short.map((partition) => this.#reach(watcher, partition, progress, goals.get(partition))));
     }
+  }
+
+  #join(watcher: Watcher): Promise<RoundGoals> {
+    const { feedOf, limits } = this.#ports;
+    const name = rangeName(watcher.keys);
+    const latest = this.#rounds.get(name);
+    if (latest?.requests.every(({ hasBegun }) => !hasBegun) === true) return latest.goals;
+    const requests = new Map(Array.from(watcher.partitions(), (id) => [id, this.#share(id, watcher.keys)]));
+    const reached = Array.from(requests, async ([partition, { point }]) => {
+      const goal = await point;
+      if (goal !== undefined) await feedOf(partition)?.reaches(goal, limits.confirmMs);
+      return [partition, goal] as const;
+    });
+    const round: SharedRound = {
+      requests: [...requests.values()],
+      goals: Promise.all(reached)
+        .then((goals) => new Map(goals))
+        .finally(() => {
+          if (this.#rounds.get(name) === round) this.#rounds.delete(name);
+        }),
+    };
+    this.#rounds.set(name, round);
+    return round.goals;
   }
 
   /** A retry keeps its goal, because a new one would have later locks and entries to wait for. */
@@ -69,23 +104,19 @@ export class Rounds {
   ): Promise<void> {
     const { clock, limits, feedOf } = this.#ports;
     let goal = known;
-    const isDone = (): boolean => {
-      if (watcher.ended || !watcher.has(partition)) return true;
-      const { incarnation, index } = watcher.at(partition);
-      return goal?.incarnation === incarnation && index >= goal.index;
-    };
+    const isDone = (): boolean => watcher.ended || !watcher.has(partition) || hasReached(watcher, partition, goal);
     while (!isDone()) {
-      goal ??= await this.#share(partition, watcher.keys);
+      goal ??= await this.#share(partition, watcher.keys).point;
       const isFeedThere = goal !== undefined && (await feedOf(partition)?.reaches(goal, limits.confirmMs)) === true;
       // Once the feed is there, only a watcher that reads the log by itself can be short of the goal.
       if (!isDone()) await (isFeedThere ? progress() : sleep(clock, limits.retryMs));
     }
   }
 
-  #share(partition: PartitionId, keys: KeyBounds): LeaderPoint {
+  #share(partition: PartitionId, keys: KeyBounds): SharedRequest {
     const name = `${partition} ${rangeName(keys)}`;
     const latest = this.#requests.get(name);
-    if (latest?.hasBegun === false) return latest.point;
+    if (latest?.hasBegun === false) return latest;
     const request: SharedRequest = {
       hasBegun: false,
       point: Promise.resolve(latest?.point)
@@ -98,7 +129,7 @@ export class Rounds {
         }),
     };
     this.#requests.set(name, request);
-    return request.point;
+    return request;
   }
 
   async #ask(partition: PartitionId, keys: KeyBounds): LeaderPoint {
@@ -108,4 +139,9 @@ export class Rounds {
     const outcome = await unlockedPoint(point, partition, deadlineAt, keys);
     return outcome.type === 'point' ? outcome.point : undefined;
   }
+}
+
+function hasReached(watcher: Watcher, partition: PartitionId, goal: ChangePoint | undefined): boolean {
+  const { incarnation, index } = watcher.at(partition);
+  return goal?.incarnation === incarnation && index >= goal.index;
 }
