@@ -108,7 +108,7 @@ describe.each([
     ['a prototype besides', '{"nodeId":"n2","__proto__":{}}', 'Unknown field: __proto__'],
     ['a prototype alone', '{"__proto__":{"nodeId":"n2"}}', 'Missing required field: nodeId'],
     ['a number', '{"nodeId":2}', 'nodeId must be string'],
-    ['an empty name', '{"nodeId":""}', 'nodeId must NOT have fewer than 1 characters'],
+    ['an empty name', '{"nodeId":""}', 'nodeId must not be empty'],
   ];
   it.each(wrongBodies)('refuses a body that is %s, and names what is wrong', async (_what, body, named) => {
     const { detail } = expectProblem(await post(body), 'invalid_request');

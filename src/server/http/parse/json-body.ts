@@ -118,8 +118,33 @@ function explainError(error: ErrorObject | undefined): string {
       return `${path} may have value or valueBase64, not both. ${conditionRule}`;
     case 'pattern':
       return `${subject} must ${described === undefined ? 'match the required format' : `be ${described}`}.`;
+    case 'enum':
+      return `${subject} must be ${(error.schema as unknown[]).map((one) => JSON.stringify(one)).join(' or ')}.`;
+    case 'const':
+      return `${subject} must be ${JSON.stringify(error.schema)}.`;
     default:
-      return `${subject} ${error.message ?? 'is not valid'}.`;
+      return `${subject} ${explainLimit(error.keyword, Number(error.schema))}.`;
+  }
+}
+
+function explainLimit(keyword: string, limit: number): string {
+  const unit = keyword.endsWith('Length') ? 'characters' : keyword.endsWith('Items') ? 'items' : 'fields';
+  switch (keyword) {
+    case 'minimum':
+      return `must be at least ${limit}`;
+    case 'exclusiveMinimum':
+      return `must be above ${limit}`;
+    case 'maximum':
+      return `must be at most ${limit}`;
+    case 'minLength':
+    case 'minItems':
+      return limit === 1 ? 'must not be empty' : `must have at least ${limit} ${unit}`;
+    case 'maxLength':
+    case 'maxItems':
+    case 'maxProperties':
+      return `must have at most ${limit} ${unit}`;
+    default:
+      return 'is not valid. See /docs';
   }
 }
 
