@@ -72,7 +72,7 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         ...forRole,
         operationId: 'getRole',
         summary: 'Get a role',
-        responses: [json(200, 'role', 'The role.')],
+        responses: [{ ...json(200, 'role', 'The role.'), headers: ['ETag'] }],
         problems: [...reading, 'not_found'],
       },
       put: {
@@ -83,7 +83,10 @@ export const authRouteDescriptions: readonly RouteDescription[] = [
         description:
           'Grants read and write on key prefixes. Write does not include read. `""` covers all keys. `rate` limits each token of the role to that many operations per second on each node.',
         body: jsonBody('putRole', { read: ['config/', 'orders/'], write: ['orders/'] }),
-        responses: [json(200, 'role', 'The role was replaced.'), json(201, 'role', 'The role was created.')],
+        responses: [
+          { ...json(200, 'role', 'The role was replaced.'), headers: ['ETag'] },
+          { ...json(201, 'role', 'The role was created.'), headers: ['ETag'] },
+        ],
         problems: [...withBody, 'invalid_key', 'precondition_failed'],
       },
       delete: {

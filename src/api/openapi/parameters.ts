@@ -78,7 +78,9 @@ export const parameters = {
   lockLimit: inQuery('limit', 'The most locks in a page.', { ...count, minimum: 1, maximum: 1000, default: 100 }),
   lockCursor: inQuery('cursor', 'The cursor of the previous page.'),
   roleName: { ...inPath('name', 'The role name.'), example: 'orders' },
-  roleIfMatch: inHeader('If-Match', 'Only replaces the role: it must exist.', { enum: ['*'] }),
+  roleIfMatch: inHeader('If-Match', 'Only replaces the role: it must have this ETag, or with `*` exist.', {
+    anyOf: [{ enum: ['*'] }, { type: 'string', pattern: '^"[^"]*"$' }],
+  }),
   roleIfNoneMatch: inHeader('If-None-Match', 'Only creates the role: it must be absent.', { enum: ['*'] }),
   tokenId: { ...inPath('id', 'The token id, not the token itself.'), example: '5d41402abc4b2a76' },
   force: inQuery('force', 'Revokes even the last admin token.', { type: 'boolean', default: false }),
@@ -393,7 +395,7 @@ export const headers = {
     description: 'The response is replayed from an earlier request with the same idempotency key.',
     schema: { const: 'true' },
   },
-  ETag: { description: 'The version of the value or file, in quotes.', schema: nonEmptyText },
+  ETag: { description: 'The version of the value, role or file, in quotes.', schema: nonEmptyText },
   'Content-Disposition': { description: 'A name for the file.', schema: nonEmptyText },
   'Content-Encoding': {
     description: 'The body is compressed, if the request accepts that.',

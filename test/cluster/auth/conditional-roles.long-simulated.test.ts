@@ -1,4 +1,4 @@
-/** A role that may only be created, and changes that their own first attempt makes fail, on whole nodes in virtual time. */
+/** Conditional writes of a role, and changes that their own first attempt makes fail, on whole nodes in virtual time. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { principalOf } from '../../../src/server/service/access.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
@@ -22,6 +22,21 @@ test('is created once if every node tries at the same time', async () => {
   expect(outcome.toSorted()).toEqual(['created', ...Array<string>(3).fill('precondition_failed')]);
   const { read } = await world.must((auth, call) => auth.role('app', call));
   expect(read.map(String)).toEqual([names[outcome.indexOf('created')]]);
+});
+
+test('is replaced once if every node tries with the same ETag', async () => {
+  const world = await AuthWorld.start({ required: true }, { nodes: 4 });
+  const names = [...world.followers, world.leader];
+  await world.nodes.until(() => names.every((at) => world.decision(at, world.admin) === 'allowed'));
+  const { etag } = await world.must((auth, call) => auth.putRole('app', { read: [], write: [] }, call));
+  const replace = (at: string): Promise<string> =>
+    world.begin(at, world.admin, async (auth, call) => {
+      const grants = { read: [Buffer.from(at)], write: [] };
+      const role = await auth.putRole('app', grants, call, { exists: true, replaces: etag });
+      return isRefusal(role) ? role.code : 'replaced';
+    });
+  const { outcome } = await world.nodes.done(Promise.all(names.map(replace)));
+  expect(outcome.toSorted()).toEqual([...Array<string>(3).fill('precondition_failed'), 'replaced']);
 });
 
 /** Returns a follower, which will lose the response to its next change after that has taken effect. */

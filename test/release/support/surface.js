@@ -60,7 +60,8 @@ async function openapi(build) {
       for (const parameter of [...shared, ...(operation.parameters ?? [])].map(resolve)) {
         const at = `${route} ${parameter.in} ${parameter.name}`;
         facts.push(parameter.required ? at : `${at} optional`, at);
-        for (const value of parameter.schema?.enum ?? []) facts.push(`${at} = ${value}`);
+        const branches = parameter.schema?.anyOf ?? [parameter.schema];
+        for (const value of branches.flatMap((branch) => branch?.enum ?? [])) facts.push(`${at} = ${value}`);
       }
       body(route, resolve(operation.requestBody ?? {}), 'request');
       for (const [status, reference] of Object.entries(operation.responses)) {

@@ -83,5 +83,16 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
       expect((await put('once', 'd/', headers)).status).toBe(200);
       expect((await send(front.baseUrl, { method: 'DELETE', path: '/v1/auth/roles/once', headers })).status).toBe(200);
     });
+
+    it('is replaced with an ETag only while it has that ETag', async () => {
+      const { etag = '' } = (await put('tagged', 'a/', {})).headers;
+      expect((await send(front.baseUrl, { path: '/v1/auth/roles/tagged' })).headers.etag).toBe(etag);
+      const headers = { 'If-Match': etag };
+      const rivals = await Promise.all(['b/', 'c/'].map((prefix) => put('tagged', prefix, headers)));
+      expect(rivals.map(({ status }) => status).toSorted()).toEqual([200, 412]);
+      expectProblem(await put('tagged', 'a/', headers), 'precondition_failed');
+      expectProblem(await put('absent', 'a/', headers), 'precondition_failed');
+      expectProblem(await put('tagged', 'a/', { 'If-Match': `W/${etag}` }), 'invalid_request');
+    });
   });
 });

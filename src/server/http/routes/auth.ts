@@ -6,7 +6,7 @@ import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl, parseWait, ttlHelp } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
 import { redactTokens } from '../../../base/tokens.ts';
-import type { Grants, Role, Token } from '../../service/auth/auth-service.ts';
+import type { Grants, Role, RoleCondition, Token } from '../../service/auth/auth-service.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { flag } from '../parse/query.ts';
@@ -37,7 +37,7 @@ const listRoles = endpoint(timed, async (request) => {
 
 const getRole = endpoint(timed, async (request) => {
   const role = await request.auth.role(nameOf(request), request);
-  return isRefusal(role) ? role : json('role', roleInJson(role));
+  return isRefusal(role) ? role : json('role', roleInJson(role), { headers: ['ETag', role.etag] });
 });
 
 const putRole = endpoint({ ...timed, body: 'putRole', conditional: true }, async (request) => {
@@ -45,10 +45,11 @@ const putRole = endpoint({ ...timed, body: 'putRole', conditional: true }, async
   const [read, write] = [parsePrefixes(body, 'read'), parsePrefixes(body, 'write')];
   if (isFailure(read)) return read;
   if (isFailure(write)) return write;
-  const exists = parseExistence(request);
-  if (isFailure(exists)) return exists;
-  const role = await auth.putRole(nameOf(request), { read, write, rate: body.rate }, request, { exists });
-  return isRefusal(role) ? role : json('role', roleInJson(role), { status: role.created ? 201 : 200 });
+  const condition = parseCondition(request);
+  if (isFailure(condition)) return condition;
+  const role = await auth.putRole(nameOf(request), { read, write, rate: body.rate }, request, condition);
+  if (isRefusal(role)) return role;
+  return json('role', roleInJson(role), { status: role.created ? 201 : 200, headers: ['ETag', role.etag] });
 });
 
 const deleteRole = endpoint(onExisting, async (request) => {
@@ -115,13 +116,17 @@ function nameOf({ variable }: Request): string {
   return percentDecode(variable)?.toString() ?? '';
 }
 
-/** Whether the role must exist already, must be absent, or may be either. */
-function parseExistence({ exchange }: Request): boolean | undefined | Failure {
+function parseCondition({ exchange }: Request): RoleCondition | Failure {
   const { 'if-match': match, 'if-none-match': noneMatch } = exchange.request.headers;
-  if (match === undefined && noneMatch === undefined) return undefined;
-  if (match === '*' && noneMatch === undefined) return true;
-  if (match === undefined && noneMatch === '*') return false;
-  return failure('invalid_request', 'A role has no ETag. Send either If-Match: * or If-None-Match: *.');
+  if (match === undefined && noneMatch === undefined) return {};
+  if (match === undefined && noneMatch === '*') return { exists: false };
+  if (match === '*' && noneMatch === undefined) return { exists: true };
+  if (match !== undefined && /^"[^"]*"$/.test(match) && noneMatch === undefined)
+    return { exists: true, replaces: match };
+  return failure(
+    'invalid_request',
+    'For a role, send either If-Match with * or one ETag in quotes, or If-None-Match: *.',
+  );
 }
 
 function parseDuration(field: string, value: string | number, help = ttlHelp): number | Failure {
