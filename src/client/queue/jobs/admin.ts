@@ -13,7 +13,7 @@ import { dueAtOfKey, idOfKey, put, remove, type QueueKeys, type ShardKeys } from
 import { listEntries, sectionsOf, type ListRequest } from './listing.ts';
 import { jobsIn, locate, readJobs, type Located, type StoredJob } from './locate.ts';
 import type { StoredSchedule } from './occurrences.ts';
-import { pagesOf, write, type QueueStore, type StoredEntry } from './port.ts';
+import { nowOf, pagesOf, write, type QueueStore, type StoredEntry } from './port.ts';
 import type { JobCounts, JobInfo, JobPage, JobState, QueueStatus, ScheduleInfo, WorkerInfo } from './records.ts';
 import { removeSchedule } from './schedules.ts';
 import { cancelJob, findDeadLetter, removeJob, retryJob } from './transitions.ts';
@@ -43,7 +43,7 @@ export class QueueAdmin<Data> {
   /** Like `get`, but undefined for a job that is complete. */
   async getUnfinished(id: string): Promise<JobInfo<Data> | undefined> {
     const job = await this.#locate(id);
-    return job?.located && infoOf(job.located, await this.#decode(job.text));
+    return job?.located && infoOf(job.located, await this.#decode(job.text), nowOf(this.#store));
   }
 
   async page(request: ListRequest): Promise<JobPage<Data>> {
@@ -73,7 +73,7 @@ export class QueueAdmin<Data> {
   }
 
   async counts(): Promise<JobCounts> {
-    const nowMs = Date.now();
+    const nowMs = nowOf(this.#store);
     const countOf = async (state: keyof JobCounts): Promise<number> => {
       const ranges = sectionsOf(this.#keys, state, nowMs).flat();
       const counts = await Promise.all(ranges.map((range) => this.#store.count(range)));
@@ -180,7 +180,7 @@ export class QueueAdmin<Data> {
   #withData(jobs: readonly Located[]): Promise<JobInfo<Data>[]> {
     const reads = jobs.map(async (job) => {
       const data = await this.#store.get(job.shard.key('jobs', job.id));
-      return infoOf(job, data && (await this.#decode(data.text())));
+      return infoOf(job, data && (await this.#decode(data.text())), nowOf(this.#store));
     });
     return Promise.all(reads);
   }
@@ -194,7 +194,7 @@ export class QueueAdmin<Data> {
   }
 
   async #oldestWaitMs(): Promise<number | undefined> {
-    const nowMs = Date.now();
+    const nowMs = nowOf(this.#store);
     const [due = []] = sectionsOf(this.#keys, 'waiting', nowMs);
     const firstKeys = await Promise.all(due.map((range) => this.#store.keys({ ...range, limit: 1 })));
     const dueTimes = firstKeys.flat().map(dueAtOfKey).filter(Number.isFinite);

@@ -12,7 +12,7 @@ import { stateAt } from './job-info.ts';
 import { isPlace, type QueueKeys } from './layout.ts';
 import { sectionsOf } from './listing.ts';
 import { jobsIn, readJobs, type Located } from './locate.ts';
-import { pagesOf, type QueueStore, type QueueTx } from './port.ts';
+import { nowOf, pagesOf, type QueueStore, type QueueTx } from './port.ts';
 import { removeJob, retryJob } from './transitions.ts';
 
 export type ClearedState = 'waiting' | 'delayed' | 'dead';
@@ -20,6 +20,10 @@ export type ClearedState = 'waiting' | 'delayed' | 'dead';
 export interface BulkScope {
   /** From `jobVersions`. Leaves the other jobs, such as those that arrived or were replaced while the user was asked. */
   readonly only?: ReadonlySet<string> | undefined;
+  /** Ends the change with the signal's reason. A commit in flight is awaited, so that its jobs are counted. */
+  readonly signal?: AbortSignal | undefined;
+  /** Receives the number of jobs changed so far, after each transaction. */
+  readonly onProgress?: ((changed: number) => void) | undefined;
 }
 
 export interface ClearScope extends BulkScope {
@@ -35,7 +39,7 @@ interface ListedJob {
   readonly hasLine: boolean;
 }
 
-interface BulkChange {
+interface BulkChange extends Omit<BulkScope, 'only'> {
   readonly call: 'clear' | 'retryAll';
   readonly pages: Iterable<readonly ListedJob[]> | AsyncIterable<readonly ListedJob[]>;
   readonly selects: (job: Located) => boolean;
@@ -65,7 +69,7 @@ export async function hasDelayedRetries(store: QueueStore, keys: QueueKeys): Pro
 }
 
 async function* pagesIn(store: QueueStore, keys: QueueKeys, state: ClearedState): AsyncGenerator<Located[]> {
-  for (const range of sectionsOf(keys, state, Date.now()).flat()) {
+  for (const range of sectionsOf(keys, state, nowOf(store)).flat()) {
     for await (const page of pagesOf(store, range)) yield jobsIn(keys, page);
   }
 }
@@ -87,14 +91,14 @@ export function clearJobs(
   store: QueueStore,
   keys: QueueKeys,
   state: ClearedState,
-  { only, clockLagMs = 0, leavesRetries = false }: ClearScope,
+  { only, signal, onProgress, clockLagMs = 0, leavesRetries = false }: ClearScope,
 ): Promise<number> {
   function selects(job: Located): boolean {
     if (only?.has(versionOf(job)) === false) return false;
     if (isOccurrence(job) || (leavesRetries && isRetry(job))) return false;
-    if (state !== 'delayed') return stateAt(job, Date.now()) === state;
+    if (state !== 'delayed') return stateAt(job, nowOf(store)) === state;
     // Safety: every new job looks delayed to a clock that is slower than its producer's.
-    return job.state.wasDue !== true && stateAt(job, Date.now() + clockLagMs) === state;
+    return job.state.wasDue !== true && stateAt(job, nowOf(store) + clockLagMs) === state;
   }
 
   // A line has one delayed job at most. The next counted as waiting until this call unblocked it, so it stays.
@@ -108,7 +112,7 @@ export function clearJobs(
 
   async function* pages(): AsyncGenerator<ListedJob[]> {
     // Blocked jobs go first. No job is then left to unblock, so there are only deletes, which work on a full disk.
-    for (const range of sectionsOf(keys, state, Date.now()).reverse().flat()) {
+    for (const range of sectionsOf(keys, state, nowOf(store)).reverse().flat()) {
       for await (const page of pagesOf(store, range)) {
         const jobs = jobsIn(keys, page).filter((job) => selects(job) && (state !== 'delayed' || isFirstOfLine(job)));
         // Workers claim from the start of a page, so this begins at its end.
@@ -121,6 +125,8 @@ export function clearJobs(
 
   return changeAll(store, keys, {
     call: 'clear',
+    signal,
+    onProgress,
     pages: pages(),
     selects,
     apply: (tx, job) => removeJob(tx, keys, job),
@@ -128,11 +134,17 @@ export function clearJobs(
 }
 
 /** Oldest first, so the jobs of a key keep their order. One that has failed again since the listing is left. */
-export async function retryDeadLetters(store: QueueStore, keys: QueueKeys, { only }: BulkScope): Promise<number> {
+export async function retryDeadLetters(
+  store: QueueStore,
+  keys: QueueKeys,
+  { only, signal, onProgress }: BulkScope,
+): Promise<number> {
   const letters = await sortedDeadLetters(store, keys);
   const positions = new Set(letters.map(({ position }) => position));
   return changeAll(store, keys, {
     call: 'retryAll',
+    signal,
+    onProgress,
     pages: [letters],
     selects: (job) => positions.has(positionOf(job)) && only?.has(versionOf(job)) !== false,
     apply: (tx, job) => retryJob(tx, keys, job),
@@ -151,6 +163,7 @@ async function changeAll(store: QueueStore, keys: QueueKeys, change: BulkChange)
       if (runs > 1 && group.length > 1) return undefined;
       const jobs = (await readJobs(tx, keys, group)).filter(change.selects);
       await applyByLine(tx, jobs, change);
+      change.signal?.throwIfAborted();
       return jobs.length;
     });
     const count = await committing.catch((error: unknown) => {
@@ -163,6 +176,7 @@ async function changeAll(store: QueueStore, keys: QueueKeys, change: BulkChange)
       await changeGroup(group.slice(half));
     } else {
       changed += count;
+      change.onProgress?.(changed);
     }
   }
 

@@ -20,11 +20,17 @@ export function dueAtOfId(id: string): number {
   return Number.parseInt(/^[\da-z]{7}-([\da-z]{1,11})-[\da-f]{8}-/.exec(id)?.[1] ?? '', 36);
 }
 
-export function enterWaiting(shard: ShardKeys, id: string, dueAtMs: number, state: Partial<StoredState>): Write[] {
-  const wasDue = dueAtMs <= Date.now() ? true : undefined;
+export function enterWaiting(
+  shard: ShardKeys,
+  id: string,
+  dueAtMs: number,
+  state: Partial<StoredState>,
+  nowMs: number = Date.now(),
+): Write[] {
+  const wasDue = dueAtMs <= nowMs ? true : undefined;
   const waiting = put(shard.waiting(id, dueAtMs, state.chain !== undefined), { ...state, wasDue });
   if (dueAtOfId(id) === dueAtMs) return [waiting];
-  const ttlMs = Math.max(0, dueAtMs - Date.now()) + pointerGraceMs;
+  const ttlMs = Math.max(0, dueAtMs - nowMs) + pointerGraceMs;
   return [waiting, put(shard.key('due', id), String(dueAtMs), ttlMs)];
 }
 

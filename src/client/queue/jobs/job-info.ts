@@ -9,13 +9,13 @@ export function stateAt({ folder, key }: Located, nowMs: number): JobState {
   return folder === 'blocked' ? 'waiting' : folder;
 }
 
-export function infoOf<Data>(job: Located, data: Data | undefined): JobInfo<Data> {
+export function infoOf<Data>(job: Located, data: Data | undefined, nowMs: number): JobInfo<Data> {
   const { id, folder, key, state } = job;
   const { attempts, chain, worker, error, errorDetails, failedAt } = state;
   const dueAtMs = folder === 'waiting' ? dueAtOfKey(key) : state.dueAtMs;
   return {
     id,
-    state: stateAt(job, Date.now()),
+    state: stateAt(job, nowMs),
     data,
     attempts,
     ...(dueAtMs !== undefined && { dueAt: new Date(dueAtMs) }),

@@ -9,7 +9,7 @@
 import { maybeJson } from '../../library/json.ts';
 import { enterWaiting } from './due-hints.ts';
 import { put, remove, sortable, stateOf, type Place, type QueueKeys } from './layout.ts';
-import { write, type QueueTx, type Reader } from './port.ts';
+import { nowOf, write, type QueueTx, type Reader } from './port.ts';
 
 export async function joinLine(
   tx: QueueTx,
@@ -21,7 +21,9 @@ export async function joinLine(
   const last = await lastPlace(tx, keys, key);
   const chain = { key, place: last + 1 };
   const state =
-    last === 0 ? enterWaiting(shard, id, dueAtMs, { chain }) : [put(shard.key('blocked', id), { chain, dueAtMs })];
+    last === 0
+      ? enterWaiting(shard, id, dueAtMs, { chain }, nowOf(tx))
+      : [put(shard.key('blocked', id), { chain, dueAtMs })];
   write(tx, [put(tailKey(keys, key), String(chain.place)), put(placeKey(keys, chain), JSON.stringify(id)), ...state]);
 }
 
@@ -44,8 +46,8 @@ export async function advanceLine(tx: QueueTx, keys: QueueKeys, first: Place, st
   // The job has just been cancelled, and the transaction will run again. Or its key was deleted by hand.
   if (blocked === undefined) return advanceLine(tx, keys, chain, store);
   // It is due no earlier than now. With its own due time, a long line would keep overtaking the jobs of other keys.
-  const dueAtMs = Math.max(stateOf(blocked.text()).dueAtMs ?? 0, Date.now());
-  write(tx, [remove(blockedKey), ...enterWaiting(shard, id, dueAtMs, { chain })]);
+  const dueAtMs = Math.max(stateOf(blocked.text()).dueAtMs ?? 0, nowOf(tx));
+  write(tx, [remove(blockedKey), ...enterWaiting(shard, id, dueAtMs, { chain }, nowOf(tx))]);
 }
 
 /** Every `add` changes the tail. So the transaction reads it only if no job follows, and otherwise asks `store`. */

@@ -1,7 +1,7 @@
 /** Lists the keys of the jobs in one state, a page at a time. */
 import { invalidArgument } from '../../flotilla-error.ts';
 import type { QueueKeys } from './layout.ts';
-import type { KeyRange, QueueStore, StoredEntry } from './port.ts';
+import { nowOf, type KeyRange, type QueueStore, type StoredEntry } from './port.ts';
 import type { JobState } from './records.ts';
 
 /** Ranges that are merged by the part of each key after its range's prefix. */
@@ -36,7 +36,7 @@ export async function listEntries(
   keys: QueueKeys,
   { state, limit, cursor = '0' }: ListRequest,
 ): Promise<{ entries: StoredEntry[]; cursor: string | undefined }> {
-  const sections = sectionsOf(keys, state, Date.now());
+  const sections = sectionsOf(keys, state, nowOf(store));
   const first = /^\d/.test(cursor) ? Number(cursor.charAt(0)) : Infinity;
   if (first >= sections.length) throw invalidArgument("Invalid cursor. Pass the previous page's cursor unchanged.");
   const entries: StoredEntry[] = [];

@@ -7,7 +7,7 @@
 import { maybeJson } from '../../library/json.ts';
 import { enterWaiting } from './due-hints.ts';
 import { isPlace, put, type Chain, type QueueKeys } from './layout.ts';
-import { write, type QueueTx } from './port.ts';
+import { nowOf, write, type QueueTx } from './port.ts';
 import { nextTime, type Timing } from './timing.ts';
 
 export interface Definition {
@@ -45,7 +45,7 @@ export async function advanceSchedule(tx: QueueTx, keys: QueueKeys, name: string
   if (stored?.jobId !== id) return;
   if (stored.isRemoved === true) return tx.delete(keys.schedule(name));
   const { timing, data } = stored;
-  const nowMs = Date.now();
+  const nowMs = nowOf(tx);
   const dueAtMs = nextTime(timing, Math.max(nowMs, stored.dueAtMs), stored.dueAtMs);
   // An occurrence that is cancelled before its time has not happened.
   const previousAtMs = Math.min(nowMs, stored.dueAtMs);
@@ -69,6 +69,6 @@ export async function addOccurrence(
   write(tx, [
     put(keys.schedule(name), { ...schedule, jobId }),
     put(dataKey, data),
-    ...enterWaiting(shard, jobId, dueAtMs, { chain: { schedule: name } }),
+    ...enterWaiting(shard, jobId, dueAtMs, { chain: { schedule: name } }, nowOf(tx)),
   ]);
 }

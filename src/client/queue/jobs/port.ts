@@ -31,6 +31,12 @@ export interface PageRequest extends KeyRange {
 
 export interface Reader {
   get(key: string): Promise<StoredValue | undefined>;
+  /** The time that due times refer to, for a caller whose own clock may be wrong, such as a browser. */
+  readonly nowMs?: () => number;
+}
+
+export function nowOf(reader: Reader): number {
+  return reader.nowMs?.() ?? Date.now();
 }
 
 export interface QueueStore extends Reader {

@@ -2,7 +2,7 @@
 import { put, dueAtOfKey, type QueueKeys } from './layout.ts';
 import { locate, type Located } from './locate.ts';
 import { addOccurrence, readSchedule, type Definition, type StoredSchedule } from './occurrences.ts';
-import { write, type QueueStore, type QueueTx } from './port.ts';
+import { nowOf, write, type QueueStore, type QueueTx } from './port.ts';
 import { nextTime } from './timing.ts';
 import { writesToRemove } from './transitions.ts';
 
@@ -13,7 +13,7 @@ export function setSchedule(store: QueueStore, keys: QueueKeys, name: string, de
     const stored = await readSchedule(tx, keys, name);
     const hasSameTiming = JSON.stringify(stored?.timing) === JSON.stringify(timing);
     const job = stored && (await jobOf(store, tx, keys, stored));
-    const nowMs = Date.now();
+    const nowMs = nowOf(tx);
     if (stored !== undefined && job !== undefined) {
       if (hasSameTiming && stored.data === data && stored.isRemoved !== true) return;
       if (job.folder !== 'waiting' || job.state.attempts > 0 || dueAtOfKey(job.key) <= nowMs) {

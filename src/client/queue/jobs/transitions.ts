@@ -4,7 +4,7 @@ import { dueAtOfKey, put, remove, type Chain, type QueueKeys, type ShardKeys, ty
 import { advanceLine, joinLine, leaveLine } from './lines.ts';
 import { locate, locatedAt, type Located } from './locate.ts';
 import { advanceSchedule } from './occurrences.ts';
-import { write, type QueueStore, type QueueTx, type Reader } from './port.ts';
+import { nowOf, write, type QueueStore, type QueueTx, type Reader } from './port.ts';
 
 export interface NewJob {
   readonly shard: ShardKeys;
@@ -97,9 +97,9 @@ export async function findDeadLetter(tx: QueueTx, keys: QueueKeys, id: string): 
 /** Gives a dead letter all its attempts again. One with a key joins the end of its line. */
 export async function retryJob(tx: QueueTx, keys: QueueKeys, job: Located): Promise<void> {
   const { shard, id, state } = job;
-  const dueAtMs = Date.now();
+  const dueAtMs = nowOf(tx);
   tx.delete(job.key);
   if (state.chain !== undefined && 'key' in state.chain)
     await joinLine(tx, keys, { id, key: state.chain.key, dueAtMs });
-  else write(tx, enterWaiting(shard, id, dueAtMs, {}));
+  else write(tx, enterWaiting(shard, id, dueAtMs, {}, dueAtMs));
 }
