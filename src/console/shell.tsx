@@ -25,6 +25,7 @@ import { useAccess, type Access } from './session/access.ts';
 import { setToken } from './session/token.ts';
 import { focusTitle } from './ui/dialog.tsx';
 import { Button, Logo, PageHead, Status } from './ui/parts.tsx';
+import { Tasks } from './ui/task-dialog.tsx';
 
 const hasKeys = ({ read, write }: Access): boolean => read.length + write.length > 0;
 
@@ -104,7 +105,7 @@ export function Shell({ self }: { readonly self: SelfBody }) {
       <main>
         <Banner />
         {section?.title !== 'Overview' && <OutageBanner />}
-        {isRefused ? <PageHead title="Your token may not use this page" /> : viewOf(route)}
+        <Tasks>{isRefused ? <PageHead title="Your token may not use this page" /> : viewOf(route)}</Tasks>
       </main>
     </ClusterContext.Provider>
   );

@@ -42,8 +42,8 @@ let respondingNode: string | undefined;
 /** The time on the node's clock, which expiry times refer to. The browser's clock may be wrong. */
 export const nodeNow = (): number => Date.now() + clockSkewMs;
 
-/** The most by which the browser's clock may be slower than the node's. */
-export const clockLagMs = (): number => Math.max(0, clockSkewMs) + clockSkewMsMin;
+/** The most by which `nodeNow` may be slower than the node's clock. */
+export const clockLagMsMax = clockSkewMsMin;
 
 /** The node that sent the latest response. */
 export const connectedNode = (): string | undefined => respondingNode;

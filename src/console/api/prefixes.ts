@@ -14,16 +14,16 @@ export async function* countKeys(prefix: Key, signal: AbortSignal): AsyncGenerat
 }
 
 /**
- * Yields the number of keys that each request has deleted, and calls `onUncounted` if one may have deleted more. After an
- * abort, the node finishes the request in flight.
+ * Yields the number of keys that each request has deleted, and whether it may have deleted more. An abort takes effect
+ * between two requests, because the node would finish the one in flight anyway, and its count would be lost.
  */
-export async function* deleteKeys(prefix: Key, signal: AbortSignal, onUncounted: () => void): AsyncGenerator<number> {
+export async function* deleteKeys(prefix: Key, signal: AbortSignal): AsyncGenerator<ResponseBody<'prefixDelete'>> {
   for (let cursor: string | undefined = '0'; cursor !== undefined;) {
+    signal.throwIfAborted();
     const query = new URLSearchParams({ prefixBase64: btoa(prefix), confirmBase64: btoa(prefix), cursor });
-    const sent = requestJson<ResponseBody<'prefixDelete'>>(`/v1/kv?${query.toString()}`, { method: 'DELETE', signal });
+    const sent = requestJson<ResponseBody<'prefixDelete'>>(`/v1/kv?${query.toString()}`, { method: 'DELETE' });
     const step: ResponseBody<'prefixDelete'> = await sent.catch(throwWithoutCount);
-    if (step.atLeast === true) onUncounted();
-    yield step.deleted;
+    yield step;
     cursor = step.cursor;
   }
 }

@@ -1,53 +1,37 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { request } from '../api/http.ts';
 import { formatBytes } from '../format.ts';
 import { download } from '../ui/download.ts';
-import { Button, Check, ErrorNote, Panel } from '../ui/parts.tsx';
-import { useAction } from '../ui/use-action.ts';
+import { Button, Check, Panel } from '../ui/parts.tsx';
+import { useStartTask, type Progress } from '../ui/task.ts';
 
 export function BackupPanel() {
   const [withCredentials, setWithCredentials] = useState(true);
-  const [progress, setProgress] = useState('');
-  const running = useRef<AbortController | undefined>(undefined);
-  const action = useAction();
-  const cancel = (): void => running.current?.abort();
-  useEffect(() => cancel, []);
+  const startTask = useStartTask();
 
-  async function start(): Promise<void> {
-    const { signal } = (running.current = new AbortController());
-    setProgress('Starting…');
-    try {
-      const { name, content } = await fetchBackup(withCredentials, signal, (bytes) =>
-        setProgress(`${formatBytes(bytes)} received`),
-      );
-      download(content, name);
-      setProgress(`Downloaded ${name}, ${formatBytes(content.size)}`);
-    } catch (error) {
-      setProgress(signal.aborted ? 'Cancelled' : '');
-      if (!signal.aborted) throw error;
-    }
+  async function run({ signal, report }: Progress): Promise<void> {
+    const onProgress = (bytes: number): void => report(`No file has been saved. Received ${formatBytes(bytes)}.`);
+    onProgress(0);
+    const { name, content } = await fetchBackup(withCredentials, signal, onProgress).finally(() =>
+      signal.throwIfAborted(),
+    );
+    download(content, name);
+    report(`Downloaded ${name}, ${formatBytes(content.size)}.`);
   }
 
   return (
     <Panel title="Backup">
       <div class="padded stack">
         <p class="muted">
-          A consistent copy of all keys except leased ones. Writes pause briefly when it starts. Stay on this page until
-          it ends, or use <code>flotilla backup</code> for a large store.
+          A consistent copy of all keys except leased ones. Writes pause briefly when it starts. Keep this tab open
+          until it ends, or use <code>flotilla backup</code> for a large store.
         </p>
         <div class="row">
-          <Button busy={action.busy} onClick={() => action.run(start)}>
-            Download backup
-          </Button>
+          <Button onClick={() => startTask({ title: 'Backup', isRead: true, run })}>Download backup</Button>
           <Check checked={withCredentials} onToggle={setWithCredentials}>
             Include roles and token hashes
           </Check>
-          <span class="muted grow end" role="status" aria-busy={action.busy}>
-            {progress}
-          </span>
-          {action.busy && <Button onClick={cancel}>Cancel</Button>}
         </div>
-        <ErrorNote error={action.error} />
       </div>
     </Panel>
   );

@@ -5,11 +5,10 @@ import type { JobInfo } from '../../client/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { formatJson } from '../keys/json-format.ts';
-import { keyFromText } from '../keys/key.ts';
+import { keyFromText, keyLabel } from '../keys/key.ts';
 import type { QueueName } from '../route.ts';
-import { Dialog } from '../ui/dialog.tsx';
+import { Dialog, useDialogAction } from '../ui/dialog.tsx';
 import { Button, ErrorNote, Facts, Note, Scroll } from '../ui/parts.tsx';
-import { useAction } from '../ui/use-action.ts';
 import { useRepeated } from '../ui/use-poll.ts';
 import { JobTime } from './queue-parts.tsx';
 import { adminOf } from './queues.ts';
@@ -30,20 +29,19 @@ export function JobDialog({ queue, id, canWrite, onDone, onClose }: JobDialogPro
   const { data, error } = useRepeated(id, readJob, { isCostly: true });
   // The deletion that awaits confirmation. `discard` spares a dead letter that has been retried meanwhile.
   const [deletion, setDeletion] = useState<'cancel' | 'discard'>();
-  const action = useAction();
+  const action = useDialogAction(`Job ${keyLabel(keyFromText(id))}`, onClose);
   const job = data?.job;
   const canCancel = canWrite && job !== undefined && job.state !== 'completed';
 
   const change = (transition: 'retry' | 'cancel' | 'discard'): void =>
-    action.run(async () => {
+    action.submit(async () => {
       const hasChanged = await adminOf(queue)[transition](id);
       if (!hasChanged) throw new Error('The job has ended or moved on meanwhile, so nothing was changed.');
       onDone(transition === 'retry' ? 'Retried 1 job' : 'Cancelled 1 job');
-      onClose();
     });
 
   return (
-    <Dialog title="Job" onClose={onClose}>
+    <Dialog title="Job" onClose={action.close}>
       <p>
         <KeyName name={keyFromText(id)} />
       </p>
@@ -65,7 +63,7 @@ export function JobDialog({ queue, id, canWrite, onDone, onClose }: JobDialogPro
         </Note>
       )}
       <div class="row end">
-        <Button onClick={onClose}>Close</Button>
+        <Button onClick={action.close}>Close</Button>
         {canCancel && (
           <Button onClick={() => setDeletion(job.state === 'dead' ? 'discard' : 'cancel')}>Cancel job…</Button>
         )}

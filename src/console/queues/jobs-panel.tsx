@@ -126,7 +126,13 @@ export function JobsPanel({ queue, state, counts, canWrite, onChange }: JobsPane
         />
       )}
       {bulk !== undefined && isClearable && (
-        <BulkDialog queue={queue} state={state} change={bulk} onDone={report} onClose={() => setBulk(undefined)} />
+        <BulkDialog
+          queue={queue}
+          state={state}
+          change={bulk}
+          onEnded={() => report('')}
+          onClose={() => setBulk(undefined)}
+        />
       )}
     </section>
   );

@@ -4,7 +4,7 @@
  */
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../client/queue/jobs/port.ts';
-import { requestJson } from '../api/http.ts';
+import { nodeNow, requestJson } from '../api/http.ts';
 import { scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';
 import { inTurn } from '../ui/use-poll.ts';
@@ -40,6 +40,7 @@ export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
   }
 
   const store: QueueStore = {
+    nowMs: nodeNow,
     get: (key) => reads.get(storedKey(key)),
     entries: (request) => scan(request, false),
     keys: async (request) => (await scan(request, true)).map(({ keyText }) => keyText),

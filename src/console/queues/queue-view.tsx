@@ -4,14 +4,16 @@ import { asText } from '../../client/queue/jobs/job-text.ts';
 import type { JobState, WorkerInfo } from '../../client/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { KeyName } from '../keys/entry-parts.tsx';
+import { keyLabel } from '../keys/key.ts';
 import type { QueueName } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';
+import { TokenLacks } from '../session/token-lacks.tsx';
 import { FormDialog } from '../ui/dialog.tsx';
-import { Button, Empty, ErrorNote, Facts, Note, PageHead, Panel, Table } from '../ui/parts.tsx';
+import { Button, Empty, ErrorNote, Facts, PageHead, Panel, Table } from '../ui/parts.tsx';
 import { useRepeated } from '../ui/use-poll.ts';
 import { JobsPanel } from './jobs-panel.tsx';
 import { formatWait, QueueState } from './queue-parts.tsx';
-import { adminOf, pathOf, prefixOf, readerOf, summaryOf } from './queues.ts';
+import { adminOf, pathOf, prefixOf, readerOf, summaryOf, type QueueSummary } from './queues.ts';
 import { SchedulesPanel } from './schedules-panel.tsx';
 
 interface QueueViewProps {
@@ -23,11 +25,15 @@ export function QueueView({ queue, state }: QueueViewProps) {
   const { read, write } = useAccess();
   const canRead = covers(read, prefixOf(queue));
   const canWrite = canRead && covers(write, prefixOf(queue));
+  const grant = keyLabel(prefixOf(queue));
   const [dialog, setDialog] = useState<'Pause' | 'Resume'>();
   const readQueue = async (signal: AbortSignal) => {
     const admin = await readerOf(queue, signal);
     const [summary, schedules] = await Promise.all([summaryOf(admin), admin.schedules()]);
-    return { summary, schedules };
+    const isBlank = schedules.length === 0 && isUnused(summary);
+    const isAbsent =
+      isBlank && (await admin.page({ state: 'completed', limit: 1, cursor: undefined })).jobs.length === 0;
+    return { summary, schedules, isAbsent };
   };
   const { data, error, refresh } = useRepeated(canRead ? pathOf(queue) : undefined, readQueue, { isCostly: true });
   const summary = data?.summary;
@@ -47,12 +53,18 @@ export function QueueView({ queue, state }: QueueViewProps) {
         {canWrite && summary && <Button onClick={() => setDialog(toggle)}>{toggle}…</Button>}
       </PageHead>
       <ErrorNote error={error} />
-      {!canRead && <Note tone="warn">Your token may not read this queue.</Note>}
+      {!canRead && <TokenLacks action="read this queue" lacks={`a read grant on ${grant}`} />}
+      {canRead && !canWrite && <TokenLacks action="retry, cancel or pause here" lacks={`a write grant on ${grant}`} />}
       {canRead && (
         <>
           <div class="panel padded">
             {summary === undefined ? (
               <Loading />
+            ) : data?.isAbsent === true ? (
+              <p>
+                <strong>No queue of this name was found.</strong> Check its spelling. A queue without jobs, workers or
+                schedules stores nothing, so it looks the same.
+              </p>
             ) : (
               <Facts rows={{ State: <QueueState summary={summary} />, 'Oldest wait': formatWait(summary) }} />
             )}
@@ -87,6 +99,10 @@ export function QueueView({ queue, state }: QueueViewProps) {
       )}
     </>
   );
+}
+
+function isUnused({ counts, workers, paused }: QueueSummary): boolean {
+  return !paused && workers.length === 0 && Object.values(counts).every((count) => count === 0);
 }
 
 function WorkersPanel({ workers }: { readonly workers: readonly WorkerInfo[] | undefined }) {

@@ -7,7 +7,7 @@
 import type { ResponseBody } from '../../api/schemas.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import type { KeyRange, QueueStore, QueueTx, StoredValue } from '../../client/queue/jobs/port.ts';
-import { errorCode, requestJson } from '../api/http.ts';
+import { errorCode, nodeNow, requestJson } from '../api/http.ts';
 import type { Key } from '../keys/key.ts';
 
 interface TransactionSource {
@@ -42,6 +42,7 @@ export async function runTransaction<Result>(
 }
 
 class BufferedTx implements QueueTx {
+  readonly nowMs = nodeNow;
   readonly #source: TransactionSource;
   readonly #reads = new Map<string, Promise<StoredValue | undefined>>();
   readonly #writes = new Map<string, BufferedWrite>();

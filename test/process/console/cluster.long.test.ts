@@ -69,6 +69,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     expect(gunzipSync(bytes).toString()).toMatch(/saved|c2F2ZWQ=/);
     expect(gunzipSync(bytes).toString()).toContain('"credentials":');
     await tab.expectAccessible();
+    await press('Close');
 
     await tab.page.evaluate(`{
       const real = fetch;

@@ -7,6 +7,7 @@ import { ConsoleTab } from '../support/console-tab.ts';
 import { editorCases } from './editor.ts';
 import { keyCases } from './keys.ts';
 import { libraryKeyCases } from './library-keys.ts';
+import { longActionCases } from './long-actions.ts';
 import { pathPrefixCases } from './path-prefix.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
@@ -22,6 +23,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
   describe.each([
     ['under a path prefix', pathPrefixCases],
     ['keys of collections and queues', libraryKeyCases],
+    ['long actions', longActionCases],
     ['editor', editorCases],
     ['keys', keyCases],
   ] as const)('%s', (_, cases) => {

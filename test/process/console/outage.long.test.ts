@@ -107,12 +107,13 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       times: 1,
     });
     await press('Delete 40 keys');
-    await sees('The delete failed after at least');
+    await sees('Deleted at least');
     const report = await tab.page.locator('dialog').innerText();
     const deleted = Number(/at least (\d+) keys/.exec(report)?.[1]);
     expect(deleted).toBeGreaterThan(0);
     expect(report).not.toContain('0 keys were removed');
     await tab.expectAccessible();
+    await press('Close');
 
     const staleStatus = async (key: string) =>
       (await fetch(`${cluster.nodes[0]!.url}/v1/kv/${key}?consistency=stale`)).status;

@@ -87,8 +87,42 @@ export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestC
     await open('#/queue/skewed?state=delayed');
     await press('Cancel all…');
     await press('Delete the jobs');
-    await tab.dialogClosed();
+    await sees('Cancelled 1 job.');
     expect(await jobs.counts()).toMatchObject({ waiting: 1, delayed: 0 });
+  });
+
+  it("retries and cancels by the node's time when the browser's clock is fast", async () => {
+    const jobs = await addDeadLetters(store, 'hasty', ['failed']);
+    onTestFinished(async () => {
+      await store.deletePrefix('hasty/');
+    });
+    await jobs.add(1, { id: 'later', delay: '30m' });
+    await tab.page.clock.setSystemTime(Date.now() + 3_600_000);
+    await open('#/queue/hasty?state=dead');
+    await press('failed');
+    await press('Retry');
+    await sees('Retried 1 job');
+    expect.soft(await jobs.get('failed')).toMatchObject({ state: 'waiting' });
+    await link('Waiting 1').click();
+    await press('Cancel all…');
+    await press('Delete the jobs');
+    await sees('Cancelled 1 job.');
+    expect([await jobs.get('failed'), await jobs.get('later')]).toMatchObject([undefined, { state: 'delayed' }]);
+  });
+
+  it('does not call a mistyped queue idle', async () => {
+    await open('#/queue/mial');
+    await sees('No queue of this name was found.');
+    expect(await tab.page.getByText('Idle').count()).toBe(0);
+    await tab.expectAccessible();
+  });
+
+  it('says which grant a token lacks for a queue', async () => {
+    await open('#/queue/seen', await tokenFor('onlooker', { read: ['seen/'] }));
+    await sees('Your token may not retry, cancel or pause here: it lacks a write grant on seen/.');
+    await tab.expectAccessible();
+    await tab.page.goto(`${cluster.nodes[0]!.url}/#/queue/unseen`);
+    await sees('Your token may not read this queue: it lacks a read grant on unseen/.');
   });
 
   it('spares a job that is added during the question', async () => {
@@ -102,9 +136,8 @@ export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestC
     await sees('The queue has 1 waiting job.');
     await jobs.add(2, { id: 'new' });
     await press('Delete the jobs');
-    await tab.dialogClosed();
+    await sees('Cancelled 1 job.');
     expect(await jobs.get('new')).toMatchObject({ state: 'waiting' });
-    await sees('Cancelled 1 job');
   });
 
   it('removes a schedule after asking', async () => {
@@ -149,6 +182,7 @@ export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestC
     await press('Retry all…');
     await press('Retry all');
     await sees('Retried 29 jobs');
+    await press('Close');
     await sees('No worker');
     expect(await mail.counts()).toMatchObject({ waiting: 30, dead: 0 });
   });
@@ -206,6 +240,7 @@ export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestC
     await sees('The queue has 400 waiting jobs.');
     await press('Delete the jobs');
     await sees('Cancelled 400 jobs');
+    await press('Close');
     expect(await backlog.status()).toMatchObject({ paused: true, counts: { waiting: 0, delayed: 4 } });
     await press('Resume…');
     await press('Resume');
