@@ -8,6 +8,8 @@ import { prefixesOf } from '../session/access.ts';
 import { FormDialog } from '../ui/dialog.tsx';
 import { Button, Check, ErrorNote, Field, Panel, Table } from '../ui/parts.tsx';
 import type { Polled } from '../ui/use-poll.ts';
+import { formatRate } from './rate.ts';
+import { createRole, replaceRole, rolePath } from './role-writes.ts';
 
 const builtInPurposes: Readonly<Record<string, string>> = {
   admin: 'everything',
@@ -16,12 +18,11 @@ const builtInPurposes: Readonly<Record<string, string>> = {
   backup: 'taking backups',
 };
 
-const rolePath = (name: string): string => `/v1/auth/roles/${encodeURIComponent(name)}`;
-
 export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles: Polled<ResponseBody<'roles'>> }) {
   const [editing, setEditing] = useState<RoleBody | 'new'>();
   const [deleting, setDeleting] = useState<string>();
   const roles = data?.roles ?? [];
+  const hasRates = roles.some(({ rate }) => rate !== undefined);
   return (
     <Panel
       title="Roles"
@@ -33,7 +34,7 @@ export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles
     >
       <ErrorNote error={error} />
       {roles.length > 0 && (
-        <Table label="Roles" columns={['Name', 'Read', 'Write', 'Actions']}>
+        <Table label="Roles" columns={['Name', 'Read', 'Write', hasRates && ['Rate', 'number wide'], 'Actions']}>
           {roles.map((role) => (
             <tr key={role.name}>
               <th scope="row">
@@ -41,6 +42,7 @@ export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles
               </th>
               <Prefixes prefixes={prefixesOf(role.read, role.readBase64)} />
               <Prefixes prefixes={prefixesOf(role.write, role.writeBase64)} />
+              {hasRates && <td class="number wide">{formatRate(role.rate)}</td>}
               <td class="actions">
                 {!role.builtIn && (
                   <div class="row end">
@@ -60,8 +62,7 @@ export function RolesPanel({ roles: { data, error, refresh } }: { readonly roles
       {editing !== undefined && (
         <RoleDialog
           role={editing === 'new' ? undefined : editing}
-          taken={roles.map(({ name }) => name)}
-          onSaved={refresh}
+          onSent={refresh}
           onClose={() => setEditing(undefined)}
         />
       )}
@@ -120,12 +121,12 @@ function prefixesInBase64({ allKeys, lines, kept }: Grant): string[] {
 
 interface RoleDialogProps {
   readonly role: RoleBody | undefined;
-  readonly taken: readonly string[];
-  readonly onSaved: () => void;
+  /** Also called after a conflict, so that the next form starts from the current role. */
+  readonly onSent: () => void;
   readonly onClose: () => void;
 }
 
-function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
+function RoleDialog({ role, onSent, onClose }: RoleDialogProps) {
   const [name, setName] = useState(role?.name ?? '');
   const [read, setRead] = useState(grantOf(role?.read, role?.readBase64));
   const [write, setWrite] = useState(grantOf(role?.write, role?.writeBase64));
@@ -135,13 +136,10 @@ function RoleDialog({ role, taken, onSaved, onClose }: RoleDialogProps) {
     if (!/^[a-z\d][\w.-]{0,63}$/i.test(name.trim())) {
       throw new Error('A name has 1 to 64 of A-Z a-z 0-9 . _ - and starts with a letter or digit.');
     }
-    if (role === undefined && taken.includes(name.trim()))
-      throw new Error('This role exists already. Edit it instead.');
     if (!/^([1-9]\d*)?$/.test(rate.trim())) throw new Error('A rate is a whole number from 1, or empty for no limit.');
     const limit = rate.trim() === '' ? {} : { rate: Number(rate) };
     const json = { readBase64: prefixesInBase64(read), writeBase64: prefixesInBase64(write), ...limit };
-    await requestJson(rolePath(name.trim()), { method: 'PUT', json });
-    onSaved();
+    await (role === undefined ? createRole(name.trim(), json) : replaceRole(role, json)).finally(onSent);
   }
 
   return (

@@ -9,6 +9,7 @@ import { Dialog, FormDialog } from '../ui/dialog.tsx';
 import { Button, Check, Empty, ErrorNote, Field, Note, Panel, Table } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';
 import { usePoll } from '../ui/use-poll.ts';
+import { formatRate } from './rate.ts';
 
 export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
   const { tokenId } = useAccess();
@@ -16,6 +17,7 @@ export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
   const [isCreating, setCreating] = useState(false);
   const [created, setCreated] = useState<CreatedTokenBody>();
   const [revoking, setRevoking] = useState<TokenBody>();
+  const hasRates = data?.tokens.some(({ rate }) => rate !== undefined) === true;
 
   async function create(json: RequestBodies['createToken']): Promise<void> {
     checkEncodable(json.name, 'The name');
@@ -34,7 +36,18 @@ export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
     >
       <ErrorNote error={error} />
       {data?.tokens.length ? (
-        <Table label="Tokens" columns={['Name', ['Id', 'wide'], 'Roles', ['Created', 'wide'], 'Expires', 'Actions']}>
+        <Table
+          label="Tokens"
+          columns={[
+            'Name',
+            ['Id', 'wide'],
+            'Roles',
+            hasRates && ['Rate', 'number wide'],
+            ['Created', 'wide'],
+            'Expires',
+            'Actions',
+          ]}
+        >
           {data.tokens.map((token) => (
             <tr key={token.id}>
               <th scope="row">
@@ -44,6 +57,7 @@ export function TokensPanel({ roles }: { readonly roles: readonly string[] }) {
                 <code>{token.id}</code>
               </td>
               <td>{token.roles.join(', ') || 'none'}</td>
+              {hasRates && <td class="number wide">{formatRate(token.rate)}</td>}
               <td class="wide">
                 <RelativeTime at={token.createdAt} />
               </td>

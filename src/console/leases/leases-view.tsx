@@ -28,10 +28,14 @@ export function LeasesView() {
   const ownerOf = ({ owner }: Lease): string =>
     tokens.data?.tokens.find(({ id }) => id === owner)?.name ??
     (owner === tokenId ? 'your token' : (owner ?? 'no token'));
+  const ownerOfId = (id: string): string | undefined => {
+    const lease = data?.leases.find((one) => one.id === id);
+    return lease?.owner === undefined ? undefined : ownerOf(lease);
+  };
   return (
     <>
       <PageHead title="Leases and locks" />
-      <LocksPanel onInspectLease={inspect} />
+      <LocksPanel ownerOf={ownerOfId} onInspectLease={inspect} />
       <Panel title="Leases" summary={!isAdmin && 'granted by your token'}>
         <ErrorNote error={error} />
         {data?.leases.length ? (

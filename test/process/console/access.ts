@@ -94,6 +94,118 @@ export function accessCases(tab: ConsoleTab, shared: () => { cluster: SecureTest
     await row('shop').waitFor({ state: 'detached' });
   });
 
+  it.each([
+    ['narrowed', 'before Save', 'The role has changed meanwhile'],
+    ['narrowed', 'during Save', 'The role has changed meanwhile'],
+    ['deleted', 'before Save', 'The role has been deleted meanwhile'],
+  ])('does not give its access back to a role that was %s %s', async (change, moment, message) => {
+    tab.allowFailedRequests('404|412');
+    await admin.auth.putRole('stale', { read: ['open/', 'secret/'] });
+    const withdraw = () =>
+      change === 'deleted' ? admin.auth.deleteRole('stale') : admin.auth.putRole('stale', { read: ['open/'] });
+    await open('#/access');
+    await signIn(cluster.token);
+    await press('Edit stale');
+    await field('Write prefixes, one per line').fill('open/');
+    if (moment === 'before Save') await withdraw();
+    await tab.page.route('**/v1/auth/roles/stale', async (route) => {
+      if (moment === 'during Save' && route.request().method() === 'PUT') await withdraw();
+      await route.continue();
+    });
+    await press('Save');
+    await sees(message);
+    expect((await admin.auth.getRole('stale'))?.read).toEqual(change === 'deleted' ? undefined : ['open/']);
+  });
+
+  it('does not replace a role that was created while the form for a new one was open', async () => {
+    tab.allowFailedRequests('412');
+    await open('#/access');
+    await signIn(cluster.token);
+    await press('New role…');
+    await field('Name').fill('rival');
+    await tab.page.route('**/v1/auth/roles/rival', async (route) => {
+      await admin.auth.putRole('rival', { read: ['theirs/'] });
+      await route.continue();
+    });
+    await press('Save');
+    await sees('This role exists already');
+    expect(await admin.auth.getRole('rival')).toMatchObject({ read: ['theirs/'] });
+  });
+
+  it('saves a role through a node of 0.8, which gives it no ETag', async () => {
+    await admin.auth.putRole('older', { read: ['a/'] });
+    const conditions: unknown[] = [];
+    await tab.page.route('**/v1/auth/roles/older', (route) => {
+      if (route.request().method() === 'GET') {
+        return route.fulfill({ json: { name: 'older', builtIn: false, read: ['a/'], write: [] } });
+      }
+      conditions.push(route.request().headers()['if-match']);
+      return route.continue();
+    });
+    await open('#/access');
+    await signIn(cluster.token);
+    await press('Edit older');
+    await press('Save');
+    await tab.dialogClosed();
+    expect(conditions).toEqual(['*']);
+  });
+
+  it('shows the rates of roles and tokens, and refuses too high a rate in plain words', async () => {
+    tab.allowFailedRequests('400');
+    await admin.auth.putRole('metered', { read: ['a/'], rate: 1500 });
+    await admin.auth.createToken({ name: 'metered-app', roles: ['metered'] });
+    await open('#/access');
+    await signIn(cluster.token);
+    for (const name of ['Tokens', 'Roles']) await tab.panel(name).getByText('1,500/s').waitFor();
+    await tab.expectAccessible();
+    await press('Edit metered');
+    await field('Operations per second, for each token and node').fill('2000000000');
+    await press('Save');
+    await sees('rate must be at most 1000000000.');
+  });
+
+  const lock = 'jobs/a b?#%';
+  it.each(['locks/{jobs/', `locks/{${lock}}/`])(
+    'releases a lock with %s, but spares its next holder',
+    async (grant) => {
+      const grants = [grant];
+      await admin.auth.putRole('locker', { read: grants, write: grants });
+      const { token } = await admin.auth.createToken({ name: 'locker', roles: ['locker'] });
+      const acquire = (body: object) =>
+        cluster.request('POST', `/v1/locks/${encodeURIComponent(lock)}`, { token, body: JSON.stringify(body) });
+      const { lease } = (await acquire({ ttl: '1h' })).json() as { lease: string };
+      await open('#/leases');
+      await signIn(token);
+      await tab.panel('Locks').getByText('unnamed, with your token').waitFor();
+      await tab.expectAccessible();
+      await press(`Release ${lock}`);
+      await cluster.request('DELETE', `/v1/locks/${encodeURIComponent(lock)}?lease=${lease}`);
+      await acquire({ lease, value: 'next' });
+      await press('Release');
+      await sees('so nothing was released');
+      await tab.expectAccessible();
+      await press('Cancel');
+      await row('next').waitFor();
+      await press(`Release ${lock}`);
+      await press('Release');
+      await sees('No lock is held');
+      await cluster.request('DELETE', `/v1/leases/${lease}`);
+    },
+  );
+
+  it.each([
+    ['locks/{seen/', 'Your token may not release every lock here: it lacks a write grant on locks/{seen/.'],
+    ['other/', 'Your token may not list locks: it lacks a read grant on locks/{'],
+  ])('says what a token that reads only %s lacks for locks', async (grant, line) => {
+    await using _lock = await admin.lock('seen/report');
+    await admin.auth.putRole('lock-reader', { read: [grant] });
+    await open('#/leases');
+    await signIn((await admin.auth.createToken({ name: 'lock-reader', roles: ['lock-reader'] })).token);
+    await sees(line);
+    expect(await tab.page.getByRole('button', { name: /^Release/ }).count()).toBe(0);
+    await tab.expectAccessible();
+  });
+
   it('offers a narrow token only what it may use, until it is revoked', async () => {
     await admin.auth.putRole('app', { read: ['app/', 'config/', 'locks/{app/'], write: ['app/', 'inbox/'] });
     await admin.set('config/mode', 'fixed');
