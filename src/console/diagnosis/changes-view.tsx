@@ -10,6 +10,7 @@ import { bytesOf, encodeUtf8, keyFromJson, type Key } from '../keys/key.ts';
 import type { Bytes } from '../keys/value.ts';
 import { useWriteGuard } from '../keys/write-guard.tsx';
 import { changesHref, folderHref, keyHref } from '../route.ts';
+import { ignoreSecondClick } from '../ui/dialog.tsx';
 import { download } from '../ui/download.ts';
 import { Button, Empty, ErrorNote, Note, PageHead, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
@@ -105,11 +106,6 @@ export function ChangesView({ name, delimiter, isPrefix }: ChangesViewProps) {
       </Panel>
     </>
   );
-}
-
-/** A restore moves the list down, and with it another revision's button under the pointer. */
-function ignoreSecondClick(event: MouseEvent): void {
-  if (event.detail > 1) event.stopPropagation();
 }
 
 function search(query: string, signal?: AbortSignal): Promise<Changes> {

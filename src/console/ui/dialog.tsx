@@ -40,7 +40,7 @@ export function Dialog({ title, onClose, children }: DialogProps) {
 }
 
 /** The first click of a double click may have moved another button under the pointer. */
-function ignoreSecondClick(event: MouseEvent): void {
+export function ignoreSecondClick(event: MouseEvent): void {
   if (event.detail < 2 || !(event.target instanceof Element) || event.target.closest('button') === null) return;
   event.preventDefault();
   event.stopPropagation();
