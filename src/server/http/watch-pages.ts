@@ -13,7 +13,11 @@ import { asLines, sharedValueBytesMin } from './watch-sink.ts';
 const pageBytesMax = 128 * 1024;
 
 /** Safety: the collected entries are sent before any other line, whose cursor already includes them. */
-export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>, usage?: RequestUsage): WatchSink {
+export function withPages(
+  sink: WatchSink,
+  stream: Pick<ResponseStream, 'send' | 'flush'>,
+  usage?: RequestUsage,
+): WatchSink {
   const items: BinaryItem<Uint8Array>[] = [];
   let bytes = 0;
   let lastCursor: (() => string) | undefined;
@@ -40,7 +44,10 @@ export function withPages(sink: WatchSink, stream: Pick<ResponseStream, 'send'>,
       items.push({ key, value, contentType, generation, revision, expiresAtMs: 0, ttlMs: 0, leased: false });
       bytes += bytesOfChange(put);
       lastCursor = cursor;
-      if (bytes >= pageBytesMax) flush();
+      if (bytes < pageBytesMax) return;
+      flush();
+      // The client decodes this page while the node encodes the next.
+      stream.flush();
     },
     event,
     ...(sink.transaction && { transaction: afterFlush(sink.transaction.bind(sink)) }),

@@ -41,6 +41,12 @@ export class ResponseStream {
     this.#draining = this.#drained().then(() => (this.#draining = undefined));
   }
 
+  /** Passes what was sent to the socket now. Node's response would hold it until the current tick ends. */
+  flush(): void {
+    const { buffer } = this.#options;
+    if (!this.#ended && buffer.writableCorked > 0) buffer.uncork();
+  }
+
   /** Bytes that were written but not yet flushed to the client. */
   get queuedBytes(): number {
     return this.#ended ? 0 : this.#options.buffer.writableLength;
