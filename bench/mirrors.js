@@ -4,7 +4,7 @@
  *   npm run bench -- mirrors [--out FILE]
  *
  * It compares the opening of a mirror with etcd3, and the time until a mirror has a write with the newest release, on
- * loopback and at a distance. It prints the command of each part, which repeats that part alone. It takes about five
+ * loopback and at a distance. It prints the command of each part, which repeats that part alone. It takes about seven
  * minutes, and exits with 1 if a call fails or a goal is missed.
  */
 import { compareAtDistance } from './distance.js';
