@@ -263,9 +263,17 @@ export function keyCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; 
     await acquire({ lease: id, wait: '10ms', stay: true });
     await open('#/leases');
     await row('jobs/mail').waitFor();
-    expect(await row('jobs/mail').locator('td').allInnerTexts()).toEqual(['<b>worker</b>', lease, String(token), '1']);
+    expect(await row('jobs/mail').locator('td').allInnerTexts()).toEqual([
+      '<b>worker</b>',
+      lease,
+      String(token),
+      '1',
+      'Release…',
+    ]);
     await tab.expectAccessible();
-    await row('jobs/mail').getByRole('button').click();
+    await row('jobs/mail')
+      .getByRole('button', { name: /^Lease/ })
+      .click();
     await link(`locks/{jobs/mail}/${lease}`).waitFor();
   });
 
