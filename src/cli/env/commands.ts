@@ -3,6 +3,7 @@ import { Argument, InvalidArgumentError, type Command } from 'commander';
 import { clientCommand, followsDashes, isAfterDashesWithoutNeed, literalOption } from '../keys/commands.ts';
 import { mayBeEmpty, refuseTrailingDashes, refuseUnused } from '../unused-options.ts';
 import type { EnvFlags } from './env-run.ts';
+import { reasonForReserving } from './reserved-names.ts';
 
 const namesHelp = `
 With the prefix app/, the key app/db/host is DB_HOST, and app/logLevel is
@@ -33,6 +34,11 @@ export function addEnvCommand(program: Command): void {
       if (command.length === 0) refuseTrailingDashes(env, 'Name a command, or omit the -- to print the variables.');
       else if (followsDashes(command)) refuseUnused(env, ['--json'], 'with a command');
       else askForDashes();
+      if (flags.json === true) refuseUnused(env, ['--allow'], 'with --json, which reserves no name');
+      const unreserved = flags.allow?.find((name) => reasonForReserving(name) === undefined);
+      if (unreserved !== undefined) {
+        env.error(`flotilla: --allow ${unreserved} has no effect, because that name is not reserved. Omit it.`);
+      }
       await (await import('./env-run.ts')).runEnv(prefix, command, flags);
     });
 }

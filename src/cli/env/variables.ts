@@ -22,7 +22,7 @@ export interface ConversionOptions {
   /** The prefix of every key, which is no part of its variable's name. */
   readonly folder: string;
   /** The reserved names that keys may set. */
-  readonly allowed: readonly string[];
+  readonly allowed: readonly string[] | 'all';
 }
 
 /** MAX_ARG_STRLEN of Linux, for `NAME=value` and a NUL. A shell that has a longer variable can start no program. */
@@ -41,7 +41,7 @@ export function toVariables(stored: readonly StoredValue[], { folder, allowed }:
     // Consul marks a folder with such a key.
     if (value.length === 0 && asBuffer(key).toString().endsWith('/')) continue;
     const path = asBuffer(key).toString('latin1', Buffer.byteLength(folder));
-    const name = upperSnakeCase(path);
+    const name = nameOf(path);
     const earlier = keysByName.get(name);
     const problem = problemOfPath(path) ?? problemOfName(name, earlier, allowed) ?? problemOfValue(name, value);
     if (problemOfPath(path) === undefined && earlier === undefined) keysByName.set(name, key);
@@ -51,18 +51,30 @@ export function toVariables(stored: readonly StoredValue[], { folder, allowed }:
   return problems.length === 0 ? { type: 'ok', variables } : { type: 'bad', problems };
 }
 
+/**
+ * An acronym has two capitals, or a capital and a digit, so `OAuth` starts with none. It ends before the capital that
+ * starts a word, as in `AWSRegion`. A plural or a version is no such word, as in `URLs` and `TLSv1`.
+ */
+function nameOf(path: string): string {
+  return upperSnakeCase(path.replaceAll(/(?<=[A-Z]{2}|[A-Z]\d+)(?=[A-Z][a-z])(?!.s(?![a-z])|.v\d)/g, '_'));
+}
+
 /** Each `problemOf…` completes the sentence "The key …". */
 function problemOfPath(path: string): string | undefined {
   const remedy = 'Rename it, or use another prefix';
   if (path === '') return `is the prefix itself, which leaves no name for a variable. ${remedy}`;
   if (/[^\x20-\x7e]/.test(path)) return `cannot name a variable, because it is not printable ASCII. ${remedy}`;
-  if (/^\d/.test(path)) return `would be ${upperSnakeCase(path)}, but a variable cannot start with a digit. ${remedy}`;
+  if (/^\d/.test(path)) return `would be ${nameOf(path)}, but a variable cannot start with a digit. ${remedy}`;
   return undefined;
 }
 
-function problemOfName(name: string, earlier: Uint8Array | undefined, allowed: readonly string[]): string | undefined {
+function problemOfName(
+  name: string,
+  earlier: Uint8Array | undefined,
+  allowed: ConversionOptions['allowed'],
+): string | undefined {
   if (earlier !== undefined) return `and the key ${quoteKey(earlier)} would both be ${name}. Rename or delete one`;
-  const reason = allowed.includes(name) ? undefined : reasonForReserving(name);
+  const reason = allowed === 'all' || allowed.includes(name) ? undefined : reasonForReserving(name);
   if (reason === undefined) return undefined;
   return `would set ${name}, ${reason}. Rename it, or pass --allow ${name} if you trust all writers of the prefix`;
 }

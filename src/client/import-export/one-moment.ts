@@ -95,14 +95,21 @@ function ignoreIfBarred(error: unknown): undefined {
 }
 
 /** Repeats a validated scan until the prefixes in `range` stay unchanged while `read` reads them, or gives up. */
-export async function scanMoment<Result>(
+function scanMoment<Result>(
   store: Store,
   range: readonly string[],
   read: () => Promise<Result>,
 ): Promise<ValidatedScan<Result>> {
+  return repeatScan(() => validatedScan(store, range, read));
+}
+
+/** Repeats `attempt` until it shows one moment, or gives up. */
+export async function repeatScan<Result>(
+  attempt: () => Promise<ValidatedScan<Result>>,
+): Promise<ValidatedScan<Result>> {
   const deadlineAtMs = performance.now() + scanRetriesMsMax;
   for (let scans = 1; ; scans += 1) {
-    const scan = await validatedScan(store, range, read);
+    const scan = await attempt();
     if (scan.type === 'read' || scans === scansMax || performance.now() > deadlineAtMs) return scan;
     await sleep(Math.random() * scanPauseMsMax);
   }
@@ -112,7 +119,7 @@ export async function scanMoment<Result>(
  * Safety: every mark is taken before the first value is read, and checked after the last. If all hold, no part of the
  * range changed between those two instants, even though the marks are checked in several requests.
  */
-async function validatedScan<Result>(
+export async function validatedScan<Result>(
   store: Store,
   range: readonly string[],
   read: () => Promise<Result>,
@@ -142,7 +149,7 @@ async function marksOf(store: Store, range: readonly string[]): Promise<string[]
   return marks;
 }
 
-async function checkMarks(store: Store, marks: readonly string[]): Promise<Moment['type']> {
+export async function checkMarks(store: Store, marks: readonly string[]): Promise<Moment['type']> {
   let marksAtOnce: number = rangesMax;
   for (let at = 0; at < marks.length;) {
     const ranges = marks.slice(at, at + marksAtOnce);

@@ -68,8 +68,13 @@ it('names every refused key, and sets a reserved variable only on request', asyn
   expect([code, stdout, stderr.match(/--allow \w+/g)]).toEqual([2, '', ['--allow HOME', '--allow PATH']]);
   expect(await env('bad/ --allow HOME')).toEqual(refused(2, '--allow PATH'));
   for (const flags of ['--allow HOME --allow PATH', '--allow home,path']) {
-    expect(await env(`bad/ --json ${flags}`)).toEqual(printed('{"FINE":"v","HOME":"/srv","PATH":"/bin"}\n'));
+    expect(await env(`bad/ ${flags}`)).toEqual(printed("export FINE='v'\nexport HOME='/srv'\nexport PATH='/bin'\n"));
   }
+});
+
+it('reserves no name with --json, which sets no variable', async () => {
+  await setAll({ 'bad/fine': 'v', 'bad/home': '/srv', 'bad/path': '/bin' });
+  expect(await env('bad/ --json')).toEqual(printed('{"FINE":"v","HOME":"/srv","PATH":"/bin"}\n'));
 });
 
 it('refuses more than an environment holds', async () => {
@@ -87,6 +92,8 @@ it.each([
   ['app/ psql -h db', 2, 'takes one prefix'],
   ['app/ node --version', 2, "unknown option '--version'"],
   ['app/ --json -- true', 2, '--json has no effect with a command'],
+  ['app/ --allow PATH,db_host', 2, '--allow DB_HOST has no effect, because that name is not reserved'],
+  ['app/ --allow PATH --json', 2, '--allow has no effect with --json'],
   ['app/ --allow LD_*', 2, 'Expected the name of a variable'],
 ])('refuses env %s', async (line, code, cause) => {
   expect(await env(line)).toEqual(refused(code, cause));
@@ -113,11 +120,49 @@ async function transferDuringScans(times: number): Promise<void> {
 }
 
 it('reads again if a transaction commits between two pages', async () => {
-  await transferDuringScans(2);
-  expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ A: '40', Z: '60' });
+  await transferDuringScans(1);
+  expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ A: '45', Z: '55' });
 });
 
-it('prints nothing if the keys never rest', async () => {
+/** Runs `interrupt` in place of each `getMany`. It gets that read, and the number of the call. */
+function aroundGetMany(interrupt: <Result>(read: () => Promise<Result>, call: number) => Promise<Result>): void {
+  const getMany = Reflect.get(Store.prototype, 'getMany');
+  let calls = 0;
+  vi.spyOn(Store.prototype, 'getMany').mockImplementation(function (this: Store, ...given) {
+    return interrupt(() => getMany.apply(this, given), ++calls);
+  });
+}
+
+it('reads one moment although the values never rest', async () => {
   await transferDuringScans(Infinity);
+  aroundGetMany(async (read) => {
+    await store.txn({
+      then: [
+        { op: 'put', key: 'bank/a', value: '1' },
+        { op: 'delete', key: 'bank/m' },
+        { op: 'put', key: 'bank/z', value: '99' },
+      ],
+    });
+    return read().finally(() => store.increment('bank/n'));
+  });
+  expect(await env('bank/ --json')).toEqual(printed('{"A":"1","N":"0","O":"0","P":"0","Z":"99"}\n'));
+});
+
+it.each(['bank/A1', 'bank/b', 'bank/zz'])(
+  'does not miss %s, which exists only while the values are read',
+  async (key) => {
+    await transferDuringScans(Infinity);
+    aroundGetMany(async (read, call) => {
+      if (call > 1) return read();
+      await store.txn({ then: ['bank/m', key].map((one) => ({ op: 'put', key: one, value: 'both' })) });
+      return read().finally(() => store.transaction((tx) => [tx.set('bank/m', 'alone'), tx.delete(key)]));
+    });
+    expect(JSON.parse((await env('bank/ --json')).stdout)).toMatchObject({ M: 'alone' });
+  },
+);
+
+it('prints nothing if new keys keep appearing', async () => {
+  await transferDuringScans(Infinity);
+  aroundGetMany((read, call) => store.set(`bank/new${call}`, '').then(read));
   expect(await env('bank/')).toEqual(refused(4, 'would not show one moment'));
 });

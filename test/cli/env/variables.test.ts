@@ -28,6 +28,17 @@ it.each([
   ['pool/maxSize', 'POOL_MAX_SIZE'],
   ['s3Bucket', 'S3_BUCKET'],
   ['K8S_IPv6', 'K8S_IPV6'],
+  ['AWSRegion', 'AWS_REGION'],
+  ['HTTPServer', 'HTTP_SERVER'],
+  ['apiURLPrefix', 'API_URL_PREFIX'],
+  ['EC2InstanceDBId', 'EC2_INSTANCE_DB_ID'],
+  ['S3Bucket', 'S3_BUCKET'],
+  ['DBUser', 'DB_USER'],
+  ['DBUsage', 'DB_USAGE'],
+  ['userIDs', 'USER_IDS'],
+  ['URLsToFetch', 'URLS_TO_FETCH'],
+  ['useOAuth', 'USE_OAUTH'],
+  ['TLSv1', 'TLSV1'],
   ['hosts/0', 'HOSTS_0'],
   ['__proto__', '__PROTO__'],
   ['a=$(b)', 'A___B_'],
@@ -76,6 +87,7 @@ it('refuses two keys that become one variable, even with equal values', () => {
 it('sets a reserved variable that is allowed, and reserves no everyday name', () => {
   expect(convert([['path', '/bin']], ['PATH'])).toEqual(ok({ PATH: '/bin' }));
   const names = [
+    'ENV',
     'NODE_ENV',
     'DB_PATH',
     'HOME_URL',
