@@ -115,8 +115,8 @@ describe('YAML', () => {
     ['a: 1\n---\nb: 2', '2: A second YAML document'],
     ['a: &a {b: *a}', 'inside its own anchor'],
     ['a: *.example.com', 'no anchor'],
-    ['a: !vault secret', 'the tag "!vault"'],
-    ['a: !!binary aGk=', 'the tag "!!binary"'],
+    ['a: !vault secret', '1: The value of "a" has a tag'],
+    ['a: !!binary aGk=', '1: The value of "a" has a tag'],
     ['a: {{ name }}', 'A name must be text'],
     ['a: {<<: 1}', '<< needs a map'],
     ['a: &a {}\nb:\n  <<: *a\n  <<: *a', '4: Parsers differ'],
@@ -124,6 +124,25 @@ describe('YAML', () => {
     ['- a', 'an array'],
     ['A=1\nB=2', 'a single value'],
   ])('%j is refused', (text, problem) => expect(problemOf('yaml', text)).toContain(problem));
+
+  it.each([
+    ['db:\n  pw: !hunter2', '2: The value of "pw" has a tag'],
+    ['pw: [a, !hunter2 ]', '1: The value of "pw" has a tag'],
+    ['pw: !hunter2!', '1: Invalid YAML'],
+    ['pw: !hunter2!x', '1: Invalid YAML'],
+    ['a: 1\npw: &hunter2\nb: 2', '2: The value of "pw" is empty, because & starts an anchor'],
+    ['a: 1\npw:   #hunter2\nb: 2', '2: The value of "pw" is empty, because # starts a comment'],
+    ['pw:\n  - #hunter2\n  - b', '2: The value of "pw" is empty, because # starts a comment'],
+  ])('%j is refused with the advice to quote it, and without its text', (text, problem) => {
+    expect(problemOf('yaml', text)).toContain(problem);
+    expect(problemOf('yaml', text)).toContain('in quotes');
+    expect(problemOf('yaml', text)).not.toContain('hunter2');
+  });
+
+  it('takes comments and anchors that hide no value', () => {
+    const text = 'a: # none\nb:\n#c: 1\nd: #note\n  e: 1 #note\nf: &f "" #note\ng: "#fff"\nh:\n  #i: 1\nj: #';
+    expect(keysOf('yaml', text)).toEqual({ a: '', b: '', 'd/e': '1', f: '', g: '#fff', h: '', j: '' });
+  });
 });
 
 describe('.env', () => {

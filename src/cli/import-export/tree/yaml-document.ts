@@ -19,6 +19,8 @@ const knownTags = [
   ...literalTags,
   ...['str', 'timestamp', 'map', 'seq', 'merge'].map((name) => standardTag + name),
 ];
+/** As in `color: #fff`. */
+const commentLikeValue = /[ \t]*#\S/y;
 const jsonNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 
 /** Throws an `InputError`. Line ends must be `\n`. */
@@ -30,8 +32,12 @@ export function parseYamlDocument(text: string): DocumentValue {
   const [error] = documents.flatMap(({ errors }) => errors);
   if (error !== undefined) {
     const { line, col: column } = lineCounter.linePos(error.pos[0]);
-    // A few messages end with the offending text, which may be a secret.
-    throw new InputError(`Invalid YAML: ${error.message.replace(/: .*/s, '')}.`, { line, column });
+    // The messages about tags contain the offending text, which may be a secret, and a few others end with it.
+    const finding =
+      error.code === 'TAG_RESOLVE_FAILED'
+        ? 'a tag is malformed. Put a value that starts with ! in quotes'
+        : error.message.replace(/: .*/s, '');
+    throw new InputError(`Invalid YAML: ${finding}.`, { line, column });
   }
   const [first, second] = documents.filter((document) => !isBlank(document));
   if (second !== undefined) {
@@ -40,7 +46,7 @@ export function parseYamlDocument(text: string): DocumentValue {
     });
   }
   if (first === undefined) return { type: 'map', members: new Map() };
-  return new YamlConversion(lineCounter).convert(first.contents, 0);
+  return new YamlConversion(text, lineCounter).convert(first.contents, 0, undefined);
 }
 
 /** Safety: these are the steps of `parseAllDocuments`, which would take gigabytes for 4 MiB of `[1,1,…]` or `[[[…`. */
@@ -72,6 +78,7 @@ interface Anchored {
 
 /** Safety: an alias shares the value of its anchor, and is only counted, so a bomb is refused before it is expanded. */
 class YamlConversion {
+  readonly #text: string;
   readonly #lineCounter: LineCounter;
   /** Undefined while the anchor's own value is being converted. */
   readonly #anchors = new Map<string, Anchored | undefined>();
@@ -80,22 +87,22 @@ class YamlConversion {
   /** The greatest depth within the value that is being converted. */
   #deepest = 0;
 
-  constructor(lineCounter: LineCounter) {
+  constructor(text: string, lineCounter: LineCounter) {
+    this.#text = text;
     this.#lineCounter = lineCounter;
   }
 
-  convert(node: ParsedNode | null, depth: number): DocumentValue {
+  /** `owner` is the name whose value is or contains the node. */
+  convert(node: ParsedNode | null, depth: number, owner: string | undefined): DocumentValue {
     if (node === null) return { type: 'scalar', text: '', literal: 'null' };
     if (isAlias(node)) return this.#resolve(node, depth);
     if (depth > treeLimits.depthMax) throw nestedTooDeeply(this.#placeOf(node));
-    const { anchor, tag } = node;
-    if (tag !== undefined && !knownTags.includes(tag)) {
-      throw new InputError(
-        `Import cannot evaluate the tag ${quoted(tag.replace(standardTag, '!!'))}. ` +
-          'Replace it with its result, or put the value in quotes if it is text.',
-        this.#placeOf(node),
-      );
+    const problem = this.#problemOf(node);
+    if (problem !== undefined) {
+      const subject = owner === undefined ? 'A name or value' : `The value of ${quoted(owner)}`;
+      throw new InputError(`${subject} ${problem}`, this.#placeOf(node));
     }
+    const { anchor } = node;
     const before = { characters: this.#characters, deepest: this.#deepest };
     if (anchor !== undefined) this.#anchors.set(anchor, undefined);
     this.#deepest = depth;
@@ -103,7 +110,7 @@ class YamlConversion {
     let value: DocumentValue;
     if (isScalar(node)) value = scalarOf(node);
     else if (isMap(node)) value = this.#mapOf(node, depth + 1);
-    else value = { type: 'list', items: node.items.map((item) => this.convert(item, depth + 1)) };
+    else value = { type: 'list', items: node.items.map((item) => this.convert(item, depth + 1, owner)) };
     // An anchor of the same name within the value comes later in the text, and so takes precedence.
     if (anchor !== undefined && this.#anchors.get(anchor) === undefined) {
       const characters = this.#characters - before.characters;
@@ -111,6 +118,18 @@ class YamlConversion {
     }
     this.#deepest = Math.max(this.#deepest, before.deepest);
     return value;
+  }
+
+  /** Completes "The value of …". It never shows the text, which may be a password that lacks its quotes. */
+  #problemOf(node: Exclude<ParsedNode, Alias.Parsed>): string | undefined {
+    if (node.tag !== undefined && !knownTags.includes(node.tag)) {
+      return 'has a tag, which import cannot evaluate. Replace it with its result, or put text that starts with ! in quotes.';
+    }
+    if (!isScalar(node) || node.type !== 'PLAIN' || node.source !== '') return undefined;
+    if (node.anchor !== undefined) return 'is empty, because & starts an anchor. Put the value in quotes.';
+    commentLikeValue.lastIndex = node.range[0];
+    if (!commentLikeValue.test(this.#text)) return undefined;
+    return 'is empty, because # starts a comment. Put the value in quotes, or a space after the #.';
   }
 
   #resolve(alias: Alias.Parsed, depth: number): DocumentValue {
@@ -136,14 +155,14 @@ class YamlConversion {
     let sources: readonly DocumentMap[] | undefined;
     for (const { key, value: node } of items) {
       const place = this.#placeOf(key);
-      const name = this.convert(key, depth);
+      const name = this.convert(key, depth, undefined);
       if (name.type !== 'scalar') {
         throw new InputError(
           'A name must be text. Put a value such as {{ name }} in quotes, or render it first.',
           place,
         );
       }
-      const value = this.convert(node, depth);
+      const value = this.convert(node, depth, name.text);
       if (!(isScalar(key) && key.type === 'PLAIN' && name.text === '<<')) addMember(map, name.text, { value, place });
       else if (sources === undefined) sources = mergeSources(value, place);
       else throw new InputError('Parsers differ on which of two << wins. Write one, as in <<: [*a, *b].', place);
