@@ -42,9 +42,15 @@ export async function importDump(
   refuseForeignFlags(flags, 'dump');
   // Safety: the keys of a dump are absolute, so only a prefix says which of them replace those of the target.
   if (flags.prune === true && flags.prefixes.length === 0) {
-    throw new InputError('It is an export or a backup, so --prune needs a --prefix.');
+    const alternative = mayBeSettings(dump, flags) ? ' If it holds settings, pass --format json.' : '';
+    throw new InputError(`It is an export or a backup, so --prune needs a --prefix.${alternative}`);
   }
   await apply(file, store, { dump, flags, pointMs });
+}
+
+/** `{"key":"a","value":"b"}` is a valid export, and is imported as one. With `--into` alone, a deployment may be meant. */
+function mayBeSettings({ isLoneRecord }: CheckedDump, { format, into, prefixes }: DumpFlags): boolean {
+  return isLoneRecord && format === undefined && into !== undefined && prefixes.length === 0;
 }
 
 async function apply(
@@ -72,7 +78,8 @@ async function apply(
   const summary = { format, dryRun, ...counts, dropped, ...outcome, spared: surplus?.leased, point };
   const pruned =
     outcome === undefined ? '' : `; ${dryRun ? 'would delete' : 'deleted'} ${formatCount(outcome.deleted)}`;
-  await printLines(flags, summary, [summaryLine(counts, flags) + pruned]);
+  const reading = mayBeSettings(dump, flags) ? '; read as an export (if it holds settings, pass --format json)' : '';
+  await printLines(flags, summary, [summaryLine(counts, flags) + pruned + reading]);
 }
 
 async function check(file: InputFile, cluster: ClusterCheck, flags: DumpFlags): Promise<CheckedDump> {

@@ -76,7 +76,8 @@ async function importPath(run: ImportRun, flags: ImportFlags): Promise<void> {
     };
     try {
       if (!isDocument && (point !== undefined || format !== undefined)) return await asDump();
-      const detected = await detect(file, path, isDocument ? format : undefined);
+      const mayDeploy = flags.into !== undefined && prefixes.length === 0;
+      const detected = await detect(file, path, { given: isDocument ? format : undefined, mayDeploy });
       await (detected.type === 'tree' ? deployTree(run, detected.tree, flags) : asDump(detected.advice));
     } finally {
       await file.close();

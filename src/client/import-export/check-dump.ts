@@ -13,6 +13,8 @@ import type { RecordFormat } from './records.ts';
 export interface CheckedDump {
   /** Undefined for an empty array. */
   readonly format: RecordFormat | 'backup' | undefined;
+  /** The input is one record and nothing else. */
+  readonly isLoneRecord: boolean;
   readonly records: number;
   /** The number of those records that had expired at the check. */
   readonly expired: number;
@@ -87,7 +89,7 @@ export async function checkDump(read: Rereadable, cluster: ClusterCheck, options
   problems.sort((one, other) => lineOf(one) - lineOf(other));
   const { records, expired, dropped } = tally;
   const format = parser.isBackup ? 'backup' : parser.format;
-  return { format, records, expired, keys, dropped, problems, isFullyChecked };
+  return { format, isLoneRecord: parser.isLoneRecord, records, expired, keys, dropped, problems, isFullyChecked };
 }
 
 function count(record: ImportRecord, tally: Tally, options: ImportOptions): void {

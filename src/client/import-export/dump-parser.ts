@@ -29,6 +29,8 @@ export class DumpParser {
   isBackup = false;
   /** The length of all objects so far. */
   characters = 0;
+  /** Whether the input so far is one record and nothing else, which could also be a file of settings. */
+  isLoneRecord = false;
   readonly #options: DumpOptions;
   /** Records since the last header, trailer or etcd response, including bad ones. Dumps may be concatenated. */
   #records = 0;
@@ -47,7 +49,9 @@ export class DumpParser {
   /** Returns undefined for an object that is not a record. Parsing can continue after a bad object. */
   parse({ text, place, parent }: JsonObjectText): ImportRecord | InputError | undefined {
     this.#records += 1;
+    const isFirst = this.characters === 0;
     this.characters += text.length;
+    this.isLoneRecord = false;
     try {
       const fields = parseJson(text);
       this.format ??= detect(fields, parent);
@@ -56,6 +60,7 @@ export class DumpParser {
       this.#values[record.value.length > 0 ? 'filled' : 'empty'] += 1;
       this.#allLookEncoded &&= looksEncoded(fields);
       this.#hasRecords = true;
+      this.isLoneRecord = isFirst && parent === 'none';
       if (this.format === 'consul' && typeof fields['value'] !== 'string' && this.#options.format === undefined) {
         throw new InputError(
           'The record has no "value", which Consul always writes. To make it empty, pass --format consul.',

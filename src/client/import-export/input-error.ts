@@ -16,12 +16,19 @@ export class InputError extends Error {
   }
 }
 
+const unknownFormatStart = 'Unknown format';
+
 export function unknownFormat(finding: string, place?: Place): InputError {
   return new InputError(
-    `Unknown format: ${finding}. Import reads the JSON of "flotilla export", "flotilla scan --json", ` +
+    `${unknownFormatStart}: ${finding}. Import reads the JSON of "flotilla export", "flotilla scan --json", ` +
       '"etcdctl get --prefix -w json" and "consul kv export", but no etcd or Consul snapshots.',
     place,
   );
+}
+
+/** Whether the error is from `unknownFormat`: the input is no dump at all, as opposed to a damaged one. */
+export function isUnknownFormat({ message }: InputError): boolean {
+  return message.startsWith(unknownFormatStart);
 }
 
 /** Quotes the start of a user's text for a message. */

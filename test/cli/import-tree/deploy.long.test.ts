@@ -272,6 +272,32 @@ describe('the input', () => {
     expect([(await flotilla(`${words} --into app/`)).code, await stored()]).toEqual([0, { 'app/a': '1' }]);
   });
 
+  it('is called an export if it is one record, which could also be settings', async () => {
+    const imported = 'imported 1 key: 0 new, 1 replaced';
+    await store.set('app/a', 'old');
+    expect((await deploy({ key: 'a', value: 'b' })).stdout).toBe(
+      `${imported}; read as an export (if it holds settings, pass --format json)\n`,
+    );
+    expect((await deploy({ key: 'a', value: 'b' }, '--format flotilla')).stdout).toBe(`${imported}\n`);
+    expect(await deploy({ key: 'a', value: 'b' }, '--prune')).toMatchObject({ code: 2, stderr: text('--format json') });
+    const input = `${header}${record}{"end":true,"keys":1}`;
+    expect((await flotilla('- --into app/', { input })).stdout).toBe(`${imported}\n`);
+    expect((await flotilla('- --into app/ --prune', { input })).stderr).not.toContain('--format json');
+  });
+
+  it.each([
+    ['a.json', '[1,2]', 'an array'],
+    ['a.json', '[{"name": "a"}]', 'an array'],
+    ['a.toml', '[db]\nhost = "a"', 'convert it'],
+    ['a.toml', 'host = "a"', 'convert it'],
+  ])('%s with %j is refused with the formats that a deployment takes', async (name, content, remedy) => {
+    write({ [name]: content });
+    const { code, stderr } = await flotilla(`${name} --into app/`);
+    expect([code, stderr]).toEqual([2, text('a JSON object, YAML, a .env file, a directory or an export')]);
+    expect(stderr).toContain(remedy);
+    expect(stderr).not.toMatch(/etcd|cannot start/);
+  });
+
   it('may use the names of a dump for settings', async () => {
     const settings = { format: 'json', header: { name: 'X-Id' }, end: '17:00', key: 'k', tls: { key: 'k', value: 1 } };
     expect((await deploy(settings)).code).toBe(0);

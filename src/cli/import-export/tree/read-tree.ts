@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 import { isClusterFolder } from '../../../archive/names.ts';
 import { decodeStream, decodeText, EncodingError } from '../../../base/text-encoding.ts';
 import { DumpParser } from '../../../client/import-export/dump-parser.ts';
-import { InputError } from '../../../client/import-export/input-error.ts';
+import { InputError, isUnknownFormat } from '../../../client/import-export/input-error.ts';
 import type { InputFile } from '../../../client/import-export/input-file.ts';
 import { readDump } from '../../../client/import-export/read-dump.ts';
 import { flatten, type DocumentValue } from './document.ts';
@@ -19,6 +19,8 @@ export type Detected =
 /** A parser takes many times the size of its text, and that of YAML several hundred times. */
 const mebibytesMax: Readonly<Record<DocumentFormat, number>> = { json: 16, yaml: 4, env: 16 };
 
+const formatAdvice = 'If it is YAML or .env, pass --format yaml or --format env.';
+
 /** Whether a directory has the folder of a cluster, or is one. Its files may still be missing or corrupt. */
 export async function holdsArchive(directory: string): Promise<boolean> {
   if (isClusterFolder(basename(resolve(directory)))) return true;
@@ -26,17 +28,30 @@ export async function holdsArchive(directory: string): Promise<boolean> {
   return entries.some((entry) => !entry.isFile() && isClusterFolder(entry.name));
 }
 
-/** `given` is the format that the user has named. Throws an `InputError`. */
-export async function detect(file: InputFile, path: string, given: DocumentFormat | undefined): Promise<Detected> {
+export interface DetectOptions {
+  /** The format that the user has named. */
+  readonly given: DocumentFormat | undefined;
+  /** The options are those of a deployment, so an unknown format is explained in its terms. */
+  readonly mayDeploy: boolean;
+}
+
+/** Throws an `InputError`. */
+export async function detect(file: InputFile, path: string, { given, mayDeploy }: DetectOptions): Promise<Detected> {
   if (given !== undefined) return { type: 'tree', tree: flatten(await parse(await textOf(file, given), given), given) };
-  if (await beginsAsDump(file)) return { type: 'dump' };
+  const problem = await problemAsDump(file);
+  if (problem === undefined) return { type: 'dump' };
   const start = await startOf(file);
   const format = formatOfName(path) ?? (start.startsWith('{') ? 'json' : undefined);
+  if (mayDeploy && start !== '' && isUnknownFormat(problem)) {
+    if (format === undefined) throw notDeployable('Its format is unknown', `${formatAdvice} Otherwise convert it.`);
+    if (format === 'json' && start.startsWith('[')) {
+      throw notDeployable('It holds an array, which has no name', 'Give it a name, or store it with "flotilla put".');
+    }
+  }
   // The reader of dumps explains what is wrong with compressed or empty input, and with an array, which Consul writes.
   if (format !== 'yaml' && format !== 'env' && /^(?:$|\[)/.test(start)) return { type: 'dump' };
   // Almost any text is valid YAML, even the error message of a command earlier in the pipeline.
-  if (format === undefined)
-    return { type: 'dump', advice: 'If it is YAML or .env, pass --format yaml or --format env.' };
+  if (format === undefined) return { type: 'dump', advice: formatAdvice };
   const dump = { type: 'dump', advice: `If it holds settings and is no export, pass --format ${format}.` } as const;
   try {
     const root = await parse(await textOf(file, format), format);
@@ -47,13 +62,21 @@ export async function detect(file: InputFile, path: string, given: DocumentForma
   }
 }
 
-/** Whether the first record is valid, or the input is a whole dump without records. */
-async function beginsAsDump(file: InputFile): Promise<boolean> {
+function notDeployable(finding: string, remedy: string): InputError {
+  return new InputError(
+    `${finding}. Import takes a JSON object, YAML, a .env file, a directory or an export. ${remedy}`,
+  );
+}
+
+/** Undefined if the first record is valid, or the input is a whole dump without records. */
+async function problemAsDump(file: InputFile): Promise<InputError | undefined> {
   try {
-    for await (const record of readDump(() => file.read(), new DumpParser({}))) return !(record instanceof InputError);
-    return true;
+    for await (const record of readDump(() => file.read(), new DumpParser({}))) {
+      return record instanceof InputError ? record : undefined;
+    }
+    return undefined;
   } catch (error) {
-    if (error instanceof InputError) return false;
+    if (error instanceof InputError) return error;
     throw error;
   }
 }
