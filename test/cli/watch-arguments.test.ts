@@ -52,6 +52,7 @@ it.each([
   ['watch -- echo hello', /^2 .*flotilla watch PREFIX -- COMMAND/],
   ['watch --key k --', /^2 .*nothing follows the --/],
   ['watch p --coalesce', /^2 .*--coalesce needs a command/],
+  ['watch p --no-transactions', /^2 .*--no-transactions has no effect without a command/],
   ['watch p --key k -- echo', /^2 .*either a prefix or --key/],
 ])('%s is refused', async (line, message) => {
   expect(await parsed(line)).toMatch(message);

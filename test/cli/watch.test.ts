@@ -89,6 +89,25 @@ describe('watch', () => {
     expect(ran).toEqual({ code: 1, stdout: 'put user/1 = Ada\n', stderr });
   });
 
+  it('does not offer a cursor that the node has refused', async () => {
+    const node = await startStub(() => refusal('invalid_request'));
+    toClose.push(node);
+    const { stderr } = await runInProcess(['watch', '--from', 'c0', '--server', node.url]);
+    expect(stderr).toBe('flotilla: The stub says invalid_request.\n');
+  });
+
+  it('refuses --initial with a cursor that resumes only changes', async () => {
+    const node = await stub(watched(changes));
+    const { code, stderr } = await runInProcess(['watch', '--from', 'c0', '--initial', '--server', node.url]);
+    expect(code).toBe(2);
+    expect(stderr).toMatch(/^[^\n]*Omit --from [^\n]* omit --initial [^\n]*\n$/);
+  });
+
+  it('describes the variables of a transaction in its help', async () => {
+    const { stdout } = await runInProcess(['watch', '--help']);
+    expect(stdout.replaceAll('\n', ' ')).toMatch(/expire or transaction\).*"transaction".*_COUNT.*--coalesce/);
+  });
+
   it('takes a prefix or a key', async () => {
     const ran = await run(['watch', 'a', '--key', 'b']);
     expect(ran).toMatchObject({

@@ -202,6 +202,9 @@ function addWatch(program: Command): void {
         program.error('flotilla: --coalesce needs a command, as in "flotilla watch PREFIX --coalesce -- COMMAND".');
       }
       if (command.length === 0) refuseTrailingDashes(program, 'Name a command, or omit the -- to print the changes.');
+      if (flags.transactions === false && command.length === 0) {
+        program.error('flotilla: --no-transactions has no effect without a command. Omit it.');
+      }
       const { runWatch } = await import('./watch-run.ts');
       await runWatch(prefix, command, flags);
     });
@@ -209,10 +212,11 @@ function addWatch(program: Command): void {
 
 const watchCommandHelp = `
 The command reads the value on standard input, or with --json the whole event.
-Its environment has FLOTILLA_EVENT_TYPE (put, delete or expire) and
+Its environment has FLOTILLA_EVENT_TYPE (put, delete, expire or transaction),
 FLOTILLA_EVENT_KEY, _KEY_BASE64, _REVISION, _ETAG, _CONTENT_TYPE and _CURSOR.
 For a transaction that changes several keys it runs once, with the type
-"transaction", no key, and the whole event as JSON on standard input.
+"transaction", no key, the number of changes in FLOTILLA_EVENT_COUNT, and the
+whole event as JSON on standard input.
 If it fails, the watch ends with its exit code, and the printed cursor repeats
 that change. With --coalesce it gets only the last of the changes, and their
 number in FLOTILLA_EVENT_COUNT.`;

@@ -1,5 +1,7 @@
 /** `flotilla watch` and `flotilla cursor`. */
+import { isListingCursor } from '../../base/watch-cursor.ts';
 import { FlotillaError } from '../../client/connect.ts';
+import { invalidArgument } from '../../client/flotilla-error.ts';
 import { definedOnly } from './run.ts';
 import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { line, print, printNotice, withStore, type ClientFlags } from '../session/session.ts';
@@ -24,6 +26,9 @@ interface WatchConsumer {
   consume(event: CountedEvent): Promise<boolean>;
 }
 
+/** After these errors, the same cursor would be refused again: it is wrong, too old, or from a replaced cluster. */
+const cursorRefusals = ['invalid_argument', 'invalid_request', 'cursor_expired', 'wrong_cluster'];
+
 export async function runCursor(prefix: string | undefined, flags: WatchFlags): Promise<void> {
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
@@ -43,6 +48,12 @@ export async function runWatch(
   await withStore(flags, async (store) => {
     await refusePattern(store, prefix, flags);
     const { key, from, initial, transactions = command.length > 0 } = flags;
+    if (initial === true && from !== undefined && !isListingCursor(from)) {
+      throw invalidArgument(
+        'This cursor resumes changes only, so it cannot be combined with --initial. ' +
+          'Omit --from to list the current entries, or omit --initial to resume.',
+      );
+    }
     const options = definedOnly({ prefix: prefix === '' ? undefined : prefix, key, from });
     let cursor = from;
     try {
@@ -54,9 +65,7 @@ export async function runWatch(
         ({ cursor } = event);
       }
     } catch (error) {
-      // A cursor that has expired, or whose cluster was replaced, cannot be resumed.
-      if (error instanceof FlotillaError && ['cursor_expired', 'wrong_cluster'].includes(error.code))
-        cursor = undefined;
+      if (error instanceof FlotillaError && cursorRefusals.includes(error.code)) cursor = undefined;
       throw error;
     } finally {
       // Scripts parse this line.
