@@ -4,8 +4,9 @@ import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import type { SelfBody } from '../api/auth-schemas.ts';
 import { errorCode } from './api/http.ts';
 import { AccessContext, accessOf } from './session/access.ts';
-import { SignIn } from './session/sign-in.tsx';
-import { currentToken, onTokenChange } from './session/token.ts';
+import { SignIn, type SignInProps } from './session/sign-in.tsx';
+import { onSignOutElsewhere } from './session/sign-outs.ts';
+import { endSession, guardSession, takeRefusal } from './session/token.ts';
 import { Shell } from './shell.tsx';
 import { ErrorNote } from './ui/parts.tsx';
 import { usePoll } from './ui/use-poll.ts';
@@ -13,25 +14,20 @@ import { usePoll } from './ui/use-poll.ts';
 /** How soon the console notices a change to the token's roles. */
 const grantsIntervalMs = 10_000;
 
-function Console() {
-  const [wasRefused, setWasRefused] = useState(false);
-  const [token, setToken] = useState(currentToken);
-  useLayoutEffect(() => {
-    onTokenChange((reason) => {
-      setWasRefused(reason === 'refused');
-      setToken(currentToken());
-    });
-  }, []);
-  // The key discards everything that an earlier token has read.
-  return <Session key={token ?? ''} wasRefused={wasRefused} />;
+function Console({ wasRefused }: { readonly wasRefused: boolean }) {
+  const [attempt, setAttempt] = useState(0);
+  // The key discards the refusal that led to the sign-in form.
+  return <Session key={attempt} wasRefused={wasRefused} onSignedIn={() => setAttempt(attempt + 1)} />;
 }
 
-function Session({ wasRefused }: { readonly wasRefused: boolean }) {
+function Session({ wasRefused, onSignedIn }: SignInProps) {
   const [needsToken, setNeedsToken] = useState(false);
   const self = usePoll<SelfBody>(needsToken ? undefined : '/v1/auth/self', { intervalMs: grantsIntervalMs });
   if (errorCode(self.error) === 'unauthenticated') setNeedsToken(true);
   const access = useMemo(() => self.data && accessOf(self.data), [self.data]);
-  if (needsToken) return <SignIn wasRefused={wasRefused} />;
+  const tokenId = self.data?.id;
+  useLayoutEffect(() => onSignOutElsewhere((id) => id === tokenId && endSession('signed-out')), [tokenId]);
+  if (needsToken) return <SignIn wasRefused={wasRefused} onSignedIn={onSignedIn} />;
   if (self.data === undefined || access === undefined) {
     return (
       <main class="sign-in">
@@ -47,4 +43,13 @@ function Session({ wasRefused }: { readonly wasRefused: boolean }) {
   );
 }
 
-render(<Console />, document.getElementById('console') ?? document.body);
+const root = document.getElementById('console') ?? document.body;
+guardSession(() =>
+  render(
+    <main class="sign-in">
+      <h1 class="muted">Signed out</h1>
+    </main>,
+    root,
+  ),
+);
+render(<Console wasRefused={takeRefusal()} />, root);

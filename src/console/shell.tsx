@@ -9,7 +9,6 @@ import { NodeLink } from './cluster/node-link.tsx';
 import { ChangesView } from './diagnosis/changes-view.tsx';
 import { LoadView } from './diagnosis/load-view.tsx';
 import { SizesView } from './diagnosis/sizes-view.tsx';
-import { discardDrafts } from './keys/drafts.ts';
 import { FolderView } from './keys/folder-view.tsx';
 import { KeyView, NewKeyView } from './keys/key-view.tsx';
 import { keyLabel, type Key } from './keys/key.ts';
@@ -22,7 +21,8 @@ import { QueuesView } from './queues/queues-view.tsx';
 import { pathOf } from './queues/queues.ts';
 import { changesHref, folderHref, parseRoute, sizesHref, type Route } from './route.ts';
 import { useAccess, type Access } from './session/access.ts';
-import { setToken } from './session/token.ts';
+import { announceSignOut } from './session/sign-outs.ts';
+import { endSession } from './session/token.ts';
 import { focusTitle } from './ui/dialog.tsx';
 import { Button, Logo, PageHead, Status } from './ui/parts.tsx';
 import { Tasks } from './ui/task-dialog.tsx';
@@ -54,8 +54,8 @@ export function Shell({ self }: { readonly self: SelfBody }) {
   useEffect(() => void (document.title = `${alert}${name} · Flotilla`), [alert, name]);
 
   function signOut(): void {
-    discardDrafts();
-    setToken(undefined);
+    if (self.id !== null) announceSignOut(self.id);
+    endSession('signed-out');
   }
 
   return (

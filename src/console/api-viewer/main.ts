@@ -1,4 +1,5 @@
 /** Starts Swagger UI on `/docs`. It runs in the browser; `config/build/assets.js` bundles it. */
+import { onSignOutElsewhere } from '../session/sign-outs.ts';
 import { canTry, deepLink, forViewer, type ViewedDocument } from './document.ts';
 
 declare const SwaggerUIBundle: (options: object) => unknown;
@@ -12,9 +13,18 @@ const fragment = location.hash;
 /** A proxy may serve the API under a path prefix. */
 const base = location.origin + location.pathname.replace(/\/[^/]*\/?$/, '');
 let viewed: ViewedDocument | undefined;
+let wasAuthorized = false;
 
 const plugin = {
   statePlugins: {
+    auth: {
+      wrapActions: {
+        authorize: (authorize: (credentials: unknown) => unknown) => (credentials: unknown) => {
+          wasAuthorized = true;
+          return authorize(credentials);
+        },
+      },
+    },
     spec: {
       wrapActions: {
         updateSpec: (update: (text: string) => unknown, system: SwaggerSystem) => (text: string) => {
@@ -31,6 +41,15 @@ const plugin = {
     },
   },
 };
+
+/** Swagger UI holds the token that it was given, and shows it with every response. Only a reload clears both. */
+function forgetToken(): void {
+  if (!wasAuthorized) return;
+  document.body.replaceChildren();
+  location.reload();
+}
+window.addEventListener('pageshow', ({ persisted }) => persisted && forgetToken());
+onSignOutElsewhere(forgetToken);
 
 if (matchMedia('(prefers-color-scheme: dark)').matches) document.documentElement.classList.add('dark-mode');
 

@@ -2,9 +2,14 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { requestJson } from '../api/http.ts';
 import { Button, ErrorNote, Field, Form, Logo, Note } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
-import { setToken } from './token.ts';
+import { startSession } from './token.ts';
 
-export function SignIn({ wasRefused }: { readonly wasRefused: boolean }) {
+export interface SignInProps {
+  readonly wasRefused: boolean;
+  readonly onSignedIn: () => void;
+}
+
+export function SignIn({ wasRefused, onSignedIn }: SignInProps) {
   const [text, setText] = useState('');
   const input = useRef<HTMLInputElement>(null);
   const action = useAction();
@@ -19,7 +24,8 @@ export function SignIn({ wasRefused }: { readonly wasRefused: boolean }) {
       throw new Error('Paste the whole token and nothing else: flt_ and 43 more characters.');
     }
     await requestJson('/v1/auth/self', { headers: { Authorization: `Bearer ${token}` } });
-    setToken(token);
+    startSession(token);
+    onSignedIn();
   }
 
   return (

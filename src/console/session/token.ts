@@ -1,37 +1,64 @@
 /**
  * The token is kept in the tab's sessionStorage and sent only in the Authorization header. Unlike a cookie, it is never
  * attached to a request that another site causes.
+ *
+ * A page serves one token. When the token ends, the page reloads, which discards whatever it has read, drafted or
+ * started. No other module has to clean up.
  */
 import { pathPrefix } from '../base-url.ts';
 
 /** One origin may serve several clusters under different prefixes. */
 const storageKey = (): string => `flotilla.token${pathPrefix()}`;
+const storedToken = (): string | undefined => withStorage((storage) => storage.getItem(storageKey())) ?? undefined;
 
-type Listener = (reason: 'changed' | 'refused') => void;
-
-let token = withStorage((storage) => storage.getItem(storageKey())) ?? undefined;
-let listener: Listener | undefined;
+let token = storedToken();
+let hasEnded = false;
+let onEnd: (() => void) | undefined;
 
 export const currentToken = (): string | undefined => token;
 
-export function onTokenChange(next: Listener): void {
-  listener = next;
-}
-
-export function setToken(next: string | undefined, reason: 'changed' | 'refused' = 'changed'): void {
+export function startSession(next: string): void {
   token = next;
-  withStorage((storage) =>
-    next === undefined ? storage.removeItem(storageKey()) : storage.setItem(storageKey(), next),
-  );
-  listener?.(reason);
+  withStorage((storage) => storage.setItem(storageKey(), next));
 }
 
-/** A late response to an earlier token must not end the current session. */
+export function endSession(reason: 'signed-out' | 'refused'): void {
+  withStorage((storage) => storage.removeItem(storageKey()));
+  history.replaceState(reason, '');
+  discardPage();
+}
+
+/** A late response must not end a session twice. */
 export function tokenRefused(refused: string): void {
-  if (refused === token) setToken(undefined, 'refused');
+  if (refused === token) endSession('refused');
 }
 
-/** Where the browser blocks storage, the token lasts until the page is reloaded. */
+/** Whether the previous page ended because a node refused its token. Only the first call can return true. */
+export function takeRefusal(): boolean {
+  const wasRefused = history.state === 'refused';
+  history.replaceState(null, '');
+  return wasRefused;
+}
+
+/** `clear` empties the page, which stays visible until the node answers the reload. Call it before any rendering. */
+export function guardSession(clear: () => void): void {
+  onEnd = clear;
+  // The user may have signed out or in while this page was in the back/forward cache.
+  window.addEventListener('pageshow', ({ persisted }) => persisted && storedToken() !== token && discardPage());
+  // A question about unsaved work would let the page outlive its token.
+  window.addEventListener('beforeunload', (event) => hasEnded && event.stopImmediatePropagation(), { capture: true });
+  // Going to another fragment cancels a reload that is in flight.
+  window.addEventListener('hashchange', () => hasEnded && location.reload());
+}
+
+function discardPage(): void {
+  token = undefined;
+  hasEnded = true;
+  onEnd?.();
+  location.reload();
+}
+
+/** Where the browser blocks storage, the token lasts until the user leaves or reloads the page. */
 function withStorage<T>(use: (storage: Storage) => T): T | undefined {
   try {
     return use(sessionStorage);
