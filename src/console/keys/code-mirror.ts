@@ -5,7 +5,7 @@
 import { history, historyKeymap, standardKeymap } from '@codemirror/commands';
 import { jsonLanguage } from '@codemirror/lang-json';
 import { HighlightStyle, syntaxHighlighting } from '@codemirror/language';
-import { Compartment, EditorState, Transaction, type Extension } from '@codemirror/state';
+import { Compartment, EditorState, type Extension } from '@codemirror/state';
 import { Decoration, EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import { withLineFeeds } from './value.ts';
@@ -25,30 +25,27 @@ export interface CodeEditor {
   readonly destroy: () => void;
 }
 
-/** `onText` reports the user's edits, but not the text passed to `show`. */
+/** `onText` reports the user's edits, but not the text passed to `show`. Undo covers only those edits. */
 export function createCodeEditor(host: HTMLElement, label: string, onText: (text: string) => void): CodeEditor {
   const options = new Compartment();
-  const view = new EditorView({
-    // The policy forbids the <style> element that CodeMirror adds to a document. A shadow root adopts a style sheet.
-    parent: host.attachShadow({ mode: 'open' }),
-    extensions: [
-      fixedExtensions,
-      options.of([]),
-      EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
-      EditorView.updateListener.of(({ docChanged, transactions, state }) => {
-        const isEdit = docChanged && !transactions.some((one) => one.annotation(Transaction.remote));
-        if (isEdit) onText(state.doc.toString());
-      }),
-    ],
-  });
+  const stateOf = (doc: string): EditorState =>
+    EditorState.create({
+      doc,
+      extensions: [
+        fixedExtensions,
+        options.of([]),
+        EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
+        EditorView.updateListener.of(({ docChanged, state }) => docChanged && onText(state.doc.toString())),
+      ],
+    });
+  // The policy forbids the <style> element that CodeMirror adds to a document. A shadow root adopts a style sheet.
+  const view = new EditorView({ parent: host.attachShadow({ mode: 'open' }), state: stateOf('') });
   return {
-    show: (state) =>
-      view.dispatch({
-        changes:
-          view.state.doc.toString() === state.text ? [] : { from: 0, to: view.state.doc.length, insert: state.text },
-        effects: options.reconfigure(extensionsFor(state)),
-        annotations: Transaction.remote.of(true),
-      }),
+    show: (state) => {
+      // A new state has no history, so Undo cannot bring back the text that this one replaces.
+      if (view.state.doc.toString() !== state.text) view.setState(stateOf(state.text));
+      view.dispatch({ effects: options.reconfigure(extensionsFor(state)) });
+    },
     moveCursorTo: (anchor) => view.dispatch({ selection: { anchor }, scrollIntoView: true }),
     focus: () => view.focus(),
     destroy: () => view.destroy(),

@@ -1,10 +1,12 @@
+import { useMemo } from 'preact/hooks';
 import type { Entry } from '../api/keys.ts';
-import { formatCount } from '../format.ts';
+import { ValueDiff } from '../diagnosis/value-diff.tsx';
+import { formatBytes } from '../format.ts';
 import { Dialog } from '../ui/dialog.tsx';
-import { Button, ErrorNote } from '../ui/parts.tsx';
+import { Button, ErrorNote, Table } from '../ui/parts.tsx';
 import type { Action } from '../ui/use-action.ts';
-import { draftBytes, type Draft } from './drafts.ts';
-import { ValuePreview } from './entry-parts.tsx';
+import { draftBytes, rebase, type Draft } from './drafts.ts';
+import { ExpiryTime } from './entry-parts.tsx';
 
 interface ConflictDialogProps {
   /** The version that made the save fail, or `null` if the key is gone. */
@@ -18,21 +20,12 @@ interface ConflictDialogProps {
 
 export function ConflictDialog({ stored, draft, action, onOverwrite, onDiscard, onClose }: ConflictDialogProps) {
   const cause = stored === null ? 'was deleted or has expired' : draft.base === null ? 'was created' : 'was changed';
+  // The page renders again with every poll of the cluster, which must not repeat the comparison.
+  const comparison = useMemo(() => <Comparison stored={stored} result={rebase(draft, stored)} />, [stored, draft]);
   return (
     <Dialog title="Conflict: your changes were not saved" onClose={onClose}>
       <p>The key {cause} while you were editing it.</p>
-      <div class="versions">
-        <div class="field">
-          <span class="label">Stored now{stored && `, revision ${formatCount(stored.revision)}`}</span>
-          {stored ? <ValuePreview label="Stored value" bytes={stored.bytes} /> : <p class="muted">No value</p>}
-          <small>{stored?.contentType}</small>
-        </div>
-        <div class="field">
-          <span class="label">Yours</span>
-          <ValuePreview label="Your value" bytes={draftBytes(draft)} />
-          <small>{draft.contentType}</small>
-        </div>
-      </div>
+      {comparison}
       <ErrorNote error={action.error} isWrite />
       <div class="row end">
         <Button onClick={onClose}>Keep editing</Button>
@@ -42,5 +35,34 @@ export function ConflictDialog({ stored, draft, action, onOverwrite, onDiscard, 
         </Button>
       </div>
     </Dialog>
+  );
+}
+
+/** Shows everything that saving `result` would change. */
+function Comparison({ stored, result }: { readonly stored: Entry | null; readonly result: Draft }) {
+  const bytes = draftBytes(result);
+  const expiresAt = result.expiry === 'keep' ? result.base?.expiresAt : undefined;
+  const rows = [
+    ['Size', stored && formatBytes(stored.bytes.length), formatBytes(bytes.length)],
+    ['Type', stored && (stored.contentType || 'none'), result.contentType || 'none'],
+    [
+      'Expires',
+      stored && <ExpiryTime at={stored.expiresAt} />,
+      result.expiry === 'after' ? `after ${result.ttl}` : <ExpiryTime at={expiresAt} />,
+    ],
+  ] as const;
+  return (
+    <div class="stack versions">
+      <Table label="Versions" columns={['Property', '− Stored now', '+ With yours']}>
+        {rows.map(([name, before, after]) => (
+          <tr key={name}>
+            <th scope="row">{name}</th>
+            <td>{before ?? '–'}</td>
+            <td>{after}</td>
+          </tr>
+        ))}
+      </Table>
+      <ValueDiff before={stored?.bytes ?? new Uint8Array()} after={bytes} />
+    </div>
   );
 }

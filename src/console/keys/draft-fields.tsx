@@ -40,7 +40,8 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
     if (file === undefined) return;
     if (file.size > uploadBytesMax)
       throw new Error(`The file has ${formatBytes(file.size)}, more than a value can hold.`);
-    const contentType = base?.contentType || file.type;
+    // The browser knows a file's type only by its extension.
+    const contentType = draft.isTypeEntered ? draft.contentType : file.type || (base?.contentType ?? '');
     edit({ ...draftValue(new Uint8Array(await file.arrayBuffer())), contentType });
   }
 
@@ -97,14 +98,14 @@ export function DraftFields({ name, draft, canWrite, isSaving, onChange }: Draft
             value={draft.contentType}
             placeholder="none"
             readOnly={readOnly}
-            onText={(contentType) => edit({ contentType })}
+            onText={(contentType) => edit({ contentType, isTypeEntered: true })}
           />
           <Select
             label="Expiry"
             value={draft.expiry}
             options={[
-              ...(base?.expiresAt === undefined ? [] : [['keep', 'Keep the current expiry'] as const]),
-              ['never', 'Never'],
+              ['keep', base === null ? 'Never' : 'Keep the current expiry'],
+              ...(base === null ? [] : [['never', 'Never'] as const]),
               ['after', 'After a TTL'],
             ]}
             onSelect={(expiry) => edit({ expiry })}

@@ -12,6 +12,9 @@ export interface Draft {
   /** The editor's content. Undefined while the value is binary. */
   readonly text: string | undefined;
   readonly contentType: string;
+  /** The user entered the content type, so an upload does not replace it. */
+  readonly isTypeEntered: boolean;
+  /** Starts as `keep` even without a TTL, because a `touch` can add one and leave the ETag unchanged. */
   readonly expiry: Expiry['type'];
   readonly ttl: string;
 }
@@ -21,7 +24,8 @@ export function draftOf(base: Entry | null): Draft {
     base,
     ...draftValue(base?.bytes ?? new Uint8Array()),
     contentType: base?.contentType ?? defaultContentType,
-    expiry: base?.expiresAt === undefined ? 'never' : 'keep',
+    isTypeEntered: false,
+    expiry: 'keep',
     ttl: '',
   };
 }
@@ -35,8 +39,35 @@ export function draftBytes({ original, text }: Draft): Bytes {
   return text === undefined ? original : editedBytes(original, text);
 }
 
-/** The write that stores the draft in place of `replaced`. Throws if the draft is incomplete. */
-export function writeOf(key: Key, draft: Draft, replaced: Entry | null | undefined): Write {
+/** Which parts differ from the version that the user started from. */
+export function changesOf(draft: Draft): Record<'value' | 'contentType' | 'expiry', boolean> {
+  const start = draftOf(draft.base);
+  const bytes = draftBytes(draft);
+  return {
+    value: bytes.length !== start.original.length || bytes.some((byte, index) => byte !== start.original[index]),
+    contentType: draft.isTypeEntered || draft.contentType !== start.contentType,
+    expiry: draft.expiry !== start.expiry,
+  };
+}
+
+/** Applies the user's changes to a newer version, whose other parts stay. A deleted key has no parts to keep. */
+export function rebase(draft: Draft, stored: Entry | null): Draft {
+  if (stored === null) return draft;
+  const changes = changesOf(draft);
+  return {
+    ...draft,
+    base: stored,
+    ...(!changes.value && draftValue(stored.bytes)),
+    ...(!changes.contentType && { contentType: stored.contentType }),
+  };
+}
+
+/**
+ * The write that stores the draft's changes over `replaced`, which is undefined if the token may not read it. Throws if
+ * the draft is incomplete.
+ */
+export function writeOf(key: Key, edited: Draft, replaced: Entry | null | undefined): Write {
+  const draft = replaced ? rebase(edited, replaced) : edited;
   checkEncodable(draft.text ?? '', 'The value');
   const expected = replaced && replaced.etag;
   return {
@@ -61,8 +92,6 @@ const drafts = new Map<string, Draft>();
 window.addEventListener('beforeunload', (event) => {
   if (drafts.size > 0) event.preventDefault();
 });
-
-export const discardDrafts = (): void => drafts.clear();
 
 /** The draft under this name, if there is one, and a function that replaces or discards it. */
 export function useDraft(name: string): [Draft | undefined, (draft: Draft | undefined) => void] {

@@ -10,10 +10,9 @@ import { ConflictDialog } from './conflict-dialog.tsx';
 import { CurlDialog } from './curl-dialog.tsx';
 import { DeleteDialog } from './delete-dialog.tsx';
 import { DraftFields } from './draft-fields.tsx';
-import { draftOf, useDraft, writeOf } from './drafts.ts';
+import { changesOf, draftOf, useDraft, writeOf } from './drafts.ts';
 import { useWriteGuard } from './write-guard.tsx';
 import { folderOf, type Key } from './key.ts';
-import { LeaseWarning } from './lease-warning.tsx';
 
 interface EditorProps {
   readonly name: Key;
@@ -41,8 +40,10 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
   const base = canRead ? draft.base : undefined;
 
   async function save(replaced: Entry | null | undefined): Promise<void> {
-    // Even an identical write would notify watchers and detach a lease.
-    if (entry && edited === undefined) return setMessage('No changes to save');
+    const changes = changesOf(draft);
+    // Even an identical write would notify watchers.
+    if (!Object.values(changes).includes(true)) return discard('No changes to save');
+    if (!canRead && !changes.value) throw new Error('Enter a value. Your token cannot keep the stored one.');
     setMessage('');
     const write = writeOf(name, draft, replaced);
     if (!(await writeGuard.allows(write, replaced))) return close();
@@ -53,13 +54,12 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
       return setDialog({ conflict: await readEntry(name) });
     }
     await refresh();
-    discard();
-    setMessage('Saved');
+    discard('Saved');
   }
 
-  function discard(): void {
+  function discard(outcome = ''): void {
     setEdited(undefined);
-    setMessage('');
+    setMessage(outcome);
     close();
   }
 
@@ -73,9 +73,8 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
       <Form class="padded" onSubmit={() => action.run(() => save(base))}>
         <DraftFields name={name} draft={draft} canWrite={canWrite} isSaving={action.busy} onChange={setEdited} />
         {edited && canRead && edited.base?.etag !== entry?.etag && !action.busy && (
-          <Note tone="warn">This key has changed since you started editing. Saving will show both versions.</Note>
+          <Note tone="warn">This key has changed since you started editing. Saving will show the difference.</Note>
         )}
-        {canWrite && entry && <LeaseWarning name={name} etag={entry.etag} />}
         {dialog === undefined && <ErrorNote error={action.error} isWrite />}
         <div class="row">
           {canWrite && (
@@ -83,7 +82,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
               {entry === null && draft.base === null ? 'Create' : 'Save'}
             </Button>
           )}
-          {edited && <Button onClick={discard}>Discard changes</Button>}
+          {edited && <Button onClick={() => discard()}>Discard changes</Button>}
           <span class="grow muted" role="status">
             {edited ? 'Unsaved changes' : message}
           </span>
@@ -99,7 +98,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
           draft={draft}
           action={action}
           onOverwrite={() => action.run(() => save(dialog.conflict))}
-          onDiscard={discard}
+          onDiscard={() => discard()}
           onClose={close}
         />
       )}

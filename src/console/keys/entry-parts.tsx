@@ -10,10 +10,17 @@ import { RelativeTime } from '../ui/time.tsx';
 import { bytesOf, folderOf, keyAfter, keyParts, parentOf, type Key } from './key.ts';
 import { hexDump, valueText, type Bytes } from './value.ts';
 
+const rightToLeft = String.raw`\p{sc=Hebrew}\p{sc=Arabic}\p{sc=Syriac}\p{sc=Thaana}\p{sc=Nko}\p{sc=Adlam}`;
+/** A name in a right-to-left script. It ends before a separator of paths, and before any final punctuation. */
+const rightToLeftName = new RegExp(String.raw`([${rightToLeft}](?:[^/:|#]*[${rightToLeft}\p{M}\p{N}])?)`, 'u');
+
+/** A key reads from left to right, so that its folders are in order. Each name within it has its own direction. */
 export function KeyName({ name }: { readonly name: Key }) {
+  const isolate = (text: string) =>
+    text.split(rightToLeftName).map((part, index) => (index % 2 === 0 ? part : <bdi>{part}</bdi>));
   return (
-    <bdi class="key">
-      {keyParts(name).map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : text))}
+    <bdi class="key" dir="ltr">
+      {keyParts(name).map(({ text, isEscape }) => (isEscape ? <span class="escape">{text}</span> : isolate(text)))}
     </bdi>
   );
 }
@@ -84,6 +91,10 @@ export function ValuePreview({ label, bytes }: { readonly label: string; readonl
   );
 }
 
+export function ExpiryTime({ at }: { readonly at: string | undefined }) {
+  return at === undefined ? <>never</> : <RelativeTime at={at} />;
+}
+
 export function EntryFacts({ name, entry }: { readonly name: Key; readonly entry: Entry }) {
   const hash = keyHash(bytesOf(name));
   const partition = useCluster().partitions.find(({ range: [from, to] }) => from <= hash && hash <= to);
@@ -92,7 +103,7 @@ export function EntryFacts({ name, entry }: { readonly name: Key; readonly entry
       rows={{
         Revision: formatCount(entry.revision),
         Size: formatBytes(entry.bytes.length),
-        Expires: entry.expiresAt === undefined ? 'never' : <RelativeTime at={entry.expiresAt} />,
+        Expires: <ExpiryTime at={entry.expiresAt} />,
         Partition: partition && (
           <>
             {partition.id},{' '}

@@ -1,7 +1,7 @@
 /** The inputs above a listing. They keep their state in the URL. */
-import { useEffect, useId, useState } from 'preact/hooks';
+import { useId, useLayoutEffect, useState } from 'preact/hooks';
 import type { ListQuery } from '../api/keys.ts';
-import { folderHref } from '../route.ts';
+import { folderHref, parseRoute } from '../route.ts';
 import { folderOf, joinKey, keyAfter, keyLabel, keyText, type Key } from './key.ts';
 
 export interface FolderQuery extends ListQuery {
@@ -17,9 +17,13 @@ export function Filter({ prefix, delimiter, flat, table }: Omit<FolderQuery, 'cu
   // The typed text, until the URL reflects it. A typed delimiter then moves its folder to the breadcrumbs.
   const [typed, setTyped] = useState<{ readonly folder: Key; readonly text: string }>();
   const wanted = typed && joinKey(typed.folder, typed.text);
-  useEffect(() => {
+  // A deferred effect could run after the next keystroke, and would discard it.
+  useLayoutEffect(() => {
     if (wanted === undefined) return undefined;
-    if (wanted === prefix) return setTyped(undefined);
+    // The URL is ahead of `prefix` until the browser reports its change.
+    const route = parseRoute(location.hash);
+    if (route.view !== 'keys') return undefined;
+    if (wanted === prefix && wanted === route.prefix) return setTyped(undefined);
     const timer = setTimeout(() => location.replace(folderHref(wanted, { delimiter, flat, table })), typingPauseMs);
     return () => clearTimeout(timer);
   }, [wanted, prefix, delimiter]);

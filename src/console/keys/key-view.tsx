@@ -3,8 +3,9 @@ import { errorCode } from '../api/http.ts';
 import { writeEntry } from '../api/keys.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { changesHref, folderHref, keyHref } from '../route.ts';
-import { covers, useAccess } from '../session/access.ts';
-import { Button, Empty, ErrorNote, Field, Form, Note, PageHead, Panel } from '../ui/parts.tsx';
+import { checkGrant, covers, useAccess } from '../session/access.ts';
+import { TokenLacks } from '../session/token-lacks.tsx';
+import { Button, Empty, ErrorNote, Field, Form, PageHead, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 import { LiveStatus } from '../ui/use-live.tsx';
 import { DraftFields } from './draft-fields.tsx';
@@ -35,13 +36,15 @@ export function KeyView({ name, delimiter }: KeyViewProps) {
         <ReadableKey name={name} delimiter={delimiter} />
       ) : covers(write, name) ? (
         <>
-          <Note tone="warn">Your token may write this key but not read it. Saving replaces any stored value.</Note>
+          <TokenLacks action="read this key" lacks="a read grant for it">
+            Saving replaces any stored value, with its content type and expiry.
+          </TokenLacks>
           <div class="panel editor">
             <Editor name={name} delimiter={delimiter} entry={undefined} refresh={() => Promise.resolve()} />
           </div>
         </>
       ) : (
-        <Note tone="warn">Your token may not read or write this key.</Note>
+        <TokenLacks action="read or write this key" lacks="a grant for it" />
       )}
     </>
   );
@@ -50,11 +53,13 @@ export function KeyView({ name, delimiter }: KeyViewProps) {
 function ReadableKey({ name, delimiter }: KeyViewProps) {
   const live = useEntry(name);
   const isStale = live.staleRead !== undefined;
-  const canWrite = covers(useAccess().write, name) && !isStale;
+  const hasGrant = covers(useAccess().write, name);
+  const canWrite = hasGrant && !isStale;
   const { data: entry, error, refresh } = live;
   return (
     <>
       <EntryProblem live={live} />
+      {!hasGrant && <TokenLacks action="change this key" lacks="a write grant for it" />}
       <div class="with-side">
         <div class="panel editor">
           {entry === undefined || (entry === null && !canWrite) ? (
@@ -78,7 +83,8 @@ function ReadableKey({ name, delimiter }: KeyViewProps) {
 }
 
 export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readonly delimiter: Key }) {
-  const { read, write } = useAccess();
+  const access = useAccess();
+  const { read, write } = access;
   const [name, setName] = useState('');
   const [edited, setEdited] = useDraft(`new ${folder}`);
   const draft = edited ?? draftOf(null);
@@ -87,8 +93,7 @@ export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readon
   const key = joinKey(folder, name);
 
   async function create(): Promise<void> {
-    if (!covers(write, key))
-      throw new Error(`Your token may write only keys that start with ${write.map(keyLabel).join(' or ')}`);
+    checkGrant(access, 'write', key);
     checkEncodable(name, 'The key');
     const request = writeOf(key, draft, covers(read, key) ? null : undefined);
     if (!(await writeGuard.allows(request, null))) return;
@@ -115,28 +120,34 @@ export function NewKeyView({ folder, delimiter }: { readonly folder: Key; readon
           </>
         }
       />
-      <div class="with-side">
-        <Form class="panel padded editor" onSubmit={() => action.run(create)}>
-          <Field
-            label="Name"
-            required
-            value={name}
-            onText={setName}
-            placeholder={`Use ${keyLabel(delimiter)} to create folders`}
-          />
-          <DraftFields name={key} draft={draft} canWrite isSaving={action.busy} onChange={setEdited} />
-          {covers(write, key) && !covers(read, key) && (
-            <Note tone="warn">Your token may not read this key. If it exists, it is replaced.</Note>
-          )}
-          <ErrorNote error={action.error} isWrite />
-          <div class="row">
-            <Button type="submit" kind="primary" busy={action.busy}>
-              Create
-            </Button>
-            <Button onClick={() => leaveFor(folderHref(folder, { delimiter }))}>Cancel</Button>
-          </div>
-        </Form>
-      </div>
+      {write.length === 0 ? (
+        <TokenLacks action="create keys" lacks="a write grant" />
+      ) : (
+        <div class="with-side">
+          <Form class="panel padded editor" onSubmit={() => action.run(create)}>
+            <Field
+              label="Name"
+              required
+              value={name}
+              onText={setName}
+              placeholder={`Use ${keyLabel(delimiter)} to create folders`}
+            />
+            <DraftFields name={key} draft={draft} canWrite isSaving={action.busy} onChange={setEdited} />
+            {covers(write, key) && !covers(read, key) && (
+              <TokenLacks action="read this key" lacks="a read grant for it">
+                If it exists, it is replaced.
+              </TokenLacks>
+            )}
+            <ErrorNote error={action.error} isWrite />
+            <div class="row">
+              <Button type="submit" kind="primary" busy={action.busy}>
+                Create
+              </Button>
+              <Button onClick={() => leaveFor(folderHref(folder, { delimiter }))}>Cancel</Button>
+            </div>
+          </Form>
+        </div>
+      )}
       {writeGuard.dialog}
     </>
   );

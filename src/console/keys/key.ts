@@ -93,10 +93,21 @@ export interface KeyPart {
   readonly isEscape: boolean;
 }
 
+/** Format characters that show in their neighbors: in a joined emoji, in a region's flag, and in Persian or Hindi. */
+const joiners = [
+  /(?<=\p{Extended_Pictographic}[\ufe0f\p{Emoji_Modifier}]?)\u200d(?=\p{Extended_Pictographic})/u,
+  /(?<=\u{1f3f4}[\u{e0061}-\u{e007a}]{0,5})[\u{e0061}-\u{e007a}\u{e007f}]/u,
+  /(?<=[\p{sc=Arabic}\p{M}])[\u200c\u200d](?!\p{ASCII})(?=\p{L})/u,
+];
+const invisible = new RegExp(
+  String.raw`((?:(?!${joiners.map(({ source }) => source).join('|')})[\p{Cc}\p{Cf}\p{Zl}\p{Zp}])+|^ +| +$)`,
+  'u',
+);
+
 /** Splits a key for display. Invisible characters, spaces at either end and bytes that are not UTF-8 become `\xNN`. */
 export function keyParts(key: Key): KeyPart[] {
   const text = keyText(key);
-  const parts = text?.split(/([\p{Cc}\p{Cf}\p{Zl}\p{Zp}]+|^ +| +$)/u) ?? key.split(/([^!-~]+)/);
+  const parts = text?.split(invisible) ?? key.split(/([^!-~]+)/);
   const escape = (part: string): string =>
     (text === undefined ? part : keyFromText(part)).replaceAll(/[^]/g, (byte) => `\\x${hex(byte)}`);
   return parts

@@ -1,6 +1,7 @@
 /** Gets and sets a key without leaving the overview. */
-import { useEffect, useState } from 'preact/hooks';
-import { isLeased, readEntry, writeEntry, type Expiry, type Write } from '../api/keys.ts';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { errorCode } from '../api/http.ts';
+import { readEntry, writeEntry, type Entry, type Expiry, type Write } from '../api/keys.ts';
 import { DeleteDialog } from '../keys/delete-dialog.tsx';
 import { EntryFacts, KeyName, ValuePreview } from '../keys/entry-parts.tsx';
 import { useWriteGuard, type WriteGuard } from '../keys/write-guard.tsx';
@@ -8,7 +9,7 @@ import { checkEncodable, encodeUtf8, keyFromText, keyLabel, type Key } from '../
 import { EntryProblem, useEntry } from '../keys/use-entry.tsx';
 import { defaultContentType } from '../keys/value.ts';
 import { keyHref } from '../route.ts';
-import { covers, useAccess } from '../session/access.ts';
+import { checkGrant, covers, useAccess } from '../session/access.ts';
 import { Button, ErrorNote, Field, Form, Panel } from '../ui/parts.tsx';
 import { useAction } from '../ui/use-action.ts';
 import { LiveStatus } from '../ui/use-live.tsx';
@@ -20,35 +21,47 @@ interface Outcome {
   readonly number: number;
 }
 
+/** The version of a key that the panel shows: `null` if it is absent, and undefined if the panel shows none. */
+type Shown = Entry | null | undefined;
+
 export function QuickPanel() {
-  const { read, write } = useAccess();
+  const access = useAccess();
+  const { read, write } = access;
   const [name, setName] = useState('');
   const [value, setValue] = useState('');
   const [ttl, setTtl] = useState('');
   const [outcome, setOutcome] = useState<Outcome>();
-  const [isDeleting, setDeleting] = useState(false);
+  const [deleting, setDeleting] = useState<{ readonly etag: string | undefined }>();
+  const result = useRef<Shown>(undefined);
   const action = useAction();
   const writeGuard = useWriteGuard();
   const key = keyFromText(name);
 
-  /** Runs `task` if the token may, and shows the message that it returns. */
-  const run = (kind: 'read' | 'write', task: () => string | Promise<string>): void =>
+  /** Runs `task` if the token may. Then it shows the key as it is now, with the message that `task` returned. */
+  const run = (kind: 'read' | 'write', task: (shown: Shown) => string | Promise<string>): void =>
     action.run(async () => {
+      const shown = outcome?.key === key ? result.current : undefined;
+      result.current = undefined;
       setOutcome(undefined);
-      const grants = kind === 'read' ? read : write;
       if (key === '') throw new Error('Enter a key.');
       checkEncodable(name, 'The key');
-      if (!covers(grants, key)) {
-        throw new Error(`Your token may ${kind} only keys that start with ${grants.map(keyLabel).join(' or ')}`);
+      checkGrant(access, kind, key);
+      let message = '';
+      try {
+        message = await task(shown);
+      } finally {
+        setOutcome({ key, message, number: (outcome?.number ?? 0) + 1 });
       }
-      setOutcome({ key, message: await task(), number: (outcome?.number ?? 0) + 1 });
     });
   const get = (): void => run('read', () => '');
   const set = (): void =>
-    run('write', () => quickSet({ key, value, ttl: ttl.trim(), canRead: covers(read, key) }, writeGuard));
+    run('write', async (shown) => {
+      const current = shown === undefined && covers(read, key) ? await readEntry(key) : shown;
+      return quickSet({ key, value, ttl: ttl.trim(), current }, writeGuard);
+    });
   const askToDelete = (): void =>
-    run('write', () => {
-      setDeleting(true);
+    run('write', (shown) => {
+      setDeleting({ etag: shown?.etag });
       return '';
     });
 
@@ -87,14 +100,16 @@ export function QuickPanel() {
         <ErrorNote error={action.error} isWrite />
       </Form>
       <div aria-live="polite">
-        {outcome && covers(read, outcome.key) && <QuickResult key={outcome.number} name={outcome.key} />}
+        {outcome && covers(read, outcome.key) && (
+          <QuickResult key={outcome.number} name={outcome.key} onShow={(shown) => (result.current = shown)} />
+        )}
       </div>
-      {isDeleting && outcome && (
+      {deleting && outcome && (
         <DeleteDialog
           name={outcome.key}
-          etag={undefined}
+          etag={deleting.etag}
           onDeleted={() => setOutcome({ ...outcome, message: 'Deleted', number: outcome.number + 1 })}
-          onClose={() => setDeleting(false)}
+          onClose={() => setDeleting(undefined)}
         />
       )}
       {writeGuard.dialog}
@@ -106,35 +121,36 @@ interface QuickWrite {
   readonly key: Key;
   readonly value: string;
   readonly ttl: string;
-  readonly canRead: boolean;
+  /** The version to replace. Undefined if the token may not read it. */
+  readonly current: Entry | null | undefined;
 }
 
 /** Changes only what the form shows: an existing key keeps its content type and, unless a TTL is given, its expiry. */
-async function quickSet({ key, value, ttl, canRead }: QuickWrite, writeGuard: WriteGuard): Promise<string> {
+async function quickSet({ key, value, ttl, current }: QuickWrite, writeGuard: WriteGuard): Promise<string> {
   checkEncodable(value, 'The value');
-  const current = canRead ? await readEntry(key) : null;
-  if (value === '' && (!canRead || (current?.bytes.length ?? 0) > 0)) {
-    throw new Error('Enter a value. To empty a key, use the editor.');
-  }
-  const kept: Expiry = current?.expiresAt === undefined ? { type: 'never' } : { type: 'keep' };
+  if (value === '' && current === undefined) throw new Error('Enter a value.');
+  if (value === '' && current?.bytes.length) throw new Error('Enter a value. To empty a key, use the editor.');
+  const kept: Expiry = { type: current ? 'keep' : 'never' };
   const write: Write = {
     key,
     bytes: encodeUtf8(value),
     contentType: current?.contentType ?? defaultContentType,
     expiry: ttl === '' ? kept : { type: 'after', ttl },
-    expected: undefined,
+    expected: current && current.etag,
   };
   if (!(await writeGuard.allows(write, current))) return '';
-  if (current !== null && (await isLeased(key))) {
-    throw new Error('Setting this key would detach it from its lease. To do that, use the editor.');
+  try {
+    return (await writeEntry(write)).created ? 'Created' : 'Replaced';
+  } catch (error) {
+    if (errorCode(error) !== 'precondition_failed') throw error;
+    throw new Error('The key has changed meanwhile and was not set. Review it below.', { cause: error });
   }
-  const { created } = await writeEntry(write);
-  return created ? 'Created' : 'Replaced';
 }
 
-function QuickResult({ name }: { readonly name: Key }) {
+function QuickResult({ name, onShow }: { readonly name: Key; readonly onShow: (shown: Shown) => void }) {
   const live = useEntry(name);
   const { data: entry } = live;
+  useLayoutEffect(() => onShow(entry), [entry]);
   const [isAnnounced, setAnnounced] = useState(false);
   useEffect(() => setAnnounced(entry !== undefined), [entry]);
   return (

@@ -2,7 +2,7 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { SelfBody } from '../../api/auth-schemas.ts';
-import { keyFromBase64, keyFromText, type Key } from '../keys/key.ts';
+import { keyFromBase64, keyFromText, keyLabel, type Key } from '../keys/key.ts';
 
 export interface Access {
   readonly tokenId: string | null;
@@ -33,6 +33,14 @@ export function prefixesOf(texts: readonly string[], binary: readonly string[] =
 /** Whether the grants cover this key, and so every key that starts with it. */
 export function covers(grants: readonly Key[], key: Key): boolean {
   return grants.some((prefix) => key.startsWith(prefix));
+}
+
+/** Throws, with the prefixes that are granted, unless the token may read or write the key. */
+export function checkGrant(access: Access, kind: 'read' | 'write', key: Key): void {
+  const grants = access[kind];
+  if (covers(grants, key)) return;
+  if (grants.length === 0) throw new Error(`Your token may not ${kind} keys: it lacks a ${kind} grant.`);
+  throw new Error(`Your token may ${kind} only keys that start with ${grants.map(keyLabel).join(' or ')}`);
 }
 
 export const AccessContext = createContext<Access>({

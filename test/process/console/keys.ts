@@ -134,8 +134,7 @@ export function keyCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; 
     await store.set('conflict', 'theirs', { ttl: '1h' });
     await sees('This key has changed since you started editing');
     await press('Save');
-    await field('Stored value').getByText('theirs').waitFor();
-    expect(await field('Your value').innerText()).toBe('mine');
+    await expect.poll(() => field('Difference').locator('del, ins').allInnerTexts()).toEqual(['theirs', 'mine']);
     await tab.expectAccessible();
 
     await store.delete('conflict');
@@ -235,16 +234,17 @@ export function keyCases(tab: ConsoleTab, shared: () => { cluster: TestCluster; 
     expect(await tab.page.locator('main img, main b').count()).toBe(0);
   });
 
-  it('warns before a write detaches a lease, and shows and revokes the lease', async () => {
+  it('keeps a key attached to its lease, and shows and revokes the lease', async () => {
     const { id } = (await cluster.request('POST', '/v1/leases', { body: '{"ttl":"1h"}' })).json() as { id: string };
     await cluster.request('PUT', `/v1/kv/leased?lease=${id}`, { body: 'v' });
     await open('');
     await field('Key').fill('leased');
     await field('Value').fill('w');
     await press('Set');
-    await sees('would detach it from its lease');
+    await sees('Replaced');
     await openKey('leased');
-    await sees('This key is attached to a lease. Saving detaches it');
+    await field('Value').fill('x');
+    await save();
 
     await link('Leases').click();
     await press(`Revoke ${id}`);

@@ -8,6 +8,7 @@ import { editorCases } from './editor.ts';
 import { keyCases } from './keys.ts';
 import { libraryKeyCases } from './library-keys.ts';
 import { longActionCases } from './long-actions.ts';
+import { onlyChangesCases } from './only-changes.ts';
 import { pathPrefixCases } from './path-prefix.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
@@ -26,6 +27,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     ['long actions', longActionCases],
     ['editor', editorCases],
     ['keys', keyCases],
+    ['only what changed', onlyChangesCases],
   ] as const)('%s', (_, cases) => {
     beforeAll(async () => {
       for await (const { key } of store.scan('')) await store.delete(key);

@@ -8,6 +8,7 @@ import { accessCases } from './access.ts';
 import { diagnosisCases } from './diagnosis.ts';
 import { exactInputCases } from './exact-input.ts';
 import { queueCases } from './queues.ts';
+import { sessionCases } from './session.ts';
 
 describe.skipIf(browserMissing() !== undefined)('the console', () => {
   const tab = new ConsoleTab();
@@ -22,6 +23,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
 
   const shared = () => ({ cluster, store });
   describe('access', () => accessCases(tab, shared));
+  describe('session', () => sessionCases(tab, shared));
   describe('exact input', () => exactInputCases(tab, shared));
   describe('queues and records', () => queueCases(tab, shared));
   describe('diagnosis', () => diagnosisCases(tab, shared));
