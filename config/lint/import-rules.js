@@ -165,7 +165,7 @@ const modules = {
       ...['commands', 'lang-json', 'language', 'state', 'view'].map((name) => `@codemirror/${name}`),
     ],
   },
-  'console/api-viewer': { values: [] },
+  'console/api-viewer': { values: ['console/session/sign-outs'] },
   /** Reaches the cluster only through the store that it is given. */
   archive: {
     values: [
