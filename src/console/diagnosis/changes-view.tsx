@@ -236,7 +236,8 @@ function useRestore({ change, newest, onOutdated }: Pick<ChangeProps, 'change' |
     const current = await readEntry(key);
     if (current?.revision !== (newest.type === 'put' ? newest.revision : undefined)) return 'conflict';
     const { contentType = '' } = change;
-    const write: Write = { key, bytes, contentType, expiry: { type: 'never' }, expected: current?.etag ?? null };
+    const expected = current?.etag ?? null;
+    const write: Write = { key, bytes, contentType, expiry: { type: 'never' }, detachesLease: true, expected };
     if (!(await guard.allows(write, current))) return undefined;
     try {
       return (await writeEntry(write)).revision;

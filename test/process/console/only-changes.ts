@@ -63,6 +63,19 @@ export function onlyChangesCases(tab: ConsoleTab, shared: () => { cluster: TestC
     expect(await store.get('parts')).toMatchObject({ value: Buffer.from('newer'), expiresAt: undefined });
   });
 
+  it('detaches a restored revision from the lease of the write that it replaces', async () => {
+    const { id } = (await cluster.request('POST', '/v1/leases', { body: '{"ttl":"1h"}' })).json() as { id: string };
+    const { revision } = await store.set('restored', 'good');
+    await cluster.request('PUT', `/v1/kv/restored?lease=${id}`, { body: 'bad' });
+    await open('#/changes/restored');
+    await press(`Restore revision ${revision}`);
+    await sees('Restored as revision');
+    const { items } = (await cluster.request('GET', '/v1/kv?prefix=restored&metadata=true')).json() as {
+      items: object[];
+    };
+    expect(items).toEqual([expect.not.objectContaining({ leased: true })]);
+  });
+
   it('shows a conflict at the end of a long value', async () => {
     tab.allowFailedRequests('412');
     const start = 'a line that both versions have\n'.repeat(1000);
