@@ -189,6 +189,7 @@ export function diagnosisCases(tab: ConsoleTab, shared: () => { cluster: SecureT
     await sees('may not change the cluster or download a backup: it lacks the admin role');
     await tab.expectAccessible();
     await press('Sign out');
+    await tab.button('Sign in').waitFor();
     await signInAt('#/', (await shared().store.auth.createToken({ name: 'plain', roles: ['writer'] })).token);
     await sees('it lacks the monitor role');
     await tab.expectAccessible();

@@ -231,6 +231,7 @@ export function queueCases(tab: ConsoleTab, shared: () => { cluster: SecureTestC
     await link('Waiting 400').waitFor();
     expect(await tab.page.getByRole('button', { name: /all…|Pause/ }).count()).toBe(0);
     await press('Sign out');
+    await tab.button('Sign in').waitFor();
 
     await open('#/queue/backlog');
     await press('Pause…');
