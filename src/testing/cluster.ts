@@ -29,16 +29,9 @@ export type { Exit, NodeProcessState } from './node-process.ts';
 
 /** Node settings, except the identity, addresses, data directory and membership, which `startCluster` assigns. */
 export type ClusterSettings = {
-  readonly [Name in Exclude<keyof Config, 'nodeId' | 'dataDir' | 'http' | 'peer' | 'bootstrap' | 'join'>]?: WithUnits<
+  readonly [Name in Exclude<keyof Config, 'nodeId' | 'dataDir' | 'http' | 'peer' | 'bootstrap' | 'join'>]?: Partial<
     Config[Name]
   >;
-};
-
-/** A size or duration may also be text with a unit, such as `'64MiB'` or `'10s'`. */
-type WithUnits<Section> = {
-  [Key in keyof Section]?: Key extends `${string}${'Bytes' | 'bytes' | 'Ms'}${string}`
-    ? Section[Key] | `${number}${string}`
-    : Section[Key];
 };
 
 export interface ClusterOptions {

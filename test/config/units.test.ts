@@ -10,7 +10,6 @@ import { parseDuration, parseSize } from '../../src/config/quantities.ts';
 import { configKeys, environmentName } from '../../src/config/schema.ts';
 import { withUnit } from '../../src/config/units.ts';
 import { readValue } from '../../src/config/values.ts';
-import type { ClusterSettings } from '../../src/testing/cluster.ts';
 import { runInProcess } from '../cli/in-process.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-config-units-'));
@@ -148,14 +147,12 @@ it('every value that "flotilla config" prints means the same in a file, a flag a
   }
 });
 
-it('a setting takes units exactly if its name has one, which the type of a test cluster relies on', () => {
+it('a setting takes units exactly if its name has one', () => {
   for (const [path, { unit, reads }] of configKeys) {
     const named = /bytes/i.test(path) ? 'bytes' : path.includes('Ms') ? 'milliseconds' : undefined;
     expect(unit, path).toBe(named);
     expect(reads === 'rate', path).toBe(/bytesPerSecond/i.test(path));
   }
-  const settings: ClusterSettings = { storage: { blockCacheBytes: '64MiB' }, raft: { tickMs: '20ms' } };
-  expect(valuesOf(loadText(JSON.stringify({ ...sample, ...settings })))['raft.tickMs']).toBe(20);
 });
 
 it('an error quotes the value that has won, not an earlier one with a unit', () => {
