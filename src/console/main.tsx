@@ -5,7 +5,7 @@ import type { SelfBody } from '../api/auth-schemas.ts';
 import { errorCode } from './api/http.ts';
 import { AccessContext, accessOf } from './session/access.ts';
 import { SignIn, type SignInProps } from './session/sign-in.tsx';
-import { onSignOutElsewhere } from './session/sign-outs.ts';
+import { onSignOutElsewhere, wasSignedOut } from './session/sign-outs.ts';
 import { endSession, guardSession, takeRefusal } from './session/token.ts';
 import { Shell } from './shell.tsx';
 import { ErrorNote } from './ui/parts.tsx';
@@ -27,8 +27,12 @@ function Session({ wasRefused, onSignedIn }: SignInProps) {
   const access = useMemo(() => self.data && accessOf(self.data), [self.data]);
   const tokenId = self.data?.id;
   useLayoutEffect(() => onSignOutElsewhere((id) => id === tokenId && endSession('signed-out')), [tokenId]);
+  const hasEnded = typeof tokenId === 'string' && wasSignedOut(tokenId);
+  useLayoutEffect(() => {
+    if (hasEnded) endSession('signed-out');
+  }, [hasEnded]);
   if (needsToken) return <SignIn wasRefused={wasRefused} onSignedIn={onSignedIn} />;
-  if (self.data === undefined || access === undefined) {
+  if (self.data === undefined || access === undefined || hasEnded) {
     return (
       <main class="sign-in">
         <h1 class="muted">Connecting…</h1>

@@ -53,7 +53,8 @@ async function deleteAll(folder: Key, { signal, report }: Progress): Promise<voi
   } catch (error) {
     // A request that failed may have deleted some keys.
     isExact &&= error === signal.reason;
-    reportCount();
+    if (keys === 0 && !isExact) report('Some keys may have been deleted.');
+    else reportCount();
     throw error;
   }
 }

@@ -1,6 +1,7 @@
 /** Unsaved edits. They stay in memory while the user visits other views, and the browser warns before losing them. */
 import { useState } from 'preact/hooks';
 import { remainingExpiry, type Entry, type Expiry, type Write } from '../api/keys.ts';
+import { hasSessionEnded } from '../session/token.ts';
 import { checkEncodable, type Key } from './key.ts';
 import { defaultContentType, editableText, editedBytes, valueText, type Bytes } from './value.ts';
 
@@ -90,7 +91,8 @@ function expiryOf({ expiry, ttl, base }: Draft, replaced: Entry | null | undefin
 const drafts = new Map<string, Draft>();
 
 window.addEventListener('beforeunload', (event) => {
-  if (drafts.size > 0) event.preventDefault();
+  // The question would let the page outlive its token.
+  if (drafts.size > 0 && !hasSessionEnded()) event.preventDefault();
 });
 
 /** The draft under this name, if there is one, and a function that replaces or discards it. */

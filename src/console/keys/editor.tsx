@@ -84,7 +84,7 @@ export function Editor({ name, delimiter, entry, isStale = false, refresh }: Edi
           )}
           {edited && <Button onClick={() => discard()}>Discard changes</Button>}
           <span class="grow muted" role="status">
-            {edited ? 'Unsaved changes' : message}
+            {action.busy ? 'Saving…' : edited ? 'Unsaved changes' : message}
           </span>
           <Button onClick={() => setDialog('curl')}>Copy as curl…</Button>
           {canWrite && entry !== null && <Button onClick={() => setDialog('delete')}>Delete…</Button>}

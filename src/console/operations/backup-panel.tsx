@@ -49,7 +49,10 @@ async function fetchBackup(withCredentials: boolean, signal: AbortSignal, onProg
     },
   });
   try {
-    return { name, content: await new Response(response.body?.pipeThrough(counter)).blob() };
+    const content = await new Response(response.body?.pipeThrough(counter)).blob();
+    // A proxy can end an aborted response as if it were whole. Only a whole file ends with gzip's checksum.
+    await content.stream().pipeThrough(new DecompressionStream('gzip')).pipeTo(new WritableStream(), { signal });
+    return { name, content };
   } catch (error) {
     throw new Error('The backup was interrupted, so no file was saved. The node’s log may say why.', { cause: error });
   }

@@ -6,24 +6,29 @@
  * started. No other module has to clean up.
  */
 import { pathPrefix } from '../base-url.ts';
+import { ignoreEarlierSignOuts } from './sign-outs.ts';
+import { withStorage } from './storage.ts';
 
 /** One origin may serve several clusters under different prefixes. */
 const storageKey = (): string => `flotilla.token${pathPrefix()}`;
-const storedToken = (): string | undefined => withStorage((storage) => storage.getItem(storageKey())) ?? undefined;
+const storedToken = (): string | undefined =>
+  withStorage('sessionStorage', (storage) => storage.getItem(storageKey())) ?? undefined;
 
 let token = storedToken();
 let hasEnded = false;
 let onEnd: (() => void) | undefined;
 
 export const currentToken = (): string | undefined => token;
+export const hasSessionEnded = (): boolean => hasEnded;
 
 export function startSession(next: string): void {
   token = next;
-  withStorage((storage) => storage.setItem(storageKey(), next));
+  ignoreEarlierSignOuts();
+  withStorage('sessionStorage', (storage) => storage.setItem(storageKey(), next));
 }
 
 export function endSession(reason: 'signed-out' | 'refused'): void {
-  withStorage((storage) => storage.removeItem(storageKey()));
+  withStorage('sessionStorage', (storage) => storage.removeItem(storageKey()));
   history.replaceState(reason, '');
   discardPage();
 }
@@ -45,8 +50,6 @@ export function guardSession(clear: () => void): void {
   onEnd = clear;
   // The user may have signed out or in while this page was in the back/forward cache.
   window.addEventListener('pageshow', ({ persisted }) => persisted && storedToken() !== token && discardPage());
-  // A question about unsaved work would let the page outlive its token.
-  window.addEventListener('beforeunload', (event) => hasEnded && event.stopImmediatePropagation(), { capture: true });
   // Going to another fragment cancels a reload that is in flight.
   window.addEventListener('hashchange', () => hasEnded && location.reload());
 }
@@ -56,13 +59,4 @@ function discardPage(): void {
   hasEnded = true;
   onEnd?.();
   location.reload();
-}
-
-/** Where the browser blocks storage, the token lasts until the user leaves or reloads the page. */
-function withStorage<T>(use: (storage: Storage) => T): T | undefined {
-  try {
-    return use(sessionStorage);
-  } catch {
-    return undefined;
-  }
 }

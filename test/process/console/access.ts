@@ -17,7 +17,11 @@ export function accessCases(tab: ConsoleTab, shared: () => { cluster: SecureTest
   });
 
   const open = (hash: string) => tab.page.goto(`${cluster.nodes[0]!.url}/${hash}`);
-  const storage = () => tab.page.evaluate('JSON.stringify([{ ...sessionStorage }, { ...localStorage }])');
+  /** Without the record of sign-outs, whose values are only times. */
+  const storage = async () => {
+    const stored = await tab.page.evaluate<Record<string, string>[]>('[{ ...sessionStorage }, { ...localStorage }]');
+    return JSON.stringify(stored, (name, value: unknown) => (name === 'flotilla.sign-outs' ? undefined : value));
+  };
   const sections = () => tab.page.locator('nav a').allInnerTexts();
 
   async function signIn(token: string): Promise<void> {

@@ -150,6 +150,16 @@ export function longActionCases(tab: ConsoleTab, shared: () => { cluster: TestCl
     await tab.expectAccessible();
   });
 
+  it('saves no backup that a proxy has cut short', async () => {
+    await tab.page.route(/v1\/backup/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ status: 200, body: (await response.body()).subarray(0, -4) });
+    });
+    await open('#/operations');
+    await press('Download backup');
+    await sees('The backup was interrupted');
+  });
+
   it('stops a backup, and saves no file', async () => {
     const held = await hold(/v1\/backup/);
     await open('#/operations');

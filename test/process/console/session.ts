@@ -107,6 +107,22 @@ export function sessionCases(tab: ConsoleTab, shared: () => { cluster: SecureTes
     await other.getByRole('button', { name: 'Sign out' }).waitFor();
   });
 
+  it('signs out a tab that shows another page meanwhile, but not one that signs in later', async () => {
+    const away = await tab.page.context().newPage();
+    for (const page of [away, tab.page]) {
+      await open('#/leases', page);
+      await signIn(cluster.token, page);
+    }
+    await open('livez', away);
+    await press('Sign out');
+    await field('Token').waitFor();
+    await away.goBack({ waitUntil: 'commit' });
+    await signIn(cluster.token, away);
+    expect(await away.evaluate('JSON.stringify({ ...localStorage })')).not.toContain(cluster.token);
+    await away.reload();
+    await away.getByRole('button', { name: 'Sign out' }).waitFor();
+  });
+
   it('shows the next token nothing of the edit of a revoked one', async () => {
     await admin.set('session/secret', 'classified');
     const first = await tokenWith('first', { read: ['session/'], write: ['session/'] });
@@ -115,8 +131,14 @@ export function sessionCases(tab: ConsoleTab, shared: () => { cluster: SecureTes
     await signIn(first.token);
     await field('Value').press('x');
     await sees('Unsaved changes');
+    const questions: string[] = [];
+    tab.page.once('dialog', (question) => {
+      questions.push(question.type());
+      void question.accept();
+    });
     await admin.auth.revokeToken(first.id);
     await sees('Your token has expired or was revoked.');
+    expect(questions).toEqual([]);
     await signIn(second.token);
     expect((await field('Value').innerText()).trim()).toBe('');
   });
