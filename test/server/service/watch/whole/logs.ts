@@ -23,6 +23,8 @@ export class Log {
   readonly children: ChildRecord[] = [];
   /** Polls and reads wait while this is so. */
   isDelayed = false;
+  /** Only polls wait while this is so. */
+  arePollsDelayed = false;
   /** The leader does not respond while this is so. */
   isLeaderSlow = false;
   valueBytes = 1;
@@ -108,7 +110,8 @@ export class Logs {
     this.#partitions = this.#logs.map((_, n) => ({ id: n + 1 }));
     const source: Pick<ChangeSource, 'read' | 'poll'> = {
       read: (id, { index }) => this.#pageWhen(id, index, () => true),
-      poll: (id, { index }) => this.#pageWhen(id, index, () => this.of(id).last > index),
+      poll: (id, { index }) =>
+        this.#pageWhen(id, index, () => !this.of(id).arePollsDelayed && this.of(id).last > index),
     };
     this.hub = new WatchHub({
       map: { partitions: this.#partitions, partitionOf: () => ({ id: 1 }) } as unknown as PartitionMap,

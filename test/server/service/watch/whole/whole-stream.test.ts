@@ -123,6 +123,39 @@ describe('across partitions', () => {
       );
   });
 
+  test('a watch does not join a round that began before its share arrived', async () => {
+    const logs = new Logs(3);
+    await logs.watch();
+    const slow = await logs.watch();
+    slow.queuedBytes = Infinity;
+    logs.of(1).put('x');
+    await logs.run();
+    // The other watch's round asks partition 2 before U is prepared there, and then waits for partition 3.
+    logs.of(3).isLeaderSlow = true;
+    commit(logs, 'T', 'a', '_b');
+    await logs.run();
+    commit(logs, 'U', 'c', 'd');
+    await logs.run();
+    slow.drain();
+    await logs.run(100);
+    logs.of(3).isLeaderSlow = false;
+    await logs.run();
+    logs.of(2).finish('U');
+    await logs.run();
+    expect(slow.told).toEqual(['x', 'a', 'c+d']);
+  });
+
+  test('a cursor leaves out a child while its parent holds a write from before the split', async () => {
+    const logs = new Logs(3);
+    const { told, cursors } = await logs.watch();
+    commit(logs, 'T', 'a', 'b');
+    logs.split(1).put('a');
+    await logs.run();
+    logs.of(3).put('other');
+    await logs.run();
+    expect([told, [...cursors[0]!.positions.keys()]]).toEqual([['other'], [1, 2, 3]]);
+  });
+
   test('many watches of the same keys share the requests of a round', async () => {
     const logs = new Logs();
     const readers = await Promise.all(Array.from({ length: 20 }, () => logs.watch()));
@@ -144,6 +177,23 @@ describe('bookmarks', () => {
     reader.drain();
     await logs.run(100);
     expect([reader.told, reader.bookmarks]).toEqual([['a'], [0, 1]]);
+  });
+
+  test('a resumed watch gets none from a periodic round that began before it', async () => {
+    const logs = new Logs();
+    const { cursor } = await logs.watch();
+    // The round confirms partition 1, and then waits for the feed of partition 2.
+    logs.of(2).arePollsDelayed = true;
+    logs.of(2).put('_x');
+    await logs.run(defaults.watch.bookmarkMs);
+    logs.of(1).arePollsDelayed = true;
+    logs.of(1).put('a');
+    const { told, bookmarks } = await logs.watch({ from: cursor });
+    logs.of(2).arePollsDelayed = false;
+    await logs.run();
+    logs.of(1).arePollsDelayed = false;
+    await logs.run();
+    expect([told, bookmarks]).toEqual([['a'], [0, 1]]);
   });
 
   test('a resumed watch gets one as soon as it has every write from before its start', async () => {
