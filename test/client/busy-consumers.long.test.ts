@@ -105,7 +105,8 @@ it.each<[string, Consume]>([
       await using mirror = await store.mirror('{m}');
       mirror.on('change', work);
       await store.txn({ then: ids.map((id) => ({ op: 'put', key: `{m}${id}`, value: '' })) });
-      await expect.poll(() => mirror.size).toBe(ids.length);
+      // The mirror has all keys before its first listener runs. Only `sync` also waits for the listeners.
+      await mirror.sync();
     },
   ],
 ])('%s', async (_, consume) => {
