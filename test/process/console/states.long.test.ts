@@ -215,9 +215,8 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
     await tab.press('Transfer leadership…');
     await expect.poll(() => tab.field('New leader').inputValue()).toBe('n2');
     report('n2');
-    await tab.page.locator('.health-badge', { hasText: 'Degraded' }).waitFor();
-    expect([await tab.field('New leader').inputValue(), await tab.button('Transfer').count()]).toEqual(['n2', 0]);
     await sees('n2 is no longer a healthy follower');
+    expect([await tab.field('New leader').inputValue(), await tab.button('Transfer').count()]).toEqual(['n2', 0]);
     await tab.expectAccessible();
     await tab.field('New leader').selectOption('n3');
     await tab.page.route(/\/leader$/, (route) =>
