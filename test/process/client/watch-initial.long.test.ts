@@ -111,6 +111,8 @@ test('a mirror whose process stalls past the retained log catches up without eve
     await store.close();`;
   execFileSync(process.execPath, ['--input-type=module', '-e', program, urls.join()]);
   await expect.poll(() => etagsOf(mirror), patient).toEqual(await scanned('{stall}/'));
+  // The entries change before the listeners run.
+  await mirror.sync();
   // Fewer changes than writes: the cursor did expire.
   expect(changes.length).toBeLessThan(writes);
   expect(new Set(changes)).toEqual(new Set(['put {stall}/hot true', 'delete {stall}/gone true']));

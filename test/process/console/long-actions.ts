@@ -49,7 +49,7 @@ export function longActionCases(tab: ConsoleTab, shared: () => { cluster: TestCl
     await (way === 'Stop' ? press('Stop') : tab.page.keyboard.press('Escape'));
     await sees('Stopping');
     await commit.continue();
-    await sees('Stopped');
+    await expect.poll(report).toMatch(/^Stopped/);
     const cancelled = await cancelledOf(jobs);
     expect(cancelled).toBeLessThan(40);
     expect(await report()).toContain(`Cancelled ${cancelled} of 40 jobs.`);
@@ -77,7 +77,7 @@ export function longActionCases(tab: ConsoleTab, shared: () => { cluster: TestCl
     // Only a very large folder would make the node itself stop early.
     await store.delete('halted/a');
     await request.fulfill({ json: { deleted: 1, cursor: '0' } });
-    await sees('Stopped');
+    await expect.poll(report).toMatch(/^Stopped/);
     expect([await report(), await store.count('halted/')]).toEqual([expect.stringContaining('Deleted 1 key.'), 2]);
     await press('Close');
     await tab.dialogClosed();
