@@ -104,6 +104,11 @@ describe.each([1, 4])('with %i partitions, a deployment', (partitions) => {
     expect(await stored()).toEqual(storedBefore);
   });
 
+  it('writes nothing in a dry run whose first key is new', async () => {
+    expect(await deploy({ added: '1', same: '2' }, '--dry-run')).toMatchObject({ code: 0, stderr: '' });
+    expect(await stored()).toEqual(storedBefore);
+  });
+
   it('commits one transaction, without the equal keys and those of other prefixes', async () => {
     await store.set('app2/other', 'x');
     const { etag } = (await store.get('app/same'))!;

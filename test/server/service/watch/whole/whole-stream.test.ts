@@ -145,6 +145,27 @@ describe('across partitions', () => {
     expect(slow.told).toEqual(['x', 'a', 'c+d']);
   });
 
+  test("a watch does not share a leader's request that began before its share arrived", async () => {
+    const logs = new Logs();
+    await logs.watch();
+    const slow = await logs.watch();
+    slow.queuedBytes = Infinity;
+    logs.of(1).put('x');
+    await logs.run();
+    // The other watch's request waits for T in partition 2, but not for U, which is prepared there later.
+    commit(logs, 'T', 'a', 'b');
+    await logs.run();
+    commit(logs, 'U', 'c', 'd');
+    await logs.run();
+    slow.drain();
+    await logs.run(100);
+    logs.of(2).finish('T');
+    await logs.run();
+    logs.of(2).finish('U');
+    await logs.run();
+    expect(slow.told).toEqual(['x', 'a+b', 'c+d']);
+  });
+
   test('a cursor leaves out a child while its parent holds a write from before the split', async () => {
     const logs = new Logs(3);
     const { told, cursors } = await logs.watch();
