@@ -16,7 +16,7 @@ import {
   type DecodedCommand,
 } from '../../core/kv/command.ts';
 import type { Command } from '../../core/kv/commands/table.ts';
-import { formatTransactionId } from '../../core/kv/intents.ts';
+import { formatTransactionId, type TransactionId } from '../../core/kv/intents.ts';
 import { lockedRanges } from '../../core/kv/key-bounds.ts';
 import { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { RangeRecord } from '../../core/kv/range-record.ts';
@@ -28,6 +28,8 @@ import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { lineageOf, type Lineage } from './lineage.ts';
+import { ShareSpans } from './share-spans.ts';
+import type { WatchedEvents } from './subscriptions.ts';
 
 /** A position in the history of a partition. */
 export interface ChangePoint {
@@ -57,8 +59,11 @@ export type EntryTransaction =
 interface LoggedShare {
   /** The same in all partitions of the transaction. */
   readonly id: string;
-  /** The entry that locked the share's keys: at most the index of the one that applies it. */
-  readonly preparedAt: number;
+  /**
+   * The transaction had begun when this entry was applied, which is at most the one that applies the share. For a
+   * participant it is the prepare.
+   */
+  readonly begunBy: number;
 }
 
 export type ChangesOutcome =
@@ -69,8 +74,10 @@ export type ChangesOutcome =
       readonly through: ChangePoint;
       /** Lists at least the splits up to `through`. The later changes of a child's keys are in the child's log. */
       readonly lineage?: Lineage;
-      /** With `entries`: contains every key that a transaction of another home had locked at `through`, if any. */
+      /** With `entries`: contains every key that a transaction of another home has kept locked since `through`. */
       readonly locked?: KeyRanges;
+      /** With `entries`: later shares were prepared after this entry, or are `locked`. Default: `through`. */
+      readonly finishedThrough?: number;
     }
   /** The position precedes the log, or belongs to another generation. */
   | { readonly type: 'too_old'; readonly detail: string };
@@ -100,6 +107,8 @@ export interface ChangeLogOptions {
   /** Reads at least one entry, and about `bytesMax`, including those that are still only in memory. */
   readonly entries: (from: LogIndex, to: LogIndex, bytesMax: number) => readonly Entry[];
   readonly firstIndex: () => number;
+  /** Undefined if the entry is compacted. */
+  readonly termOf: (index: LogIndex) => number | undefined;
   readonly now: () => ChangePoint;
   readonly range: () => RangeRecord;
   readonly storage: Pick<Storage, 'keptChanges'>;
@@ -111,20 +120,36 @@ const fingerprintedBytes = 256;
 
 export class ChangeLog {
   readonly #options: ChangeLogOptions;
+  readonly #shares: ShareSpans;
 
   constructor(options: ChangeLogOptions) {
     this.#options = options;
+    this.#shares = new ShareSpans(options.now().index);
+  }
+
+  /** Call it for each entry that is applied. The events of a share have the revision of its prepare. */
+  applied(index: number, events: WatchedEvents): void {
+    const event = events?.[0];
+    if (event === undefined) return;
+    const preparedAt = this.indexOf(event.type === 'put' ? event.record.revision : event.revision);
+    if (preparedAt < index) this.#shares.add({ preparedAt, appliedAt: index }, this.#options.firstIndex());
   }
 
   /** Returns about `bytesMax` of the changes that follow `after`. Throws a StorageCorruption. */
   read(after: ChangePoint, bytesMax: number): ChangesOutcome {
     const outcome = this.#read(after, bytesMax, undefined);
     if (outcome.type !== 'changes' || outcome.entries.length === 0) return outcome;
-    const { partition, now, transactions } = this.#options;
-    // Only the locks of the present are known.
-    if (outcome.through.index < now().index) return { ...outcome, locked: KeyRanges.all };
-    const locks = [...transactions().locks()].filter(([, { id }]) => id.home !== partition);
-    return locks.length === 0 ? outcome : { ...outcome, locked: new KeyRanges(lockedRanges({ locks: () => locks })) };
+    const { partition, transactions } = this.#options;
+    const { index } = outcome.through;
+    const finishedThrough = this.#shares.finishedThrough(index);
+    const locks = [...transactions().locks()].filter(
+      ([, { id, revision }]) => id.home !== partition && this.indexOf(revision) <= index,
+    );
+    return {
+      ...outcome,
+      ...(finishedThrough < index && { finishedThrough }),
+      ...(locks.length > 0 && { locked: new KeyRanges(lockedRanges({ locks: () => locks })) }),
+    };
   }
 
   /**
@@ -214,7 +239,7 @@ export class ChangeLog {
       const decoded = entry.kind === EntryKind.command ? decodeCommand(asBuffer(entry.body)) : undefined;
       const changes = decoded === undefined ? [] : changesOf(entry, kept, range.revisionBase, decoded);
       if (decoded !== undefined && changes.length > 0) {
-        const transaction = this.#transactionOf(decoded.command, entry.index, changes);
+        const transaction = this.#transactionOf(decoded.command, entry, changes);
         changed.push(transaction ? { index: entry.index, changes, transaction } : { index: entry.index, changes });
       }
       through = entry.index;
@@ -223,15 +248,30 @@ export class ChangeLog {
     return { type: 'changes', entries: changed, through: { incarnation, index: through }, ...lineageOf(range) };
   }
 
-  #transactionOf(command: Command, index: number, changes: readonly Change[]): EntryTransaction | undefined {
+  #transactionOf(command: Command, entry: Entry, changes: readonly Change[]): EntryTransaction | undefined {
     if (command.type === 'transaction') return changes.length > 1 ? { type: 'local' } : undefined;
     // A prepare only removes expired keys, whatever becomes of its transaction.
     if (command.type !== 'two_phase' || command.step === 'prepare' || command.step === 'forget') return undefined;
     const id = formatTransactionId(command.id);
+    if (command.step === 'commit') {
+      const begunBy = this.#entryAfterId(command.id, entry);
+      return { type: 'home', id, begunBy, participants: command.participants.length };
+    }
     // The changes have the revision of the prepare, which may be of an earlier generation.
-    const preparedAt = Math.min(index, Math.max(0, this.indexOf((changes[0] as Change).revision)));
-    if (command.step !== 'decide' && command.step !== 'commit') return { type: 'participant', id, preparedAt };
-    const { participants } = command.step === 'decide' ? command.decision : command;
-    return { type: 'home', id, preparedAt, participants: participants.length };
+    const begunBy = Math.min(entry.index, Math.max(0, this.indexOf((changes[0] as Change).revision)));
+    if (command.step !== 'decide') return { type: 'participant', id, begunBy };
+    return { type: 'home', id, begunBy, participants: command.decision.participants.length };
+  }
+
+  /**
+   * A commit in two rounds has no prepare here, but its id names the leader's last applied entry at its start.
+   *
+   * Safety: that counts only if the same leader has appended the commit. A deposed leader may have issued the id after
+   * its successor acknowledged later entries.
+   */
+  #entryAfterId({ revision }: TransactionId, commit: Entry): number {
+    const issuedAt = this.indexOf(revision) as LogIndex;
+    const isSameLeader = issuedAt > 0 && issuedAt < commit.index && this.#options.termOf(issuedAt) === commit.term;
+    return isSameLeader ? issuedAt + 1 : commit.index;
   }
 }

@@ -205,6 +205,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     split,
     onSplitStep: options.onSplitStep,
     onEvents: (entry, events): void => {
+      changes.applied(entry.index, events);
       subscriptions.applied(entry, events);
       if (leadership.leads) notices.applied(entry.index, events);
     },
@@ -218,6 +219,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     partition,
     entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),
     firstIndex: () => raft.firstIndex,
+    termOf: (index) => raft.committedTerm(index),
     now: point,
     range,
     storage,

@@ -1,11 +1,15 @@
 /** What watchers learn of a log: only applied entries, and never with a silent gap. */
 import { describe, expect, test } from 'vitest';
+import { ShareSpans } from '../../../src/cluster/replica/share-spans.ts';
 import { Subscriptions } from '../../../src/cluster/replica/subscriptions.ts';
 import { defaults } from '../../../src/config/config.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
+import { noResults } from '../../../src/core/kv/commands/trials.ts';
 import { KeyRanges } from '../../../src/core/kv/key-ranges.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { EntryKind, type LogIndex, type Term } from '../../../src/core/raft/types.ts';
 import { prefixBounds } from '../../../src/server/service/scan/merge.ts';
+import { put } from '../../core/kv/partition.ts';
 import { World } from './world.ts';
 
 const afterNoOp = { incarnation: 1, index: 1 };
@@ -31,6 +35,82 @@ describe('a change log', () => {
     expect(leader.changes.read(afterNoOp, 1e6).type).toBe('too_old');
     expect(leader.changes.read({ incarnation: 1, index: 2 }, 1e6).type).toBe('changes');
     for (const incarnation of [0, 2]) expect(leader.changes.read({ incarnation, index: 2 }, 1e6).type).toBe('too_old');
+  });
+});
+
+describe('the shares in a change log', () => {
+  const shareOf = (key: string) =>
+    ({ type: 'transaction', compare: [], then: [put(key, 'v')], otherwise: [] }) as const;
+  const step = { type: 'two_phase', timeoutMs: 60_000, readBytesMax: 1024 } as const;
+  const id = { home: 7, revision: 40 };
+  const prepare = { ...step, step: 'prepare', id, share: shareOf('a'), waits: false, failsEarly: false } as const;
+
+  function commitOf(revision: number): Command {
+    const others = { holds: true, then: noResults, otherwise: noResults };
+    const rest = { participants: [], others, positions: { then: [0], otherwise: [] }, share: shareOf('a') };
+    return { ...step, step: 'commit', id: { home: 1, revision, serial: 1 }, ...rest };
+  }
+
+  async function apply(world: World, name: string, ...commands: Command[]): Promise<void> {
+    for (const command of commands) {
+      world.propose(name, command);
+      await world.settle();
+    }
+  }
+
+  /** A page of the one entry at `index`. */
+  const pageAt = (world: World, index: number, name = 'n1') =>
+    world.node(name).changes.read({ incarnation: 1, index: index - 1 }, 1);
+
+  test('a page says which earlier share is still to come, while it is locked and after its finish', async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    await apply(world, 'n1', put('b', '2'), { ...prepare, request: undefined }, put('b', '4'));
+    const locked = new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('a\0') }]);
+    expect(pageAt(world, 2)).not.toHaveProperty('locked');
+    expect(pageAt(world, 4)).toMatchObject({ locked: { bounds: locked.bounds } });
+
+    await apply(world, 'n1', { type: 'two_phase', step: 'finish', id, revision: 3, branch: 'then' }, put('b', '6'));
+    const pages = [2, 4, 5, 6].map((index) => pageAt(world, index));
+    expect(pages.map((page) => ('finishedThrough' in page ? page.finishedThrough : 'all'))).toEqual([
+      'all',
+      2,
+      'all',
+      'all',
+    ]);
+    expect(pages[2]).toMatchObject({ entries: [{ transaction: { type: 'participant', begunBy: 3 } }] });
+  });
+
+  test('nothing is known of the shares that were applied before the replica started', () => {
+    expect([9, 10].map((index) => new ShareSpans(10).finishedThrough(index))).toEqual([0, 10]);
+  });
+
+  test('the earliest prepare of all later shares counts', () => {
+    const spans = new ShareSpans(0);
+    for (const [preparedAt, appliedAt] of [
+      [5, 7],
+      [3, 9],
+      [8, 12],
+    ] as const)
+      spans.add({ preparedAt, appliedAt }, 1);
+    expect([1, 6, 8, 9, 11, 12].map((index) => spans.finishedThrough(index))).toEqual([1, 2, 2, 7, 7, 12]);
+  });
+
+  test('a commit in two rounds began at the position in its id', async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    await apply(world, 'n1', put('b', '2'), put('b', '3'), put('b', '4'), commitOf(2));
+    expect(pageAt(world, 5)).toMatchObject({ entries: [{ transaction: { type: 'home', begunBy: 3 } }] });
+  });
+
+  test('but not if a deposed leader may have issued that id', async () => {
+    const world = await World.start();
+    await world.elect('n1');
+    await apply(world, 'n1', put('b', '2'));
+    await world.kill('n1');
+    await world.elect('n2');
+    await apply(world, 'n2', put('b', '4'), commitOf(2));
+    expect(pageAt(world, 5, 'n2')).toMatchObject({ entries: [{ transaction: { type: 'home', begunBy: 5 } }] });
   });
 });
 

@@ -58,12 +58,12 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
  * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare.
  *
- * `transactions` lists the entries that belong to one: `[index]` for a whole transaction, `[index, id, preparedAt]` for
+ * `transactions` lists the entries that belong to one: `[index]` for a whole transaction, `[index, id, begunBy]` for
  * a participant's share, and the number of participants after that for the home's. Nodes of 0.8 neither send nor read it.
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
-  const { type, through, entries, lineage, locked } = response;
+  const { type, through, entries, lineage, locked, finishedThrough } = response;
   const encoded = entries.map(({ index, changes, ordinals }) => {
     const implied = versionOfEntry(through.incarnation, index);
     return [
@@ -78,24 +78,25 @@ export function encodeChanges(response: ChangesResponse): Fields {
     ...{ type, ...through, entries: encoded },
     ...(lineage && { lineage }),
     ...(locked && { locked: locked.encode() }),
+    ...(finishedThrough !== undefined && { finishedThrough }),
     ...(transactions.length > 0 && { transactions }),
   };
 }
 
 function encodeTransaction(transaction: EntryTransaction): readonly unknown[] {
   if (transaction.type === 'local') return [];
-  const { id, preparedAt } = transaction;
-  return transaction.type === 'home' ? [id, preparedAt, transaction.participants] : [id, preparedAt];
+  const { id, begunBy } = transaction;
+  return transaction.type === 'home' ? [id, begunBy, transaction.participants] : [id, begunBy];
 }
 
 function decodeTransaction(encoded: unknown): readonly [index: number, EntryTransaction] | undefined {
   if (!Array.isArray(encoded)) return undefined;
-  const [index, id, preparedAt, participants] = encoded as unknown[];
+  const [index, id, begunBy, participants] = encoded as unknown[];
   if (!isCount(index)) return undefined;
   if (id === undefined) return [index, { type: 'local' }];
-  if (typeof id !== 'string' || !isCount(preparedAt) || preparedAt > index) return undefined;
-  if (participants === undefined) return [index, { type: 'participant', id, preparedAt }];
-  return isCount(participants) ? [index, { type: 'home', id, preparedAt, participants }] : undefined;
+  if (typeof id !== 'string' || !isCount(begunBy) || begunBy > index) return undefined;
+  if (participants === undefined) return [index, { type: 'participant', id, begunBy }];
+  return isCount(participants) ? [index, { type: 'home', id, begunBy, participants }] : undefined;
 }
 
 function partsOf(change: Change, implied: Version): readonly unknown[] {
@@ -111,10 +112,11 @@ function versionOfEntry(incarnation: number, index: number): Version {
 
 export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   if (!isFields(payload)) return undefined;
-  const { type, detail, incarnation, index, entries } = payload;
+  const { type, detail, incarnation, index, entries, finishedThrough } = payload;
   if (type === 'not_here') return { type };
   if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
+  if (finishedThrough !== undefined && (!isCount(finishedThrough) || finishedThrough > index)) return undefined;
   const transactions = decodeAll(payload['transactions'] ?? [], decodeTransaction);
   const locked = KeyRanges.decode(payload['locked']);
   if (transactions === undefined || (locked === undefined && payload['locked'] !== undefined)) return undefined;
@@ -123,7 +125,8 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   const lineage = decodeLineage(payload['lineage']);
   if (lineage === undefined && payload['lineage'] !== undefined) return undefined;
   const through = { incarnation, index };
-  return decoded && { type, entries: decoded, through, ...(lineage && { lineage }), ...(locked && { locked }) };
+  const unfinished = { ...(locked && { locked }), ...(finishedThrough !== undefined && { finishedThrough }) };
+  return decoded && { type, entries: decoded, through, ...(lineage && { lineage }), ...unfinished };
 }
 
 function decodeEntry(

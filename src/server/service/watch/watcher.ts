@@ -34,7 +34,7 @@ export type WatchEnd =
   | ListingFailure;
 
 /** A page of one partition's log. */
-type ChangesPage = Pick<Extract<ChangesOutcome, { type: 'changes' }>, 'entries' | 'through' | 'locked'>;
+export type ChangesPage = Omit<Extract<ChangesOutcome, { type: 'changes' }>, 'type' | 'lineage'>;
 
 export interface PartitionChanges {
   readonly partition: PartitionId;
@@ -240,20 +240,18 @@ export class Watcher {
   deliver(partition: PartitionId, page: ChangesPage, buffers?: Admission): boolean {
     const whole = this.#unlisted === undefined ? this.whole : undefined;
     if (whole?.isBlocked === true && page.entries.length > 0) return false;
-    const mayPrecedeFinish = whole !== undefined && page.locked?.overlaps(this.keys) === true;
     for (const entry of page.entries) {
       const { index: delivered, incarnation } = this.#position(partition);
       if (entry.index <= delivered) continue;
       const places = this.#newPlaces(partition, entry);
       if (whole !== undefined) {
-        for (const part of partsOf(entry, places, incarnation))
-          whole.add({ partition, entry, ...part, mayPrecedeFinish });
+        for (const part of partsOf(entry, places, incarnation)) whole.add({ partition, entry, ...part });
       } else if (!this.#sendEach(partition, entry, places, buffers)) return false;
       this.#positions.set(partition, { incarnation, index: entry.index, done: 0 });
     }
     const { index, incarnation } = this.#position(partition);
     if (page.through.index > index) this.#positions.set(partition, { incarnation, index: page.through.index, done: 0 });
-    whole?.send();
+    whole?.endPage(partition, page);
     return true;
   }
 

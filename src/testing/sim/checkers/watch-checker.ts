@@ -10,7 +10,7 @@ import type { Change } from '../../../core/kv/changes.ts';
 import type { MachineState, StateWrite } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Violation } from '../violation.ts';
-import { AppliedTransactions } from './applied-transactions.ts';
+import { AppliedTransactions, type AppliedEntry } from './applied-transactions.ts';
 
 const rule = 'watches';
 const recentKeysMax = 50;
@@ -48,11 +48,12 @@ export class WatchChecker {
   readonly #last = new Map<PartitionId, number>();
   readonly #expiries = new Map<PartitionId, Expiries>();
 
-  /** Some replica has applied the entry at `index`. */
-  applied(partition: PartitionId, index: number, writes: readonly StateWrite[], revisionBase = 0): void {
+  /** Some replica has applied the entry. */
+  applied(entry: AppliedEntry, writes: readonly StateWrite[]): void {
+    const { partition, index, revisionBase } = entry;
     const entries = this.#entriesOf(partition);
     if (index <= this.last(partition)) return;
-    this.transactions.applied({ partition, index }, writes);
+    this.transactions.applied(entry, writes);
     this.#revisionBases.set(partition, revisionBase);
     // The writes of a transaction across partitions have the revision of its prepare.
     const revision = revisionBase + this.transactions.of({ partition, index }).preparedAt;

@@ -1,7 +1,7 @@
 /**
  * Checks one watch of whole transactions, across its resumes. It receives every change once. The watched shares of a
  * transaction come in one event, and the watch neither starts nor ends a listing between them. No write comes before
- * one of its partition that was committed before it was prepared.
+ * one of its partition that was committed before it began, or before an earlier change to one of its keys.
  */
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { WatchCursor, WatchTarget } from '../../../server/service/watch/cursor.ts';
@@ -17,8 +17,8 @@ interface PartitionProgress {
   through: number;
   /** The delivered changes of later entries, as `checkChange` names them. */
   readonly later: Map<number, Set<string>>;
-  /** When the latest of the delivered writes was prepared, in the steps of `AppliedTransactions`. */
-  lastPrepareStep: number;
+  /** When the latest of the delivered writes began, in the steps of `AppliedTransactions`. */
+  lastBeginStep: number;
 }
 
 export class WholeChecker {
@@ -35,7 +35,7 @@ export class WholeChecker {
       for (const sent of start.overtaking?.get(partition) ?? []) {
         later.set(sent, new Set(this.#watchedKeys({ partition, index: sent })));
       }
-      this.#progress.set(partition, { through: index, later, lastPrepareStep: 0 });
+      this.#progress.set(partition, { through: index, later, lastBeginStep: 0 });
     }
     // A watch of one hash may start in a child. What the ancestors did to its keys precedes it.
     for (const partition of this.#progress.keys()) {
@@ -67,8 +67,8 @@ export class WholeChecker {
     }
     for (const place of places.values()) {
       const progress = this.#progressIn(place.partition);
-      const { prepareStep } = this.#checker.transactions.of(place);
-      progress.lastPrepareStep = Math.max(progress.lastPrepareStep, prepareStep);
+      const { beginStep } = this.#checker.transactions.of(place);
+      progress.lastBeginStep = Math.max(progress.lastBeginStep, beginStep);
     }
   }
 
@@ -96,10 +96,23 @@ export class WholeChecker {
 
   #expectInOrder(place: EntryPlace): void {
     const { partition, index } = place;
-    const { preparedAt, commitStep } = this.#checker.transactions.of(place);
-    this.#expectDelivered(partition, Math.min(preparedAt, index - 1), `entry ${index}`);
-    if (commitStep < this.#progressIn(partition).lastPrepareStep) {
+    const { begunBy, commitStep } = this.#checker.transactions.of(place);
+    this.#expectDelivered(partition, Math.min(begunBy, index - 1), `entry ${index}`);
+    this.#expectKeysInOrder(place);
+    if (commitStep < this.#progressIn(partition).lastBeginStep) {
       throw violation(`delivers entry ${index} after a write that began when it had committed`, partition);
+    }
+  }
+
+  #expectKeysInOrder(place: EntryPlace): void {
+    const { partition } = place;
+    const keys = new Set(this.#watchedKeys(place));
+    const { through, later } = this.#progressIn(partition);
+    for (let index = through + 1; index < place.index; index += 1) {
+      const isMissing = (key: string): boolean => keys.has(key) && later.get(index)?.has(key) !== true;
+      if (this.#watchedKeys({ partition, index }).some(isMissing)) {
+        throw violation(`delivers entry ${place.index} before entry ${index}, which changes the same key`, partition);
+      }
     }
   }
 
@@ -128,7 +141,7 @@ export class WholeChecker {
 
   /** A partition that the start lacks is a later child, or has no watched key. */
   #progressIn(partition: PartitionId): PartitionProgress {
-    const progress = this.#progress.get(partition) ?? { through: 0, later: new Map(), lastPrepareStep: 0 };
+    const progress = this.#progress.get(partition) ?? { through: 0, later: new Map(), lastBeginStep: 0 };
     this.#progress.set(partition, progress);
     return progress;
   }

@@ -122,6 +122,7 @@ const filters: Partial<Record<SeededBug, readonly Filter[]>> = {
   'whole-round-ignores-locks': [watched, transactional, severalPartitions, fewFaults],
   'whole-after-earlier-round': [watched, transactional, severalPartitions, fewFaults],
   'whole-write-before-finish': [watched, transactional, severalPartitions, fewFaults],
+  'whole-commit-after-finish': [watched, transactional, severalPartitions, fewFaults],
   'whole-listing-splits-transaction': [watched, transactional, severalPartitions, fewFaults],
   'whole-starts-within-transaction': [watched, transactional, severalPartitions, fewFaults],
   'whole-repeats-after-resume': [watched, transactional, severalPartitions, fewFaults],

@@ -121,8 +121,23 @@ export const watchMutants = {
     description:
       'A write is sent before a transaction that was acknowledged earlier, but whose share is finished later.',
     edits: [
-      { file: 'server/service/watch/whole/whole-stream', find: 'arriving.mayPrecedeFinish &&', replace: 'false &&' },
+      { file: 'server/service/watch/whole/whole-stream', find: '!this.#ports.hasParticipants()', replace: 'true' },
     ],
+  },
+  'whole-backlog-before-finish': {
+    description: 'A watch that lags sends a write before an earlier transaction whose share is in a later page.',
+    storyOnly: true,
+    edits: [{ file: 'cluster/replica/share-spans', find: 'next === undefined', replace: 'true' }],
+  },
+  'whole-commit-after-finish': {
+    description:
+      "A transaction is taken to have committed after a participant's finish, and so after later writes began.",
+    edits: [{ file: 'server/service/watch/whole/commit-clocks', find: 'isFinish ? begunBy : index', replace: 'index' }],
+  },
+  'whole-overtakes-own-key': {
+    description: 'A commit in two rounds is sent before a change to its key that was applied after it began.',
+    storyOnly: true,
+    edits: [{ file: 'server/service/watch/whole/transaction-order', find: 'of part.overwrites', replace: 'of []' }],
   },
   'whole-child-before-parent': {
     description: "A write in a split's child is sent before a held write to the same key in the parent.",

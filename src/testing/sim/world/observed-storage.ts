@@ -32,7 +32,7 @@ function checkEntry(world: World, partition: PartitionId, state: MachineState, w
   for (const child of splits?.abandoned.keys() ?? []) world.raftChecker.abandoned(child);
   if (entry === undefined) return;
   const revisionBase = revisionOf(world.raftChecker.generation(partition), entry.revisionBase);
-  watches.applied(partition, state.appliedIndex, entry.writes, revisionBase);
+  watches.applied({ partition, index: state.appliedIndex, term: state.appliedTerm, revisionBase }, entry.writes);
   watches.timePassed(partition, state, entry.writes);
   for (const checker of moments) checker.applied(partition, state, entry.writes);
 }

@@ -35,6 +35,7 @@ export class CheckedPartition {
       partition: 1 as PartitionId,
       entries: (from, to, bytesMax) => this.#entries(from, to, bytesMax),
       firstIndex: () => this.firstIndex,
+      termOf: (index) => this.#log[index - 1]?.entry.term,
       now: point,
       range,
       storage: { keptChanges: (_, index) => this.#log[index - 1]?.kept },

@@ -60,12 +60,13 @@ test('responses survive a round trip, also over the wire', () => {
   const answers: ChangesResponse[] = [
     answer,
     { ...answer, entries: [] },
+    { ...answer, finishedThrough: 0 },
     { ...answer, locked: new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]) },
     ...(
       [
         { type: 'local' },
-        { type: 'participant', id: '1-40', preparedAt: 39 },
-        { type: 'home', id: '1-40-3', preparedAt: 41, participants: 2 },
+        { type: 'participant', id: '1-40', begunBy: 39 },
+        { type: 'home', id: '1-40-3', begunBy: 41, participants: 2 },
       ] as const
     ).map((transaction) => ({ ...answer, entries: [{ ...answer.entries[0]!, transaction }, answer.entries[1]!] })),
     { type: 'too_old', detail: 'the log begins at 60' },
@@ -87,6 +88,8 @@ test.each([
   { transactions: [[41, '1-40', 42]] },
   { transactions: [[41, '1-40', 40, -1]] },
   { locked: ['a'] },
+  { finishedThrough: '3' },
+  { finishedThrough: 1e6 },
 ])('a response with %j is refused', (fields) => {
   expect(decodeChanges({ ...encodeChanges(answer), ...fields })).toBeUndefined();
 });

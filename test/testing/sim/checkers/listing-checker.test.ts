@@ -15,7 +15,7 @@ function putAt(revision: number): Extract<Change, { type: 'put' }> {
 function list(revisions: readonly number[], syncedAt: number): void {
   const checker = new WatchChecker();
   const apply = (index: number): void =>
-    checker.applied(partition, index, [
+    checker.applied({ partition, index, term: 1, revisionBase: 0 }, [
       { type: 'put', key, record: { ...putAt(index), expiresAt: 0 }, expiresBefore: 0 },
     ]);
   apply(1);

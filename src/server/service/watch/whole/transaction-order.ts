@@ -6,66 +6,44 @@
  * each of its partitions, or once a round that began after its first share arrived has finished. It is then sent after
  * the transactions that precede it in one of its partitions:
  *
- * 1. Those that were applied there before it was prepared. This keeps the order of each key. Such a transaction
+ * 1. Those that were applied there before it began, or that changed one of its keys before it. Such a transaction
  *    committed first, so these edges form no cycle, and only finitely many transactions precede any other.
- * 2. Those that were prepared there before it, and are finished later. A participant finishes its share after the
- *    client has its response, so the log cannot tell a concurrent transaction from one that was acknowledged first.
+ * 2. Those that were prepared there before it began, and are finished later. A participant finishes its share after the
+ *    client has its response, so one log cannot tell a concurrent transaction from one that was acknowledged first.
  *
- * Edges of the second kind can form a cycle, whose transactions are sent as one. Under constant load they can also form a
- * chain without end, so a watch that holds many transactions cuts it. Wholeness never depends on these edges.
+ * Edges of the second kind can form a cycle, whose transactions are sent as one. Under constant load they would also
+ * form a chain without end, so those that the logs together disprove are dropped (`commit-clocks.ts`).
+ *
+ * Safety: no edge is dropped for any other reason, however much the watch holds. Any of them may be the one from an
+ * acknowledged write.
  */
 import type { EntryChanges } from '../../../../cluster/replica/change-log.ts';
 import type { Change } from '../../../../core/kv/changes.ts';
+import { lockName } from '../../../../core/kv/transaction-table.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
-import type { Overtaking, Positions, WatchPosition } from '../cursor.ts';
+import type { Overtaking, Positions } from '../cursor.ts';
+import { CommitClocks } from './commit-clocks.ts';
+import { PartList, type HeldPart, type HeldTransaction, type Visited } from './held-parts.ts';
 
-/** The watched changes of a transaction's entry, or one change of any other entry. */
-export interface ArrivingPart {
-  readonly partition: PartitionId;
+export interface ArrivingPart extends Pick<HeldPart, 'partition' | 'changes' | 'before'> {
   readonly entry: Pick<EntryChanges, 'index' | 'transaction'>;
-  readonly changes: readonly Change[];
-  /** The position from which a watch would get these changes first. */
-  readonly before: WatchPosition;
-  /** An intent that was prepared before the entry may be finished in a later page. */
-  readonly mayPrecedeFinish: boolean;
 }
 
-export interface HeldPart extends Pick<ArrivingPart, 'partition' | 'changes' | 'before'> {
-  readonly index: number;
-  /** The index at which its keys were locked. At most `index`. */
-  readonly preparedAt: number;
-  /** Counts the parts of the watch. The changes of a key arrive in order, also across a split. */
-  readonly arrival: number;
-  readonly transaction: HeldTransaction;
-  isSent: boolean;
-}
-
-interface HeldTransaction {
-  /** Undefined within one partition. */
-  readonly id: string | undefined;
-  readonly parts: HeldPart[];
-  /** The number of its shares. Infinity until the share of its home has arrived, which may be never. */
-  shares: number;
-  /** The first round that began after it arrived. */
-  readonly round: number;
-  mayPrecedeFinish: boolean;
-  /** The transaction at which the last search for its predecessors had to stop. */
-  waitsFor: HeldTransaction | undefined;
-}
-
-/** The parts of one partition that are not sent yet. Sent ones are dropped once they reach the front. */
+/** The parts of one partition that are not sent yet. */
 interface PartitionQueue {
   /** In log order. */
   readonly parts: PartList;
-  /** The shares of participants, by `preparedAt`. */
+  /** The shares of participants, by `begunBy`. */
   readonly finishes: PartList;
+  /** The transaction at which the last search from the first part had to stop. */
+  waitsFor: HeldTransaction | undefined;
 }
 
-/** How far a search has got in each list, so that it visits each part once. */
-type Visited = Map<PartList, number>;
-
-/** With more transactions across partitions held than this, chains of edges of the second kind are cut. */
-const chainLengthMax = 32;
+interface PredecessorSearch {
+  readonly visited: Visited;
+  /** The visited finishes that precede none of the transactions so far, but may precede the next one. */
+  readonly passedOver: Map<PartList, HeldPart[]>;
+}
 
 export class TransactionOrder {
   readonly #hasOnePartition: boolean;
@@ -75,11 +53,15 @@ export class TransactionOrder {
   readonly #origins = new Map<PartitionId, { readonly parent: PartitionId; readonly index: number }>();
   /** The entries that were sent ahead of an earlier one, by this stream or by the one that it resumes. */
   readonly #overtaking: Map<PartitionId, Set<number>>;
+  /** Every share that was prepared up to these indexes has arrived. */
+  readonly #finishedThrough = new Map<PartitionId, number>();
   #arrivals = 0;
   #begunRounds = 0;
   #finishedRounds = 0;
-  /** Set while the watch holds too much. Only the edges of the first kind then count. */
-  isOverfull = false;
+  /** Kept only while parts are being sent, because each clock has an index for every partition. */
+  #clocks: CommitClocks | undefined;
+  /** The clocks are computed again after this many arrivals, which keeps their cost per part constant. */
+  #clocksDueAt = 0;
 
   /** `hasOnePartition`: all watched keys have one hash, so every transaction has one watched share. */
   constructor({ hasOnePartition, overtaking }: { hasOnePartition: boolean; overtaking: Overtaking | undefined }) {
@@ -102,22 +84,36 @@ export class TransactionOrder {
   }
 
   /** Parts must arrive in log order. Returns undefined for one that an earlier stream has sent. */
-  add({ partition, entry, changes, before, mayPrecedeFinish }: ArrivingPart): HeldPart | undefined {
+  add({ partition, entry, changes, before }: ArrivingPart): HeldPart | undefined {
     const { index } = entry;
     if (this.#overtaking.get(partition)?.has(index) === true) return undefined;
     const share = entry.transaction?.type === 'local' ? undefined : entry.transaction;
     const transaction = this.#transactionOf(share?.id);
-    const preparedAt = share?.preparedAt ?? index;
-    const part = { partition, index, preparedAt, changes, before, arrival: this.#arrivals, transaction, isSent: false };
+    const queue = this.#queueOf(partition);
+    const part: HeldPart = {
+      partition,
+      index,
+      changes,
+      before,
+      begunBy: share?.begunBy ?? index,
+      isFinish: share?.type === 'participant',
+      // Only a home can have left its keys unlocked since the transaction began.
+      overwrites: share?.type === 'home' ? withKeysOf(changes, queue.parts.after(share.begunBy)) : noParts,
+      arrival: this.#arrivals,
+      transaction,
+      isSent: false,
+    };
     this.#arrivals += 1;
     transaction.parts.push(part);
-    transaction.mayPrecedeFinish ||= mayPrecedeFinish;
     if (share?.type === 'home') transaction.shares = 1 + share.participants;
-    const queue = this.#queues.get(partition) ?? { parts: new PartList(), finishes: new PartList() };
-    this.#queues.set(partition, queue);
     queue.parts.push(part);
-    if (share?.type === 'participant') queue.finishes.insertByPrepare(part);
+    if (part.isFinish) queue.finishes.insertByBegin(part);
     return part;
+  }
+
+  /** Every share that was prepared in `partition` up to `index` has been added, if it changes a watched key. */
+  finishedThrough(partition: PartitionId, index: number): void {
+    this.#finishedThrough.set(partition, Math.max(index, this.#finishedThrough.get(partition) ?? 0));
   }
 
   addChild(child: PartitionId, origin: { readonly parent: PartitionId; readonly index: number }): void {
@@ -132,22 +128,12 @@ export class TransactionOrder {
   /** Everything that was committed before the last `beginRound` has been added. */
   finishRound(): void {
     this.#finishedRounds = this.#begunRounds;
+    this.#clocksDueAt = 0;
   }
 
   /** The parts to send next as one event, in order of arrival. Undefined if all must wait. */
   next(): readonly HeldPart[] | undefined {
-    for (const { parts, finishes } of this.#queues.values()) {
-      if (this.#isFirst(parts.first.transaction)) return parts.first.transaction.parts;
-      if (!finishes.isEmpty && this.#isFirst(finishes.first.transaction)) return finishes.first.transaction.parts;
-    }
-    for (const { parts } of this.#queues.values()) {
-      const { transaction } = parts.first;
-      if (transaction.waitsFor !== undefined && !this.#isComplete(transaction.waitsFor)) continue;
-      const together = this.#withPredecessors([transaction]);
-      if (Array.isArray(together)) return together;
-      transaction.waitsFor = together;
-    }
-    return undefined;
+    return this.#withClocks(() => this.#alone() ?? this.#together());
   }
 
   /**
@@ -157,15 +143,17 @@ export class TransactionOrder {
    */
   remainder(): () => readonly HeldPart[] | undefined {
     const transactions = [...this.#byId.values()];
-    return () => {
-      const together = this.#withPredecessors(transactions);
-      return Array.isArray(together) ? together : undefined;
-    };
+    return () =>
+      this.#withClocks(() => {
+        const together = this.#withPredecessors(transactions);
+        return Array.isArray(together) ? together : undefined;
+      });
   }
 
   markSent(parts: readonly HeldPart[]): void {
     for (const part of parts) {
       part.isSent = true;
+      part.overwrites = noParts;
       if (part.transaction.id !== undefined) this.#byId.delete(part.transaction.id);
     }
     for (const { partition, index, arrival } of parts) {
@@ -203,6 +191,7 @@ export class TransactionOrder {
   clear(): void {
     this.#queues.clear();
     this.#byId.clear();
+    this.#clocks = undefined;
   }
 
   #transactionOf(id: string | undefined): HeldTransaction {
@@ -210,9 +199,50 @@ export class TransactionOrder {
     if (known !== undefined) return known;
     const shares = id === undefined ? 1 : Infinity;
     const round = this.#begunRounds + 1;
-    const transaction = { id, parts: [], shares, round, mayPrecedeFinish: false, waitsFor: undefined };
+    const transaction = { id, parts: [], shares, round };
     if (id !== undefined) this.#byId.set(id, transaction);
     return transaction;
+  }
+
+  #queueOf(partition: PartitionId): PartitionQueue {
+    const queue = this.#queues.get(partition) ?? {
+      parts: new PartList(),
+      finishes: new PartList(),
+      waitsFor: undefined,
+    };
+    this.#queues.set(partition, queue);
+    return queue;
+  }
+
+  #withClocks(find: () => readonly HeldPart[] | undefined): readonly HeldPart[] | undefined {
+    if (this.#byId.size > 1 && this.#arrivals >= this.#clocksDueAt) {
+      this.#clocks = new CommitClocks(this.#byId.values(), this.#queues.keys());
+      this.#clocksDueAt = this.#arrivals + this.#byId.size;
+      for (const queue of this.#queues.values()) queue.waitsFor = undefined;
+    }
+    const parts = find();
+    if (parts === undefined) this.#clocks = undefined;
+    return parts;
+  }
+
+  /** A transaction that nothing precedes. */
+  #alone(): readonly HeldPart[] | undefined {
+    for (const { parts, finishes } of this.#queues.values()) {
+      if (this.#isFirst(parts.first.transaction)) return parts.first.transaction.parts;
+      if (!finishes.isEmpty && this.#isFirst(finishes.first.transaction)) return finishes.first.transaction.parts;
+    }
+    return undefined;
+  }
+
+  /** The first transaction of a partition, with all that precede it. */
+  #together(): readonly HeldPart[] | undefined {
+    for (const queue of this.#queues.values()) {
+      if (queue.waitsFor !== undefined && !this.#isComplete(queue.waitsFor)) continue;
+      const together = this.#withPredecessors([queue.parts.first.transaction]);
+      if (Array.isArray(together)) return together;
+      queue.waitsFor = together;
+    }
+    return undefined;
   }
 
   /**
@@ -221,45 +251,46 @@ export class TransactionOrder {
    * Safety: a share becomes a change only after the commit, when every other share is prepared or applied. A round waits
    * for locked keys, so one that began after a share arrived has brought all the others.
    */
-  #isComplete({ round, parts, shares, mayPrecedeFinish }: HeldTransaction): boolean {
+  #isComplete({ round, parts, shares }: HeldTransaction): boolean {
     if (round <= this.#finishedRounds) return true;
-    return (this.#hasOnePartition || parts.length === shares) && (!mayPrecedeFinish || this.isOverfull);
+    if (!this.#hasOnePartition && parts.length < shares) return false;
+    return parts.every(({ partition, begunBy }) => begunBy - 1 <= (this.#finishedThrough.get(partition) ?? 0));
   }
 
   #isFirst(transaction: HeldTransaction): boolean {
     if (!this.#isComplete(transaction)) return false;
-    return transaction.parts.every((part) => this.#predecessors(part, Infinity, new Map()).next().done === true);
+    return transaction.parts.every((part) => this.#predecessors(part, newSearch()).next().done === true);
   }
 
-  /**
-   * Returns the parts in order of arrival, or else a transaction that is not complete.
-   *
-   * Whatever was acknowledged before one of `first` began has arrived by the end of that one's round. A chain is cut
-   * beyond those, so it can lose only a predecessor of a transaction that is concurrent with `first`.
-   */
+  /** Returns the parts in order of arrival, or else a transaction that is not complete. */
   #withPredecessors(first: readonly HeldTransaction[]): HeldPart[] | HeldTransaction {
-    const isCut = this.#byId.size > chainLengthMax;
-    const lastRound = isCut ? first.reduce((last, { round }) => Math.max(last, round), 0) + 1 : Infinity;
     const transactions = new Set(first);
-    const visited: Visited = new Map();
+    const search = newSearch();
     for (const transaction of transactions) {
       if (!this.#isComplete(transaction)) return transaction;
       for (const part of transaction.parts) {
-        for (const earlier of this.#predecessors(part, lastRound, visited)) transactions.add(earlier.transaction);
+        for (const earlier of this.#predecessors(part, search)) transactions.add(earlier.transaction);
       }
     }
     return [...transactions].flatMap(({ parts }) => parts).sort((one, other) => one.arrival - other.arrival);
   }
 
-  /** Omits those of the second kind that have a later round than `lastRound`. */
-  *#predecessors(part: HeldPart, lastRound: number, visited: Visited): Generator<HeldPart, void, undefined> {
+  *#predecessors(part: HeldPart, { visited, passedOver }: PredecessorSearch): Generator<HeldPart, void, undefined> {
     const { parts, finishes } = this.#queues.get(part.partition) as PartitionQueue;
-    yield* parts.leading(({ index, arrival }) => index <= part.preparedAt && arrival < part.arrival, visited);
-    if (!this.isOverfull) {
-      const preparedEarlier = finishes.leading(({ preparedAt }) => preparedAt < part.preparedAt, visited);
-      for (const earlier of preparedEarlier) if (earlier.transaction.round <= lastRound) yield earlier;
-    }
+    yield* parts.leading(({ index, arrival }) => index <= part.begunBy && arrival < part.arrival, visited);
+    for (const earlier of part.overwrites) if (!earlier.isSent) yield earlier;
     yield* this.#inParents(part.partition, visited);
+    if (finishes.isEmpty) return;
+    const isPreparedEarlier = ({ begunBy }: HeldPart): boolean => begunBy < part.begunBy;
+    const concurrent: HeldPart[] = [];
+    for (const candidates of [passedOver.get(finishes) ?? [], finishes.leading(isPreparedEarlier, visited)]) {
+      for (const finish of candidates) {
+        const isDisproved = this.#clocks?.hasCommittedAfterBegin(finish.transaction, part.transaction) === true;
+        if (isPreparedEarlier(finish) && !isDisproved) yield finish;
+        else concurrent.push(finish);
+      }
+    }
+    passedOver.set(finishes, concurrent);
   }
 
   /** The parts that the ancestors of `partition` applied while they had its keys. */
@@ -271,43 +302,15 @@ export class TransactionOrder {
   }
 }
 
-/** A queue whose parts can be sent out of order. */
-class PartList {
-  #parts: HeldPart[] = [];
-  #start = 0;
+const noParts: readonly HeldPart[] = [];
 
-  get isEmpty(): boolean {
-    return this.#start === this.#parts.length;
-  }
+function newSearch(): PredecessorSearch {
+  return { visited: new Map(), passedOver: new Map() };
+}
 
-  /** The list must not be empty. */
-  get first(): HeldPart {
-    return this.#parts[this.#start] as HeldPart;
-  }
-
-  push(part: HeldPart): void {
-    this.#parts.push(part);
-  }
-
-  insertByPrepare(part: HeldPart): void {
-    const earlier = this.#parts.findLastIndex(({ preparedAt }, at) => at < this.#start || preparedAt < part.preparedAt);
-    this.#parts.splice(earlier + 1, 0, part);
-  }
-
-  dropSent(): void {
-    while (!this.isEmpty && this.first.isSent) this.#start += 1;
-    if (this.#start * 2 < this.#parts.length) return;
-    this.#parts = this.#parts.slice(this.#start);
-    this.#start = 0;
-  }
-
-  /** The unsent parts before the first that fails `holds`, apart from those that `visited` has passed. */
-  *leading(holds: (part: HeldPart) => boolean, visited: Visited): Generator<HeldPart, void, undefined> {
-    for (let at = visited.get(this) ?? this.#start; at < this.#parts.length; at += 1) {
-      const part = this.#parts[at] as HeldPart;
-      if (!holds(part)) return;
-      visited.set(this, at + 1);
-      if (!part.isSent) yield part;
-    }
-  }
+/** The parts that change a key of `changes`. */
+function withKeysOf(changes: readonly Change[], parts: readonly HeldPart[]): readonly HeldPart[] {
+  if (parts.length === 0) return noParts;
+  const names = new Set(changes.map(({ key }) => lockName(key)));
+  return parts.filter((part) => part.changes.some(({ key }) => names.has(lockName(key))));
 }

@@ -10,10 +10,11 @@
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
 import { bytesOfChange, type WatchBuffers } from '../buffers.ts';
-import type { Watcher, WatchEnd } from '../watcher.ts';
+import type { ChangesPage, Watcher, WatchEnd } from '../watcher.ts';
 import type { ChangeHolder, HeldBudget } from './held-budget.ts';
+import type { HeldPart } from './held-parts.ts';
 import type { Rounds } from './rounds.ts';
-import type { ArrivingPart, HeldPart, TransactionOrder } from './transaction-order.ts';
+import type { ArrivingPart, TransactionOrder } from './transaction-order.ts';
 
 export interface WholeStreamPorts {
   readonly rounds: Pick<Rounds, 'run'>;
@@ -22,9 +23,6 @@ export interface WholeStreamPorts {
   /** Whether the cluster has other partitions, whose transactions this watcher's could finish. */
   readonly hasParticipants: () => boolean;
 }
-
-/** A stream that reads far back in the logs sends the oldest changes once it holds this much, if they are whole. */
-const overfullBytes = 4 * 1024 * 1024;
 
 export class WholeStream implements ChangeHolder {
   readonly order: TransactionOrder;
@@ -78,19 +76,30 @@ export class WholeStream implements ChangeHolder {
   bookmark(): void {
     if (this.#isStarting || this.#remainder !== undefined) return;
     this.#bookmarkAfter ??= this.order.arrivals;
-    this.send();
+    this.#send();
   }
 
   add(arriving: ArrivingPart): void {
-    const mayPrecedeFinish = arriving.mayPrecedeFinish && this.#ports.hasParticipants();
-    const part = this.order.add({ ...arriving, mayPrecedeFinish });
+    const part = this.order.add(arriving);
     if (part === undefined) return;
     this.#added.push(part);
     this.#heldBytes += bytesOfPart(part);
   }
 
-  /** Sends what can be sent. Call it after each page, when the watcher's position has advanced. */
-  send(): void {
+  /**
+   * Call it when the page's parts are added, and the watcher's position has advanced. A write waits for the shares that
+   * were prepared before it, and the page says which of those may still come. One without entries says nothing.
+   */
+  endPage(partition: PartitionId, { entries, through, locked, finishedThrough = through.index }: ChangesPage): void {
+    if (!this.#ports.hasParticipants()) this.order.finishedThrough(partition, through.index);
+    else if (entries.length > 0 && locked?.overlaps(this.#watcher.keys) !== true) {
+      this.order.finishedThrough(partition, finishedThrough);
+    }
+    this.#send();
+  }
+
+  /** Sends what can be sent. */
+  #send(): void {
     this.#wake();
     while (!this.#isBlocked && !this.#watcher.ended && this.#maybeSendNext());
     if (this.#watcher.ended) return;
@@ -119,7 +128,6 @@ export class WholeStream implements ChangeHolder {
       this.#bookmarkAfter = undefined;
       watcher.sink.bookmark(watcher.cursor());
     }
-    this.order.isOverfull = this.#heldBytes > overfullBytes;
     const isSyncDue = this.#remainder !== undefined;
     const parts = this.#remainder === undefined ? this.order.next() : this.#remainder();
     if (parts === undefined || (parts.length > 0 && !this.#maybeSend(parts, isSyncDue))) return false;
@@ -155,7 +163,7 @@ export class WholeStream implements ChangeHolder {
     this.#isBlocked = true;
     await this.#ports.buffers.waitForSpace(this.#watcher);
     this.#isBlocked = false;
-    this.send();
+    this.#send();
   }
 
   #countHeld(): void {
@@ -177,7 +185,7 @@ export class WholeStream implements ChangeHolder {
     await this.#round(points);
     this.#isStarting = false;
     onFinished();
-    this.send();
+    this.#send();
   }
 
   /** A blocked stream needs none: it cannot read the pages that a round would wait for. */
@@ -186,7 +194,7 @@ export class WholeStream implements ChangeHolder {
     this.#isRunningRounds = true;
     while (!this.order.isEmpty && !this.#isBlocked && !this.#watcher.ended) {
       await this.#round(undefined);
-      this.send();
+      this.#send();
     }
     this.#isRunningRounds = false;
   }

@@ -2,6 +2,7 @@
 import { defaults, type WatchConfig } from '../../../../../src/config/config.ts';
 import type { PartitionMap } from '../../../../../src/cluster/map/partition-map.ts';
 import type { EntryChanges, EntryTransaction } from '../../../../../src/cluster/replica/change-log.ts';
+import { ShareSpans } from '../../../../../src/cluster/replica/share-spans.ts';
 import type { ChildRecord } from '../../../../../src/core/kv/range-record.ts';
 import { KeyRanges } from '../../../../../src/core/kv/key-ranges.ts';
 import type { PartitionId } from '../../../../../src/core/ports/ids.ts';
@@ -28,7 +29,8 @@ export class Log {
   /** The leader does not respond while this is so. */
   isLeaderSlow = false;
   valueBytes = 1;
-  readonly #intents = new Map<string, { readonly keys: readonly string[]; readonly preparedAt: number }>();
+  readonly #intents = new Map<string, { readonly keys: readonly string[]; readonly begunBy: number }>();
+  readonly #spans = new ShareSpans(0);
 
   get last(): number {
     return this.entries.length;
@@ -42,6 +44,10 @@ export class Log {
     return this.#intents.values().some(({ keys }) => keys.includes(key));
   }
 
+  holds(id: string): boolean {
+    return this.#intents.has(id);
+  }
+
   /** Independent writes. */
   put(...keys: string[]): void {
     this.#append(keys, undefined);
@@ -53,17 +59,24 @@ export class Log {
 
   prepare(id: string, ...keys: string[]): void {
     this.#append([], undefined);
-    this.#intents.set(id, { keys, preparedAt: this.last });
+    this.#intents.set(id, { keys, begunBy: this.last });
   }
 
   decide(id: string, participants = 1): void {
-    const { keys, preparedAt } = this.#take(id);
-    this.#append(keys, { type: 'home', id, preparedAt, participants });
+    const { keys, begunBy } = this.#take(id);
+    this.#append(keys, { type: 'home', id, begunBy, participants });
+  }
+
+  /** Begins a transaction of two rounds at its home. The result appends its commit. */
+  issue(id: string, keys: readonly string[], participants = 1): () => void {
+    const begunBy = this.last + 1;
+    return () => this.#append(keys, { type: 'home', id, begunBy, participants });
   }
 
   finish(id: string): void {
-    const { keys, preparedAt } = this.#take(id);
-    this.#append(keys, { type: 'participant', id, preparedAt });
+    const { keys, begunBy } = this.#take(id);
+    this.#append(keys, { type: 'participant', id, begunBy });
+    this.#spans.add({ preparedAt: begunBy, appliedAt: this.last }, 1);
   }
 
   release(id: string): void {
@@ -74,9 +87,13 @@ export class Log {
   page(after: number, entriesMax: number): Polled {
     const index = Math.max(after, Math.min(this.last, after + entriesMax));
     const entries = this.entries.slice(after, index).filter(({ changes }) => changes.length > 0);
-    const isLocked = index < this.last || this.lockedIds.length > 0;
+    const isLocked = this.lockedIds.some((id) => this.#intents.get(id)!.begunBy <= index);
+    const unfinished = {
+      finishedThrough: this.#spans.finishedThrough(index),
+      ...(isLocked && { locked: KeyRanges.all }),
+    };
     const lineage = { revisionBase: 0, children: [...this.children] };
-    return { type: 'changes', entries, through: at(index), lineage, ...(isLocked && { locked: KeyRanges.all }) };
+    return { type: 'changes', entries, through: at(index), lineage, ...(entries.length > 0 && unfinished) };
   }
 
   #take(id: string) {
@@ -188,6 +205,8 @@ export class Logs {
 export class Reader {
   /** The keys of each transaction, joined by `+`, and the other events but bookmarks by name. */
   readonly told: string[] = [];
+  /** The partition and index of each change, by transaction. */
+  readonly entries: string[][] = [];
   /** For each bookmark, how many events preceded it. */
   readonly bookmarks: number[] = [];
   /** The cursor of each event in `told`. */
@@ -202,6 +221,9 @@ export class Reader {
     event: (_change, _partition, cursor) => this.#take('a single change', cursor),
     transaction: (parts, cursor) => {
       const keys = parts.flatMap(({ changes }) => changes.map(({ key }) => Buffer.from(key).toString().slice(2)));
+      this.entries.push(
+        parts.flatMap(({ partition, changes }) => changes.map(({ revision }) => `${partition}-${revision}`)),
+      );
       this.#take(keys.join('+'), cursor);
     },
     bookmark: (cursor) => {

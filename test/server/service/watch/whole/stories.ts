@@ -48,6 +48,60 @@ export async function writeBeforeFinish(): Promise<string[]> {
   return told;
 }
 
+/** As above, but the watch reads it later, one entry at a time, while the leaders do not respond. */
+export async function writeBeforeFinishInBacklog(): Promise<string[]> {
+  const logs = new Logs();
+  const { told } = await logs.watch();
+  logs.pageEntriesMax = 1;
+  logs.of(1).isLeaderSlow = true;
+  commit(logs, 'T', 'a', 'b');
+  logs.of(2).put('ready');
+  logs.of(2).finish('T');
+  await logs.run();
+  return told;
+}
+
+/** T commits in two rounds. A write of its key reaches its home in between, and has to wait for U. */
+export async function keyWrittenDuringTwoRounds(): Promise<string[]> {
+  const logs = new Logs(3);
+  const { told } = await logs.watch();
+  const commitT = logs.of(2).issue('T', ['k']);
+  logs.of(2).put('_other');
+  commit(logs, 'U', 'a', 'b');
+  logs.of(2).put('k');
+  logs.of(3).prepare('T', 'c');
+  commitT();
+  logs.of(3).finish('T');
+  logs.of(2).finish('U');
+  logs.of(1).isDelayed = true;
+  await logs.run();
+  logs.of(1).isDelayed = false;
+  await logs.run();
+  return told;
+}
+
+/** T is acknowledged before U begins. Both are prepared in partition 3 before either is finished there. */
+export async function transactionBeforeFinish(): Promise<string[]> {
+  const logs = new Logs(3);
+  const { told } = await logs.watch();
+  for (const [id, home, key] of [
+    ['T', 2, 'a'],
+    ['U', 1, 'b'],
+  ] as const) {
+    logs.of(home).prepare(id, key);
+    logs.of(3).prepare(id, key.toUpperCase());
+    logs.of(home).decide(id);
+  }
+  for (const id of ['U', 'T']) logs.of(3).finish(id);
+  for (const partition of [1, 2]) logs.of(partition).isDelayed = true;
+  await logs.run();
+  logs.of(1).isDelayed = false;
+  await logs.run();
+  logs.of(2).isDelayed = false;
+  await logs.run();
+  return told;
+}
+
 /** A key is written by T, then moves to a child, and is written again there while T still waits. */
 export async function writeInChild(): Promise<string[]> {
   const logs = new Logs();

@@ -1,8 +1,7 @@
 /** What a watch of whole transactions sends, and when. */
-import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../../../src/config/config.ts';
-import { Logs, type Reader } from './logs.ts';
+import { Logs } from './logs.ts';
 import * as stories from './stories.ts';
 
 const { commit } = stories;
@@ -54,6 +53,9 @@ describe('across partitions', () => {
     ['shareFinishedDuringRound', ['a+b']],
     ['shareArrivedDuringRound', ['a', 'c+d']],
     ['writeBeforeFinish', ['a+b', 'ready']],
+    ['writeBeforeFinishInBacklog', ['a+b', 'ready']],
+    ['keyWrittenDuringTwoRounds', ['b+a', 'k', 'k+c']],
+    ['transactionBeforeFinish', ['A+a', 'B+b']],
     ['writeInChild', ['a+b', 'a']],
     ['listingWithinTransaction', ['b', 'synced']],
     ['startWithinTransaction', ['later']],
@@ -74,25 +76,43 @@ describe('across partitions', () => {
     expect(told).toEqual(['c']);
   });
 
+  test('a page without watched changes does not end that wait', async () => {
+    const logs = new Logs();
+    const { cursor } = await logs.watch();
+    logs.pageEntriesMax = 1;
+    commit(logs, 'T', 'a', 'b');
+    logs.of(2).put('ready');
+    logs.of(2).put();
+    logs.of(2).finish('T');
+    await logs.run();
+    // This watch is behind the feeds, so it gets every page.
+    expect((await logs.watch({ from: cursor })).told).toEqual(['a+b', 'ready']);
+  });
+
   test('transactions whose order cannot be told are one event', async () => {
+    const logs = new Logs(6);
+    const { told } = await logs.watch();
+    // Each is prepared before the next in one partition, and nothing links their homes.
+    const ids = ['T', 'U', 'V'];
+    for (const [at, id] of ids.entries()) logs.of(1 + at).prepare(id, id);
+    for (const shift of [0, 1]) for (const [at, id] of ids.entries()) logs.of(4 + ((at + shift) % 3)).prepare(id, id);
+    for (const [at, id] of ids.entries()) logs.of(1 + at).decide(id, 2);
+    for (const shift of [0, 1]) for (const [at, id] of ids.entries()) logs.of(4 + ((at + shift) % 3)).finish(id);
+    await logs.run();
+    expect(told.map((event) => event.split('+').sort().join(''))).toEqual(['TTTUUUVVV']);
+  });
+
+  test('a write does not wait for a transaction that the logs show to be concurrent', async () => {
     const logs = new Logs(3);
     const { told } = await logs.watch();
-    for (const [partition, id, key] of [
-      [1, 'T', 'a'],
-      [1, 'U', 'b'],
-      [2, 'T', 'c'],
-      [2, 'U', 'd'],
-      [3, 'U', 'e'],
-      [3, 'T', 'f'],
-    ] as const) {
-      logs.of(partition).prepare(id, key);
-    }
-    for (const id of ['T', 'U']) {
-      logs.of(1).decide(id, 2);
-      for (const partition of [2, 3]) logs.of(partition).finish(id);
-    }
+    // Each is prepared first in one partition, but both are prepared everywhere before either is decided.
+    for (const id of ['T', 'U']) logs.of(1).prepare(id, id);
+    for (const id of ['T', 'U']) logs.of(2).prepare(id, id);
+    for (const id of ['U', 'T']) logs.of(3).prepare(id, id);
+    for (const id of ['T', 'U']) logs.of(1).decide(id, 2);
+    for (const id of ['T', 'U']) for (const partition of [2, 3]) logs.of(partition).finish(id);
     await logs.run();
-    expect(told.map((event) => event.split('+').sort().join(''))).toEqual(['abcdef']);
+    expect(told).toEqual(['T+T+T', 'U+U+U']);
   });
 
   test('a chain of overlapping transactions that never ends does not stop the watch', async () => {
@@ -286,6 +306,19 @@ describe('limits', () => {
     expect(told).toEqual(Array.from({ length: 200 }, (_, n) => `k${n}`));
   });
 
+  test('a write waits for an earlier transaction however much the watch holds', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    commit(logs, 'T', '_a', 'b');
+    logs.of(2).valueBytes = 100_000;
+    const keys = Array.from({ length: 100 }, (_, n) => `k${n}`);
+    for (const key of keys) logs.of(2).put(key);
+    await logs.run();
+    logs.of(2).finish('T');
+    await logs.run(1000);
+    expect(told).toEqual(['b', ...keys]);
+  });
+
   test('a cursor that would name over a thousand transactions has expired', async () => {
     const logs = new Logs();
     const reader = await logs.watch();
@@ -309,115 +342,4 @@ describe('limits', () => {
     await logs.run();
     expect((await logs.watch({ from: cursors[0], transactions: false })).outcome).toBe('bad_cursor');
   });
-});
-
-interface Write {
-  /** Each is named by its partition and the write's number, and is unwatched if it starts with `_`. */
-  readonly keys: readonly (readonly [partition: number, key: string])[];
-  readonly steps: (() => void)[];
-  /** The writes that had been acknowledged when this one began. */
-  readonly after: readonly Write[];
-  isAcknowledged: boolean;
-}
-
-function writeOf(logs: Logs, writes: readonly Write[], shares: readonly (readonly [number, boolean])[]): Write {
-  const id = `${writes.length}`;
-  const keys = shares.map(
-    ([partition, isWatched]) => [partition, `${isWatched ? '' : '_'}${partition}.${id}`] as const,
-  );
-  const [[home, homeKey], ...others] = keys as [(typeof keys)[number]];
-  const acknowledge = (step: () => void) => () => {
-    step();
-    write.isAcknowledged = true;
-  };
-  const steps =
-    keys.length === 1
-      ? [acknowledge(() => logs.of(home).put(homeKey))]
-      : [
-          ...keys.map(
-            ([partition, key]) =>
-              () =>
-                logs.of(partition).prepare(id, key),
-          ),
-          acknowledge(() => logs.of(home).decide(id, others.length)),
-          ...keys.slice(1).map(
-            ([partition]) =>
-              () =>
-                logs.of(partition).finish(id),
-          ),
-        ];
-  const write: Write = { keys, steps, after: writes.filter((one) => one.isAcknowledged), isAcknowledged: false };
-  return write;
-}
-
-const partitions = fc.integer({ min: 1, max: 3 });
-const watchedMostly = fc.nat(4).map((n) => n > 0);
-const actions = fc.oneof(
-  {
-    weight: 3,
-    arbitrary: fc.record({
-      begin: fc.uniqueArray(fc.tuple(partitions, watchedMostly), {
-        minLength: 1,
-        selector: ([partition]) => partition,
-      }),
-    }),
-  },
-  { weight: 12, arbitrary: fc.record({ step: fc.nat(20) }) },
-  { weight: 2, arbitrary: fc.record({ delay: partitions }) },
-  { weight: 2, arbitrary: fc.record({ slowLeader: partitions }) },
-  { weight: 1, arbitrary: fc.record({ resumeBefore: fc.nat(3) }) },
-);
-
-test('under any interleaving, each write arrives once, whole, and after those of its partitions that preceded it', async () => {
-  await fc.assert(
-    fc.asyncProperty(
-      fc.array(actions, { minLength: 20, maxLength: 80 }),
-      fc.constantFrom(1, 2, Infinity),
-      async (script, pageEntriesMax) => {
-        const logs = new Logs(3);
-        logs.pageEntriesMax = pageEntriesMax;
-        let reader: Reader = await logs.watch();
-        let from = reader.cursor;
-        const told: string[] = [];
-        const writes: Write[] = [];
-        const unfinished = () => writes.filter(({ steps }) => steps.length > 0);
-        for (const action of script) {
-          if ('begin' in action) writes.push(writeOf(logs, writes, action.begin));
-          if ('step' in action) unfinished()[action.step % unfinished().length]?.steps.shift()?.();
-          if ('delay' in action) logs.of(action.delay).isDelayed = !logs.of(action.delay).isDelayed;
-          if ('slowLeader' in action)
-            logs.of(action.slowLeader).isLeaderSlow = !logs.of(action.slowLeader).isLeaderSlow;
-          if ('resumeBefore' in action && reader.outcome === 'watching') {
-            // The last events were lost with the connection.
-            const kept = Math.max(0, reader.told.length - action.resumeBefore);
-            reader.close();
-            told.push(...reader.told.slice(0, kept));
-            from = reader.cursors[kept - 1] ?? from;
-            reader = await logs.watch({ from });
-          }
-          await logs.run();
-        }
-        for (const { steps } of writes) for (const step of steps.splice(0)) step();
-        for (const partition of [1, 2, 3]) Object.assign(logs.of(partition), { isDelayed: false, isLeaderSlow: false });
-        await logs.run(1);
-        const events = [...told, ...reader.told].map((event) => event.split('+'));
-        const watchedKeys = ({ keys }: Write) => keys.filter(([, key]) => !key.startsWith('_'));
-        const placeOf = (key: string) => events.findIndex((keys) => keys.includes(key));
-        expect(events.flat().sort()).toEqual(
-          writes
-            .flatMap(watchedKeys)
-            .map(([, key]) => key)
-            .sort(),
-        );
-        for (const write of writes) {
-          expect(new Set(watchedKeys(write).map(([, key]) => placeOf(key))).size).toBeLessThan(2);
-          for (const [partition, key] of watchedKeys(write)) {
-            const earlier = write.after.flatMap(watchedKeys).filter(([other]) => other === partition);
-            for (const [, before] of earlier)
-              expect(placeOf(before), `${before} before ${key}`).toBeLessThanOrEqual(placeOf(key));
-          }
-        }
-      },
-    ),
-  );
 });
