@@ -196,6 +196,8 @@ export function maybeSendCommitNotices(
   role: Leader,
   isWatching: (follower: ReplicaId, sentCommitIndex: LogIndex) => boolean,
 ): boolean {
+  // Only a disconnected follower can lack the commit index then, and a heartbeat would tell it to quiesce too.
+  if (member.quiesced) return false;
   let sent = false;
   for (const progress of role.progress) {
     const { replicaId, sentCommitIndex, held } = progress;

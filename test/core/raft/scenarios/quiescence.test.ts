@@ -211,6 +211,19 @@ describe('a member whose node is disconnected', () => {
     expect(leader.raft.status().progress.map(({ recentlyActive }) => recentlyActive)).toEqual([true, false]);
   });
 
+  test('gets no commit notice from a quiesced leader, which would tell it to quiesce although it lags', () => {
+    const leader = idleLeader({ isConnected: (id) => id !== 3 });
+    for (const value of ['a', 'b']) leader.raft.propose(EntryKind.command, bytesOf(value));
+    leader.settle();
+    leader.receive(appended({ from: 2, term: 1, index: 3 }));
+    leader.tick(quiesceTicks);
+    leader.settle();
+    // A late acknowledgement does not wake the leader, but it lets the follower commit more.
+    leader.receive(appended({ from: 3, term: 1, index: 2 }));
+    leader.raft.maybeSendCommitNotices(() => true);
+    expect([leader.raft.quiesced, leader.settle().messages]).toEqual([true, []]);
+  });
+
   test('keeps the leader awake if the quorum needs it, so that the leader steps down', () => {
     const leader = idleLeader({ isConnected: () => false });
     leader.tick(2 * limits.electionTicksMin);
