@@ -1,11 +1,9 @@
-import type { LogIndex, ReplicaId, Term } from '../raft/types.ts';
-
-declare const brand: unique symbol;
+import type { Brand, LogIndex, ReplicaId, Term } from '../raft/types.ts';
 
 /** 0 is the metadata group, and data groups start at 1. Never reused. On disk, 2^32 - 1 is reserved for the node. */
-export type PartitionId = number & { readonly [brand]: 'PartitionId' };
+export type PartitionId = Brand<number, 'PartitionId'>;
 /** A node's configured name, 1 to 64 of [A-Za-z0-9._-]. */
-export type NodeId = string & { readonly [brand]: 'NodeId' };
+export type NodeId = Brand<string, 'NodeId'>;
 
 export interface ReplicaDescriptor {
   readonly replicaId: ReplicaId;

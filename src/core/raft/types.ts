@@ -3,7 +3,11 @@
  * thesis for pre-vote, ReadIndex and membership changes. Comments in this folder cite them as "paper" and "thesis".
  */
 declare const brand: unique symbol;
-type Brand<T, Name extends string> = T & { readonly [brand]: Name };
+/** Exported, because the declaration of an inferred type must be able to name it. */
+export interface Branded<Name extends string> {
+  readonly [brand]: Name;
+}
+export type Brand<T, Name extends string> = T & Branded<Name>;
 
 /** A term is 0 before the first election, and grows by one with each election. */
 export type Term = Brand<number, 'Term'>;
