@@ -5,11 +5,13 @@ WORKDIR /source
 COPY . .
 # Unpack the npm package, then install its dependencies at the locked versions. Native modules come prebuilt.
 # The AWS SDK is an optional peer of the package, and a dependency of the image.
+# npm also installs TypeScript, as an optional peer of Valibot, although no node loads it.
 RUN npm ci \
  && tar -xzf "$(npm pack --silent)" \
  && cp package-lock.json package/ \
  && node config/deploy/add-aws-sdk.js package \
- && npm ci --prefix package --omit=dev --ignore-scripts
+ && npm ci --prefix package --omit=dev --ignore-scripts \
+ && rm -rf package/node_modules/typescript package/node_modules/.bin/tsc package/node_modules/.bin/tsserver
 
 FROM node:26-slim
 COPY --from=build /source/package /opt/flotilla

@@ -190,7 +190,7 @@ const modules = {
     values: ['core/raft/types', 'core/kv/types', 'network/sockets', ...shared],
     packages: ['node:', '@msgpack/msgpack'],
   },
-  'network/rpc': { values: ['core/raft/types', 'core/kv/types', ...shared] },
+  'network/rpc': { values: ['core/raft/types', 'core/kv/types', ...shared], packages: ['valibot'] },
   /** Issues certificates. A running node never loads it. */
   'network/pki': {
     values: ['base', 'api/member-fields', 'config/file'],
@@ -207,13 +207,13 @@ const modules = {
       ...consensus,
     ],
     types: ['api/schemas'],
-    packages: ['node:'],
+    packages: ['node:', 'valibot'],
   },
   /** Knows neither replicas nor peers, so it cannot wait for them. */
   'cluster/scheduler': { values: ['core/kv/command', ...shared] },
   'cluster/replica': { values: consensus, packages: ['node:'] },
-  'cluster/snapshot': { values: consensus, types: ['cluster/map'], packages: ['node:'] },
-  'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:'] },
+  'cluster/snapshot': { values: consensus, types: ['cluster/map'], packages: ['node:', 'valibot'] },
+  'cluster/scrub': { values: consensus, types: ['cluster'], packages: ['node:', 'valibot'] },
 
   'server/service': {
     values: [
@@ -226,12 +226,12 @@ const modules = {
       ...consensus,
     ],
     types: ['api/errors', 'api/backup'],
-    packages: ['node:'],
+    packages: ['node:', 'valibot'],
   },
   'server/node': {
     values: ['api/limits', 'network/sockets', ...nodeParts, ...consensus],
     types: ['server/metrics/ports'],
-    packages: ['node:'],
+    packages: ['node:', 'valibot'],
   },
   /** Works on the directory of a stopped node, and runs no replica. */
   'server/recovery': { values: ['storage', 'cluster', ...consensus], packages: ['node:'] },

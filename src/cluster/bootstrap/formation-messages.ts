@@ -1,74 +1,57 @@
 /** The peer messages of the bootstrap protocol, and their validation. */
-import { fieldsOf, isFields } from '../../base/shapes.ts';
-import { typeOrRefusal, type Refused } from '../../network/rpc/refusal.ts';
-import type { Rpc } from '../../network/rpc/rpc.ts';
-import { decodeLevel, decodeLevelReport, type LevelReport } from '../features/level-report.ts';
+import * as v from 'valibot';
+import * as field from '../../network/rpc/fields.ts';
+import { refusedInFullSchema } from '../../network/rpc/refusal.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
+import { levelOrBaseSchema, levelReportSchema } from '../features/level-report.ts';
 
 /** Whether an operator has asked a member that waits for one to create the cluster. */
-export type Permit = 'awaited' | 'given';
+const permitSchema = v.picklist(['awaited', 'given']);
+export type Permit = Infer<typeof permitSchema>;
+
+const memberFields = {
+  founding: v.string(),
+  /** Identifies the member's current start. */
+  nonce: field.hex32,
+  levels: levelReportSchema,
+};
 
 /** The response to `formation.state`: an initial member's durable state. */
-export type InitialMemberState = {
-  readonly founding: string;
-  /** Identifies the member's current start. */
-  readonly nonce: string;
-  readonly levels: LevelReport;
-} & (
-  | { readonly phase: 'unformed'; readonly clusterId: null; readonly permit?: Permit }
-  | { readonly phase: 'prepared' | 'formed'; readonly clusterId: string }
-);
+const memberStateSchema = v.variant('phase', [
+  v.object({
+    phase: v.literal('unformed'),
+    clusterId: field.none,
+    ...memberFields,
+    permit: field.lenient(permitSchema),
+  }),
+  v.object({ phase: v.picklist(['prepared', 'formed']), clusterId: field.hex32, ...memberFields }),
+]);
+export type InitialMemberState = Infer<typeof memberStateSchema>;
 
 /** 'formation.prepare'. */
-export interface PrepareRequest {
-  readonly clusterId: string;
-  readonly founding: string;
+const prepareSchema = v.object({
+  clusterId: field.hex32,
+  founding: v.string(),
   /** Identifies the start of the receiver for which the request is meant. */
-  readonly nonce: string;
+  nonce: field.hex32,
   /** The feature level to promise. */
-  readonly level: number;
-}
+  level: levelOrBaseSchema,
+});
+export type PrepareRequest = Infer<typeof prepareSchema>;
 
-export type PrepareResponse = { readonly type: 'prepared' } | Refused;
+const prepareResponseSchema = v.variant('type', [v.object({ type: v.literal('prepared') }), refusedInFullSchema]);
+export type PrepareResponse = Infer<typeof prepareResponseSchema>;
 
 /** Asks an initial member for its durable state. The caller sends its own member list for comparison. */
-export const formationStateRpc: Rpc<{ readonly founding: string | undefined }, InitialMemberState> = {
+export const formationStateRpc = defineRpc({
   name: 'formation.state',
-  decodeRequest(payload) {
-    const { founding } = fieldsOf(payload);
-    return { founding: typeof founding === 'string' ? founding : undefined };
-  },
-  decodeResponse: decodeMemberState,
-};
+  request: v.fallback(v.object({ founding: v.optional(v.string()) }), {}),
+  response: memberStateSchema,
+});
 
-export const formationPrepareRpc: Rpc<PrepareRequest, PrepareResponse> = {
+export const formationPrepareRpc = defineRpc({
   name: 'formation.prepare',
-  decodeRequest: decodePrepare,
-  decodeResponse: typeOrRefusal(['prepared'], Infinity),
+  request: prepareSchema,
+  response: prepareResponseSchema,
   malformedReply: { type: 'refused', reason: 'malformed request' },
-};
-
-const hex32 = /^[0-9a-f]{32}$/;
-
-function decodeMemberState(payload: unknown): InitialMemberState | undefined {
-  if (!isFields(payload)) return undefined;
-  const { phase, clusterId, founding, nonce, permit } = payload;
-  if (typeof founding !== 'string' || !isHex32(nonce)) return undefined;
-  const levels = decodeLevelReport(payload['levels']);
-  if (phase === 'unformed') {
-    const isKnown = permit === 'awaited' || permit === 'given';
-    return { phase, clusterId: null, founding, nonce, levels, ...(isKnown && { permit }) };
-  }
-  if ((phase !== 'prepared' && phase !== 'formed') || !isHex32(clusterId)) return undefined;
-  return { phase, clusterId, founding, nonce, levels };
-}
-
-function decodePrepare(payload: unknown): PrepareRequest | undefined {
-  if (!isFields(payload)) return undefined;
-  const { clusterId, founding, nonce } = payload;
-  if (!isHex32(clusterId) || typeof founding !== 'string' || !isHex32(nonce)) return undefined;
-  return { clusterId, founding, nonce, level: decodeLevel(payload['level']) };
-}
-
-function isHex32(value: unknown): value is string {
-  return typeof value === 'string' && hex32.test(value);
-}
+});

@@ -5,17 +5,19 @@
  * The level does not travel with the partition map. An old node advances its map epoch past records that it drops, and
  * would never fetch them after its upgrade.
  */
+import * as v from 'valibot';
 import type { LimitsConfig } from '../../config/config.ts';
 import type { IdentityStore, StoredLevels } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import { defineRpc } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { fieldsOf, isFields } from '../../base/shapes.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import { joinStateRpc } from './join-state.ts';
-import { decodeLevelReport, decodeLevels, type LevelReport } from './level-report.ts';
+import { levelReportSchema, storedLevelsSchema, type LevelReport } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
+import { isFields } from '../../base/shapes.ts';
 
 export interface LevelExchangePorts {
   readonly identity: Pick<IdentityStore, 'identity'>;
@@ -31,14 +33,11 @@ export interface LevelExchangePorts {
 export type MemberLevels = ReadonlyMap<NodeId, LevelReport | undefined>;
 
 /** Asks a member to store these levels. It responds with its levels once they are durable. */
-const levelRaiseRpc: Rpc<{ readonly clusterId: string; readonly levels: StoredLevels }, LevelReport> = {
+const levelRaiseRpc = defineRpc({
   name: 'level.raise',
-  decodeRequest(payload) {
-    const { clusterId, levels } = fieldsOf(payload);
-    return typeof clusterId === 'string' ? { clusterId, levels: decodeLevels(levels) } : undefined;
-  },
-  decodeResponse: (payload) => (isFields(payload) ? decodeLevelReport(payload) : undefined),
-};
+  request: v.object({ clusterId: v.string(), levels: storedLevelsSchema }),
+  response: v.pipe(v.custom<unknown>(isFields), levelReportSchema),
+});
 
 export class LevelExchange {
   readonly #ports: LevelExchangePorts;

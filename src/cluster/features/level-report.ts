@@ -1,27 +1,34 @@
 /** Feature levels as fields of peer messages. */
+import * as v from 'valibot';
 import { baseLevel } from '../../base/feature-levels.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Schema, Infer } from '../../network/rpc/schema.ts';
+
+export const levelSchema = v.pipe(field.count, v.minValue(baseLevel));
+
+export const levelOrBaseSchema = v.fallback(levelSchema, baseLevel);
+
+const sentLevelsSchema = v.object({
+  /** The highest level of the running build. It proves nothing about the node's next start. */
+  supported: levelOrBaseSchema,
+  promised: levelOrBaseSchema,
+  active: levelOrBaseSchema,
+});
 
 /** `active` <= `promised` <= `supported`. */
-export interface LevelReport extends StoredLevels {
-  /** The highest level of the running build. It proves nothing about the node's next start. */
-  readonly supported: number;
-}
+export type LevelReport = Infer<typeof sentLevelsSchema>;
 
-export function isLevel(value: unknown): value is number {
-  return isCount(value) && value >= baseLevel;
-}
+export const levelReportSchema: Schema<LevelReport> = v.fallback(
+  v.pipe(sentLevelsSchema, v.transform(withActiveUpToPromised)),
+  { supported: baseLevel, promised: baseLevel, active: baseLevel },
+);
 
-export function decodeLevel(value: unknown): number {
-  return isLevel(value) ? value : baseLevel;
-}
+export const storedLevelsSchema: Schema<StoredLevels> = v.fallback(
+  v.pipe(v.object({ promised: levelOrBaseSchema, active: levelOrBaseSchema }), v.transform(withActiveUpToPromised)),
+  { promised: baseLevel, active: baseLevel },
+);
 
-export function decodeLevels(value: unknown): StoredLevels {
-  const { promised, active } = fieldsOf(value);
-  return { promised: decodeLevel(promised), active: Math.min(decodeLevel(active), decodeLevel(promised)) };
-}
-
-export function decodeLevelReport(value: unknown): LevelReport {
-  return { supported: decodeLevel(fieldsOf(value)['supported']), ...decodeLevels(value) };
+function withActiveUpToPromised<Levels extends StoredLevels>(levels: Levels): Levels {
+  return { ...levels, active: Math.min(levels.active, levels.promised) };
 }

@@ -1,10 +1,11 @@
 /** The operator's calls, which any node serves: the status of an upgrade, and finalizing it. */
+import * as v from 'valibot';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
 import { isUnanswered, unknownAfterRefusal, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import type { LevelExchange } from './level-exchange.ts';
-import { isLevel } from './level-report.ts';
+import { levelSchema } from './level-report.ts';
 import type { NodeLevels } from './node-levels.ts';
 import { blockersOf, upgradeStatus, type UpgradeStatus } from './upgrade-status.ts';
 
@@ -46,7 +47,7 @@ export class Upgrade {
     this.#ports = ports;
     this.#finalize = {
       kind: 'cluster.finalize',
-      decodePayload: ({ level }) => (isLevel(level) ? { level } : undefined),
+      decodePayload: ({ level }) => (v.is(levelSchema, level) ? { level } : undefined),
       decodeResponse: ({ type, detail }) => {
         if (type === 'active' || type === 'raising') return { type };
         return type === 'refused' && typeof detail === 'string' ? { type, detail } : undefined;

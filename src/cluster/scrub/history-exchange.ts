@@ -3,16 +3,16 @@
  * Otherwise a rolling restart would erase the history and hide an overdue scrub, and a replica that missed the end of one
  * would raise a false alarm. An idle node sends nothing after that first round.
  */
+import * as v from 'valibot';
 import type { Clock } from '../../base/clock.ts';
-import { fieldsOf, isCount, isListOf } from '../../base/shapes.ts';
 import type { ScrubConfig } from '../../config/config.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { tryCall, type Caller, type Rpc } from '../../network/rpc/rpc.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { tryCall, type Caller } from '../../network/rpc/rpc.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { isPartitionId } from '../../network/rpc/shapes.ts';
-import { decodePosition } from './digest-messages.ts';
+import { positionSchema } from './digest-messages.ts';
 import type { ScrubHistory, SharedHistory } from './scrub-history.ts';
-import type { ScrubPosition } from './slices.ts';
 
 export interface HistoryExchangeOptions {
   readonly clock: Clock;
@@ -26,13 +26,14 @@ export interface HistoryExchangeOptions {
 }
 
 /** A history with ages in place of times, because clocks differ. */
-interface HistoryAges {
-  readonly partition: PartitionId;
-  readonly keptMs: number;
-  readonly endedMs: number | null;
-  readonly position: ScrubPosition | null;
-  readonly positionMs: number;
-}
+const agesSchema = v.object({
+  partition: field.partitionId,
+  keptMs: field.count,
+  endedMs: v.nullable(field.count),
+  position: field.orNull(positionSchema),
+  positionMs: field.count,
+});
+type HistoryAges = Infer<typeof agesSchema>;
 
 /** A position holds a key, and a response must fit in a frame. */
 const partitionsPerCallMax = 64;
@@ -41,13 +42,11 @@ const lateFactor = 1.5;
 /** The delay between exchanges doubles up to this fraction of `everyMs`. */
 const delayFractionMax = 1 / 20;
 
-export const digestHistoryRpc: Rpc<readonly PartitionId[], readonly HistoryAges[]> = {
+export const digestHistoryRpc = defineRpc({
   name: 'digest.history',
-  decodeRequest: (request) =>
-    isListOf(request, isPartitionId) && request.length <= partitionsPerCallMax ? request : undefined,
-  decodeResponse: (response) =>
-    Array.isArray(response) ? response.flatMap((one) => decodeAges(one) ?? []) : undefined,
-};
+  request: v.pipe(v.array(field.partitionId), v.maxLength(partitionsPerCallMax)),
+  response: field.validItems(agesSchema),
+});
 
 export class HistoryExchange {
   readonly #options: HistoryExchangeOptions;
@@ -139,11 +138,4 @@ function timesOf(ages: HistoryAges, askedAt: number, answeredAt: number): Shared
     endedAt: endedMs === null ? undefined : askedAt - endedMs,
     position: position === null ? undefined : { ...position, reachedAt: askedAt - positionMs },
   };
-}
-
-function decodeAges(payload: unknown): HistoryAges | undefined {
-  const { partition, keptMs, endedMs, position, positionMs } = fieldsOf(payload);
-  if (!isPartitionId(partition) || !isCount(keptMs) || !isCount(positionMs)) return undefined;
-  if (endedMs !== null && !isCount(endedMs)) return undefined;
-  return { partition, keptMs, endedMs, position: decodePosition(position) ?? null, positionMs };
 }

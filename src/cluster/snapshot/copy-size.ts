@@ -6,7 +6,6 @@
  * until they are compacted. The estimate is the lower of the two. It can be too low, because it omits leases and retry
  * records, so the receiver also watches its real free space.
  */
-import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { StorageConfig } from '../../config/config.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
@@ -90,9 +89,4 @@ export async function measureReplicas(
   };
   await Promise.all([...partitions].map(measure));
   return sizes;
-}
-
-export function decodeDiskSize(payload: unknown): DiskSize | undefined {
-  const { bytes, isCompressed } = fieldsOf(payload);
-  return isCount(bytes) && typeof isCompressed === 'boolean' ? { bytes, isCompressed } : undefined;
 }

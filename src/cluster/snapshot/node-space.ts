@@ -1,33 +1,31 @@
 /** The peer call by which the controller learns how much a node can receive, and how large its replicas are. */
-import { decodeAll, fieldsOf, isCount, isListOf } from '../../base/shapes.ts';
+import * as v from 'valibot';
 import type { StorageConfig } from '../../config/config.ts';
-import type { PartitionId } from '../../core/ports/ids.ts';
-import type { Rpc } from '../../network/rpc/rpc.ts';
-import { isPartitionId } from '../../network/rpc/shapes.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 import { compactionBytesOf } from './copy-size.ts';
 
-export interface PartitionBytes {
-  readonly partition: PartitionId;
-  readonly bytes: number;
-}
+const partitionBytesSchema = v.object({ partition: field.partitionId, bytes: field.count });
+export type PartitionBytes = Infer<typeof partitionBytesSchema>;
 
 /** The settings are included because nodes may differ in them. */
-export interface NodeSpace {
+export const nodeSpaceSchema = v.object({
   /** The free space above the node's reserve. It is negative below it, and Infinity if the system does not report it. */
-  readonly availableBytes: number;
-  /** Equal for nodes that draw on the same free space. A node without one counts as having a disk of its own. */
-  readonly fileSystemId?: string | undefined;
-  readonly marginBytes: number;
-  readonly memtableBytes: number;
-  readonly tableBytes: number;
-  readonly compresses: boolean;
+  availableBytes: v.number(),
+  marginBytes: field.count,
+  memtableBytes: field.count,
+  tableBytes: field.count,
+  compresses: v.boolean(),
   /** What each replica takes on this disk. */
-  readonly replicas: readonly PartitionBytes[];
+  replicas: v.array(partitionBytesSchema),
   /** The part of each incoming copy that is already missing from `availableBytes`. */
-  readonly received: readonly PartitionBytes[];
+  received: v.array(partitionBytesSchema),
   /** The partitions whose replica the node has quarantined, and that are still to be rebuilt. */
-  readonly quarantined: readonly PartitionId[];
-}
+  quarantined: v.array(field.partitionId),
+  /** Equal for nodes that draw on the same free space. A node without one counts as having a disk of its own. */
+  fileSystemId: field.lenient(v.string()),
+});
+export type NodeSpace = Infer<typeof nodeSpaceSchema>;
 
 /** The space of a node that reports no replica. */
 export function emptyNodeSpace(config: StorageConfig, availableBytes: number): NodeSpace {
@@ -49,26 +47,4 @@ export function spareBytesForMoves(config: StorageConfig, freeBytes: number): nu
   return freeBytes - config.diskFreeBytesMin - Math.max(config.diskFreeBytesMargin, workingBytes);
 }
 
-export const nodeSpaceRpc: Rpc<null, NodeSpace> = {
-  name: 'placement.space',
-  decodeRequest: () => null,
-  decodeResponse: decodeNodeSpace,
-};
-
-export function decodeNodeSpace(payload: unknown): NodeSpace | undefined {
-  const fields = fieldsOf(payload);
-  const { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, quarantined, fileSystemId } = fields;
-  const replicas = decodeAll(fields['replicas'], decodePartitionBytes);
-  const received = decodeAll(fields['received'], decodePartitionBytes);
-  if (typeof availableBytes !== 'number' || Number.isNaN(availableBytes)) return undefined;
-  if (!isCount(marginBytes) || !isCount(memtableBytes) || !isCount(tableBytes)) return undefined;
-  if (typeof compresses !== 'boolean') return undefined;
-  if (replicas === undefined || received === undefined || !isListOf(quarantined, isPartitionId)) return undefined;
-  const space = { availableBytes, marginBytes, memtableBytes, tableBytes, compresses, replicas, received, quarantined };
-  return typeof fileSystemId === 'string' ? { ...space, fileSystemId } : space;
-}
-
-function decodePartitionBytes(payload: unknown): PartitionBytes | undefined {
-  const { partition, bytes } = fieldsOf(payload);
-  return isPartitionId(partition) && isCount(bytes) ? { partition, bytes } : undefined;
-}
+export const nodeSpaceRpc = defineRpc({ name: 'placement.space', request: field.none, response: nodeSpaceSchema });

@@ -7,7 +7,7 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { decodeAdmission, type Admission } from '../../../src/cluster/controller/members/join-messages.ts';
+import { joinAdmitRpc, type Admission } from '../../../src/cluster/controller/members/join-messages.ts';
 import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
 import type { JoinState } from '../../../src/cluster/features/join-state.ts';
 import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
@@ -49,7 +49,7 @@ export class Joiner {
 
   answer(kind: string, payload: unknown): unknown {
     if (kind === 'join.state') return this.state;
-    const admission = decodeAdmission(payload);
+    const admission = joinAdmitRpc.decodeRequest(payload);
     if (kind !== 'join.admit' || admission === undefined) throw new Error(`unexpected request ${kind}`);
     this.admissions.push(admission);
     if (this.state.phase !== 'joining' || admission.nonce !== this.state.nonce) {

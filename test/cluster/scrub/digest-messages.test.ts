@@ -1,12 +1,10 @@
 /** Scrub messages: valid ones survive a round trip, and malformed ones are refused. */
 import { expect, test } from 'vitest';
 import {
-  decodeDigestDiffers,
-  decodeDigestEnd,
-  decodeDigestId,
-  decodeDigestResultResponse,
   digestBeginRpc,
   digestDiffersRpc,
+  digestEndRpc,
+  digestResultRpc,
   encodeDigestResult,
 } from '../../../src/cluster/scrub/digest-messages.ts';
 import { refused } from '../../../src/network/rpc/refusal.ts';
@@ -15,6 +13,10 @@ const id = { partition: 0, from: 1, to: 2, term: 3, index: 4 };
 const sum = Buffer.alloc(32, 7);
 const taken = { type: 'taken', term: 3, version: 1, sum, records: 5, bytes: 600, miscounted: undefined } as const;
 
+const decodeDigestId = digestBeginRpc.decodeRequest;
+const decodeDigestEnd = digestEndRpc.decodeRequest;
+const decodeDigestDiffers = digestDiffersRpc.decodeRequest;
+const decodeDigestResultResponse = (payload: unknown) => digestResultRpc.decodeResponse(payload, id as never);
 const decodeDigestBeginResponse = (payload: unknown) => digestBeginRpc.decodeResponse(payload, id as never);
 const decodeDigestDiffersResponse = (payload: unknown) => digestDiffersRpc.decodeResponse(payload, id as never);
 

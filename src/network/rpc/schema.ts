@@ -1,0 +1,56 @@
+/**
+ * Declares a peer call with two Valibot schemas, which give both the types of its messages and their checks. `fields.ts`
+ * has the common parts.
+ *
+ * A schema only decodes. The sender's object goes on the wire as it is, unless the call has an encoder. `v.object` drops
+ * the fields that it does not list, so a newer peer may add some.
+ */
+import * as v from 'valibot';
+import { notification, type Rpc } from './rpc.ts';
+
+/** Checks any value from a peer, and yields a `Message`. */
+export type Schema<Message = unknown> = v.GenericSchema<unknown, Message>;
+
+/** The message that a schema yields. */
+export type Infer<Of extends Schema> = DeepReadonly<v.InferOutput<Of>>;
+
+type Leaf = string | number | boolean | Uint8Array | ReadonlyMap<unknown, unknown>;
+
+type DeepReadonly<Value> = Value extends Leaf
+  ? Value
+  : Value extends object
+    ? { readonly [Name in keyof Value]: DeepReadonly<Value[Name]> }
+    : Value;
+
+interface RpcOptions<Request, Response> extends Omit<Rpc<Request, Response>, 'decodeRequest' | 'decodeResponse'> {
+  /** A response for which this returns false counts as malformed. */
+  readonly isResponseTo?: (response: Response, request: Request) => boolean;
+}
+
+export function defineRpc<Request extends Schema, Response extends Schema>(
+  definition: { request: Request; response: Response } & RpcOptions<Infer<NoInfer<Request>>, Infer<NoInfer<Response>>>,
+): Rpc<Infer<Request>, Infer<Response>> {
+  const { request: requestSchema, response: responseSchema, isResponseTo, ...rest } = definition;
+  return {
+    ...rest,
+    decodeRequest: (payload) => decode(requestSchema, payload),
+    decodeResponse(payload, request) {
+      const response = decode(responseSchema, payload);
+      return response !== undefined && isResponseTo?.(response, request) === false ? undefined : response;
+    },
+  };
+}
+
+/** Declares a call whose response carries nothing. A malformed request is ignored. */
+export function defineNotification<Request extends Schema>(name: string, request: Request): Rpc<Infer<Request>, null> {
+  return notification(name, (payload) => decode(request, payload));
+}
+
+/** Otherwise Valibot would describe every wrong item of a long list. */
+const stopAtFirstIssue = { abortEarly: true };
+
+/** Returns undefined if the payload is malformed. */
+export function decode<Of extends Schema>(schema: Of, payload: unknown): Infer<Of> | undefined {
+  const result = v.safeParse(schema, payload, stopAtFirstIssue);
+  return result.success ? (result.output as Infer<Of>) : undefined;
+}
