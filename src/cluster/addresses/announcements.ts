@@ -8,19 +8,20 @@
  * A stale copy of a data directory therefore cannot divert traffic, and neither can a delayed message. Addresses are
  * only hints for dialing: every handshake checks again who responds.
  */
+import * as v from 'valibot';
 import { hostPortPattern, httpUrlPattern } from '../../api/member-fields.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import { defineRpc, type Schema } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { Announced } from '../map/descriptors.ts';
 import { haveSameAddresses, type LiveMap } from '../map/live-map.ts';
 import { membershipOf } from '../map/records.ts';
-import { isLabelEdits } from './label-edits.ts';
 
 export interface AnnouncementsPorts {
   readonly advertised: Announced;
@@ -33,24 +34,23 @@ export interface AnnouncementsPorts {
 
 type Announcement = Announced & PeerIncarnation;
 
-const [peerShape, httpShape] = [new RegExp(hostPortPattern), new RegExp(httpUrlPattern)];
+export const peerAddressSchema = v.pipe(v.string(), v.regex(new RegExp(hostPortPattern)));
 
-export function isPeerAddress(value: unknown): value is string {
-  return typeof value === 'string' && peerShape.test(value);
-}
+const announcementSchema: Schema<Announcement> = v.object({
+  http: v.pipe(v.string(), v.regex(new RegExp(httpUrlPattern))),
+  peer: peerAddressSchema,
+  incarnation: field.count,
+  nonce: v.string(),
+  labelEdits: v.optional(field.mapOf(v.string()), {}),
+});
 
 /** The response says whether the announcement was accepted. */
-export const announceRpc: Rpc<Announcement, boolean> = {
+export const announceRpc = defineRpc({
   name: 'member.address',
-  decodeRequest(payload) {
-    const { http, peer, incarnation, nonce, labelEdits = {} } = fieldsOf(payload);
-    if (typeof http !== 'string' || typeof peer !== 'string' || typeof nonce !== 'string') return undefined;
-    const isValid = httpShape.test(http) && peerShape.test(peer) && isCount(incarnation) && isLabelEdits(labelEdits);
-    return isValid ? { http, peer, incarnation, nonce, labelEdits } : undefined;
-  },
-  decodeResponse: (payload) => (typeof payload === 'boolean' ? payload : undefined),
+  request: announcementSchema,
+  response: v.boolean(),
   malformedReply: false,
-};
+});
 
 /** The timeout of an announcement, and the pause before a retry. */
 const retryMs = 2000;

@@ -1,6 +1,5 @@
 /** How a member's labels change. An edit names only some labels, so those that were recorded otherwise stay. */
 import { trimmedLabels } from '../../base/labels.ts';
-import { isFields } from '../../base/shapes.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 import type { MapNode } from '../map/partition-map.ts';
 
@@ -30,8 +29,4 @@ export function labelsAtAdmission(node: NodeDescriptor, known: MapNode | undefin
   const isReturning = known !== undefined && (known.standing !== 'removed' || known.peer === node.peer);
   const labels = trimmedLabels({ ...(isReturning && known.labels), ...node.labels });
   return filterLabels(labels, (name, value) => value !== '' || (name !== 'zone' && name !== 'host'));
-}
-
-export function isLabelEdits(value: unknown): value is Labels {
-  return isFields(value) && Object.values(value).every((label) => typeof label === 'string');
 }

@@ -1,52 +1,35 @@
 /** The peer call that fetches a node's observations of cluster events, and how those of all nodes are merged. */
+import * as v from 'valibot';
 import { eventsMax } from '../../api/limits.ts';
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Rpc } from '../../network/rpc/rpc.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 import { compareText } from '../placement/ring.ts';
-import { isWallMs } from './node-stats.ts';
 
 const eventTypes = ['election', 'move', 'split', 'member', 'node_down', 'node_up'] as const;
 
-export interface ClusterEvent {
-  /** The wall clock of the first node that observed it, corrected as in `onLocalClock`. */
-  readonly atMs: number;
-  readonly type: (typeof eventTypes)[number];
-  readonly partition?: PartitionId | undefined;
-  readonly node?: NodeId | undefined;
-  readonly detail: string;
-}
-
-export interface Observation extends ClusterEvent {
+const observationSchema = v.object({
   /** The same on every node that observes the event. A lost or restored connection has none. */
-  readonly id?: string | undefined;
-}
-
-interface ReportedObservation extends Observation {
+  id: v.optional(v.string()),
+  /** The wall clock of the first node that observed it, corrected as in `onLocalClock`. */
+  atMs: field.wallMs,
+  type: v.picklist(eventTypes),
+  partition: v.optional(field.partitionId),
+  node: v.optional(field.nodeId),
+  detail: v.string(),
   /** The observer's wall clock when it responded. */
-  readonly reportedAtMs: number;
-}
+  reportedAtMs: field.wallMs,
+});
+type ReportedObservation = Infer<typeof observationSchema>;
+export type Observation = Omit<ReportedObservation, 'reportedAtMs'>;
+export type ClusterEvent = Omit<Observation, 'id'>;
 
-export const eventsRpc: Rpc<{ readonly limit: number }, readonly ReportedObservation[]> = {
+export const eventsRpc = defineRpc({
   name: 'monitor.events',
-  decodeRequest(payload) {
-    const { limit } = fieldsOf(payload);
-    return isCount(limit) && limit > 0 ? { limit } : undefined;
-  },
+  request: v.object({ limit: field.positiveCount }),
   // A newer node may report types that this one does not know.
-  decodeResponse: (payload) => (Array.isArray(payload) ? payload.flatMap(decodeObservation) : undefined),
-};
-
-function decodeObservation(payload: unknown): ReportedObservation[] {
-  const { id, atMs, type: sentType, partition, node, detail, reportedAtMs } = fieldsOf(payload);
-  const type = eventTypes.find((known) => known === sentType);
-  if (type === undefined || !isWallMs(atMs) || typeof detail !== 'string') return [];
-  if (id !== undefined && typeof id !== 'string') return [];
-  if ((partition !== undefined && !isPartitionId(partition)) || (node !== undefined && !isNodeId(node))) return [];
-  if (!isWallMs(reportedAtMs)) return [];
-  return [{ id, atMs, type, partition, node, detail, reportedAtMs }];
-}
+  response: field.validItems(observationSchema),
+});
 
 /**
  * Converts a peer's times to this node's clock, on which the peer responded between `sentAtMs` and `receivedAtMs`. The
@@ -59,7 +42,7 @@ export function onLocalClock(
   return observations.flatMap(({ reportedAtMs, ...observation }) => {
     const aheadMs = reportedAtMs - Math.min(Math.max(reportedAtMs, sentAtMs), receivedAtMs);
     const atMs = observation.atMs - 1000 * Math.round(aheadMs / 1000);
-    return isWallMs(atMs) ? [{ ...observation, atMs }] : [];
+    return v.is(field.wallMs, atMs) ? [{ ...observation, atMs }] : [];
   });
 }
 

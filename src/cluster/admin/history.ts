@@ -1,72 +1,55 @@
 /** The peer call that fetches a node's recent samples, and how those of all nodes are merged. */
+import * as v from 'valibot';
 import { historyLimits } from '../../api/limits.ts';
 import type { OutgoingBody, ResponseBody } from '../../api/schemas.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Rpc } from '../../network/rpc/rpc.ts';
-import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { defineRpc, type Infer, type Schema } from '../../network/rpc/schema.ts';
 
 export type ClusterHistory = OutgoingBody<'clusterHistory'>;
 export type Figures = ClusterHistory['samples'][number]['total'];
-type NodeFigures = Omit<ClusterHistory['samples'][number]['nodes'][number], 'id'>;
 export type PartitionLoad = ResponseBody<'clusterHistory'>['partitions'][number];
 
-/** Its times are relative to the response, so the nodes' clocks need not agree. */
-export interface NodeSample {
-  readonly startAgeMs: number;
-  readonly endAgeMs: number;
-  readonly figures: NodeFigures;
-  /** The peers that the node had lost at any time during the sample. */
-  readonly lostPeers: readonly NodeId[];
-}
+const amountSchema = v.pipe(field.amount, v.ltValue(2 ** 53));
 
-export interface NodeHistory {
+/** Its times are relative to the response, so the nodes' clocks need not agree. */
+const sampleSchema = v.object({
+  startAgeMs: amountSchema,
+  endAgeMs: amountSchema,
+  figures: v.object({
+    operationsPerSecond: amountSchema,
+    errorsPerSecond: amountSchema,
+    memoryBytes: field.count,
+    requestP99Ms: field.lenient(amountSchema),
+    fsyncP99Ms: field.lenient(amountSchema),
+    eventLoopUtilization: field.lenient(amountSchema),
+    cores: field.lenient(amountSchema),
+    idleCores: field.lenient(amountSchema),
+  }),
+  /** The peers that the node had lost at any time during the sample. */
+  lostPeers: field.nodeIds,
+});
+export type NodeSample = Infer<typeof sampleSchema>;
+
+const loadSchema: Schema<PartitionLoad> = v.object({
+  id: field.partitionId,
+  readsPerSecond: amountSchema,
+  writesPerSecond: amountSchema,
+});
+
+const historySchema = v.object({
   /** Oldest first, without gaps, and up to the present. */
-  readonly samples: readonly NodeSample[];
-  readonly partitions: readonly PartitionLoad[];
-}
+  samples: field.validItems(sampleSchema),
+  partitions: field.validItems(loadSchema),
+});
+export type NodeHistory = Infer<typeof historySchema>;
 
 /** A node that measures nothing responds with null. */
-export const historyRpc: Rpc<{ readonly lastMs: number }, NodeHistory | null> = {
+export const historyRpc = defineRpc({
   name: 'monitor.history',
-  decodeRequest(payload) {
-    const { lastMs } = fieldsOf(payload);
-    return isCount(lastMs) ? { lastMs } : undefined;
-  },
-  decodeResponse(payload) {
-    const { samples, partitions } = fieldsOf(payload);
-    if (!Array.isArray(samples) || !Array.isArray(partitions)) return undefined;
-    return { samples: samples.flatMap(decodeSample), partitions: partitions.flatMap(decodeLoad) };
-  },
-};
-
-const isAmount = (value: unknown): value is number => typeof value === 'number' && value >= 0 && value < 2 ** 53;
-
-function decodeSample(payload: unknown): NodeSample[] {
-  const { startAgeMs, endAgeMs, figures: sent, lostPeers } = fieldsOf(payload);
-  const { operationsPerSecond, errorsPerSecond, memoryBytes, requestP99Ms, fsyncP99Ms } = fieldsOf(sent);
-  const { eventLoopUtilization, cores, idleCores } = fieldsOf(sent);
-  if (!isAmount(startAgeMs) || !isAmount(endAgeMs)) return [];
-  if (!Array.isArray(lostPeers) || !lostPeers.every(isNodeId)) return [];
-  if (!isAmount(operationsPerSecond) || !isAmount(errorsPerSecond) || !isCount(memoryBytes)) return [];
-  const figures = {
-    operationsPerSecond,
-    errorsPerSecond,
-    memoryBytes,
-    requestP99Ms: isAmount(requestP99Ms) ? requestP99Ms : undefined,
-    fsyncP99Ms: isAmount(fsyncP99Ms) ? fsyncP99Ms : undefined,
-    eventLoopUtilization: isAmount(eventLoopUtilization) ? eventLoopUtilization : undefined,
-    cores: isAmount(cores) ? cores : undefined,
-    idleCores: isAmount(idleCores) ? idleCores : undefined,
-  };
-  return [{ startAgeMs, endAgeMs, figures, lostPeers }];
-}
-
-function decodeLoad(payload: unknown): PartitionLoad[] {
-  const { id, readsPerSecond, writesPerSecond } = fieldsOf(payload);
-  const isValid = isPartitionId(id) && isAmount(readsPerSecond) && isAmount(writesPerSecond);
-  return isValid ? [{ id, readsPerSecond, writesPerSecond }] : [];
-}
+  request: v.object({ lastMs: field.count }),
+  response: v.nullable(historySchema),
+});
 
 export interface HistoryReport {
   readonly id: NodeId;

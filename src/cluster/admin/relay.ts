@@ -5,20 +5,14 @@
  * Safety: the target sees the third node as the caller. Only calls that change nothing and ignore their caller are
  * relayed, and the relay itself is not among them, so a call takes two hops at most.
  */
+import * as v from 'valibot';
 import type { Clock } from '../../base/clock.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import type { Caller, Rpc } from '../../network/rpc/rpc.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Caller } from '../../network/rpc/rpc.ts';
+import { defineRpc } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { isNodeId } from '../../network/rpc/shapes.ts';
-
-interface RelayedCall {
-  readonly to: NodeId;
-  readonly kind: string;
-  readonly payload: unknown;
-  readonly timeoutMs: number;
-}
 
 const relayedKinds: ReadonlySet<string> = new Set([
   'status',
@@ -31,15 +25,16 @@ const relayedKinds: ReadonlySet<string> = new Set([
 const relaysMax = 3;
 const relayTimeoutMsMax = 60_000;
 
-const relayRpc: Rpc<RelayedCall, unknown> = {
+const relayRpc = defineRpc({
   name: 'status.relay',
-  decodeRequest(request) {
-    const { to, kind, payload = null, timeoutMs } = fieldsOf(request);
-    if (!isNodeId(to) || typeof kind !== 'string' || !relayedKinds.has(kind) || !isCount(timeoutMs)) return undefined;
-    return { to, kind, payload, timeoutMs: Math.min(timeoutMs, relayTimeoutMsMax) };
-  },
-  decodeResponse: (response) => response,
-};
+  request: v.object({
+    to: field.nodeId,
+    kind: v.picklist([...relayedKinds]),
+    payload: v.optional(v.unknown(), null),
+    timeoutMs: field.countCutTo(relayTimeoutMsMax),
+  }),
+  response: v.unknown(),
+});
 
 export function registerRelay(server: RpcRegistry, transport: Caller): void {
   server.register(relayRpc, ({ to, kind, payload, timeoutMs }) =>

@@ -1,41 +1,48 @@
 /** The status of replicas, partitions and nodes, as operators see it. */
+import * as v from 'valibot';
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
+
+const followerSchema = v.object({
+  nodeId: field.nodeId,
+  matchIndex: field.count,
+  /** Set for a voter that has not responded to this leader: the entries that it certainly lacks. */
+  lagMin: v.optional(field.count),
+});
+export type FollowerStatus = Infer<typeof followerSchema>;
 
 /** One replica as its node reports it. Only a leader knows the `matchIndex` of its followers. */
-export interface ReplicaStatus {
-  readonly partition: PartitionId;
-  readonly nodeId: NodeId;
-  readonly role: 'leader' | 'follower' | 'learner';
-  readonly state: 'ok' | 'snapshot' | 'in_doubt' | 'stopped';
-  readonly term: number;
-  readonly leader: NodeId | undefined;
-  readonly lastIndex: number;
-  readonly commitIndex: number;
-  readonly appliedIndex: number;
-  readonly keys: number;
-  readonly bytes: number;
-  /** The replica is closed to clients for a restore. */
-  readonly restoring?: true;
-  readonly followers: readonly FollowerStatus[];
+export const reportedReplicaSchema = v.object({
+  partition: field.partitionId,
+  role: v.picklist(['leader', 'follower', 'learner']),
+  state: v.picklist(['ok', 'snapshot', 'in_doubt', 'stopped']),
+  term: field.count,
+  leader: field.nullAsUndefined(field.nodeId),
+  lastIndex: field.count,
+  commitIndex: field.count,
+  appliedIndex: field.count,
+  keys: field.count,
+  bytes: field.count,
+  followers: v.array(followerSchema),
   /** A leader's configuration. */
-  readonly voters?: readonly NodeId[];
-  readonly outgoingVoters?: readonly NodeId[];
+  voters: field.lenient(field.nodeIds),
+  outgoingVoters: field.lenient(field.nodeIds),
   /** The voters that do not keep up with this leader, or are shutting down. */
-  readonly lagging?: readonly NodeId[];
+  lagging: field.lenient(field.nodeIds),
   /** The voters that have not caught up with this leader since its election or their restart, as far as it knows. */
-  readonly unconfirmed?: readonly NodeId[];
+  unconfirmed: field.lenient(field.nodeIds),
   /** The voters to which this node's link does not work in both directions. */
-  readonly unlinked?: readonly NodeId[];
+  unlinked: field.lenient(field.nodeIds),
   /** The leader has not matched this follower's log yet. */
-  readonly unverified?: true;
-}
+  unverified: field.mark,
+  /** The replica is closed to clients for a restore. */
+  restoring: field.mark,
+});
 
-export interface FollowerStatus {
+export interface ReplicaStatus extends Infer<typeof reportedReplicaSchema> {
   readonly nodeId: NodeId;
-  readonly matchIndex: number;
-  /** Set for a voter that has not responded to this leader: the entries that it certainly lacks. */
-  readonly lagMin?: number;
 }
 
 export type QuorumStatus = NonNullable<ResponseBody<'partition'>['quorum']>;

@@ -1,24 +1,25 @@
 /** Merges the reports of all reachable nodes into the cluster's status. It is used only for display. */
+import * as v from 'valibot';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { keyHash } from '../../base/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
-import { decodeAll, isCount, isFields, isListOf } from '../../base/shapes.ts';
 import { layoutOf } from '../../base/status-layout.ts';
 import { reportSurvival } from '../../base/survival.ts';
-import { isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
-import type {
-  ClusterStatus,
-  FollowerStatus,
-  KeyLocation,
-  NodeState,
-  PartitionStatus,
-  ReplicaStatus,
-  ReplicationStatus,
+import * as field from '../../network/rpc/fields.ts';
+import { defineRpc } from '../../network/rpc/schema.ts';
+import {
+  reportedReplicaSchema,
+  type ClusterStatus,
+  type KeyLocation,
+  type NodeState,
+  type PartitionStatus,
+  type ReplicaStatus,
+  type ReplicationStatus,
 } from './status-types.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import { quorumStatus } from './group-quorum.ts';
-import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
 
 /** Each node's report on its replicas. Unreachable nodes are absent. */
 export type StatusReports = ReadonlyMap<NodeId, readonly ReplicaStatus[]>;
@@ -53,55 +54,15 @@ export async function collectStatus(ports: StatusPorts): Promise<StatusReports> 
 /** The caller attributes a report to the node that it asked, whichever node the report names. */
 type ReportedReplica = Omit<ReplicaStatus, 'nodeId'>;
 
-export const statusRpc: Rpc<null, readonly ReportedReplica[]> = {
+export const statusRpc = defineRpc({
   name: 'status',
-  decodeRequest: () => null,
+  request: field.none,
+  response: v.array(reportedReplicaSchema),
   encodeResponse: encodeStatus,
-  decodeResponse: (payload) => decodeAll(payload, decodeReplica),
-};
+});
 
 export function encodeStatus(replicas: readonly ReportedReplica[]): unknown {
   return replicas.map((replica) => ({ ...replica, leader: replica.leader ?? null }));
-}
-
-const roles: readonly unknown[] = ['leader', 'follower', 'learner'];
-const states: readonly unknown[] = ['ok', 'snapshot', 'in_doubt', 'stopped'];
-const counts = ['term', 'lastIndex', 'commitIndex', 'appliedIndex', 'keys', 'bytes'] as const;
-const nodeLists = ['voters', 'outgoingVoters', 'lagging', 'unconfirmed', 'unlinked'] as const;
-
-function decodeReplica(fields: unknown): ReportedReplica | undefined {
-  if (!isFields(fields)) return undefined;
-  const { partition, role, state, leader, followers } = fields;
-  const [term, lastIndex, commitIndex, appliedIndex, keys, bytes] = counts.map((name) => fields[name]);
-  if (!isPartitionId(partition) || !roles.includes(role) || !states.includes(state)) return undefined;
-  if (!isCount(term) || !isCount(lastIndex) || !isCount(commitIndex) || !isCount(appliedIndex)) return undefined;
-  if (!isCount(keys) || !isCount(bytes) || !(leader === null || isNodeId(leader))) return undefined;
-  if (!isListOf(followers, isFollower)) return undefined;
-  const lists: { [Name in (typeof nodeLists)[number]]?: readonly NodeId[] } = {};
-  for (const name of nodeLists) {
-    const list = fields[name];
-    if (isListOf(list, isNodeId)) lists[name] = list;
-  }
-  return {
-    partition,
-    role: role as ReplicaStatus['role'],
-    state: state as ReplicaStatus['state'],
-    term,
-    leader: leader ?? undefined,
-    lastIndex,
-    commitIndex,
-    appliedIndex,
-    keys,
-    bytes,
-    followers,
-    ...lists,
-    ...(fields['unverified'] === true ? { unverified: true } : {}),
-    ...(fields['restoring'] === true ? { restoring: true } : {}),
-  };
-}
-
-function isFollower(value: unknown): value is FollowerStatus {
-  return isFields(value) && isNodeId(value['nodeId']) && isCount(value['matchIndex']) && isCount(value['lagMin'] ?? 0);
 }
 
 export function metadataStatus({ metadata }: PartitionMap, reports: StatusReports): PartitionStatus {

@@ -1,35 +1,24 @@
 /** The peer calls of `StopGuard`. */
-import { fieldsOf } from '../../base/shapes.ts';
-import type { Rpc } from '../../network/rpc/rpc.ts';
-
-const intents = ['none', 'waiting', 'shutdown', 'reserved'] as const;
+import * as v from 'valibot';
+import * as field from '../../network/rpc/fields.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 
 /**
  * - `waiting`: the node has asked to stop, and may not.
  * - `shutdown`: it has also seen that every member has asked. The others may look only after the first has left.
  * - `reserved`: it may stop, or is making its last check.
  */
-export type StopIntent = (typeof intents)[number];
+const intentSchema = v.picklist(['none', 'waiting', 'shutdown', 'reserved']);
+export type StopIntent = Infer<typeof intentSchema>;
 
-export type StopVerdict =
-  | { readonly type: 'done' }
+const verdictSchema = v.variant('type', [
+  v.object({ type: v.literal('done') }),
   /** `allStopping`: every member has asked to stop. */
-  | { readonly type: 'waiting'; readonly reason: string; readonly allStopping: boolean };
+  v.object({ type: v.literal('waiting'), reason: v.string(), allStopping: field.flag }),
+]);
+export type StopVerdict = Infer<typeof verdictSchema>;
 
-export const stopIntentRpc: Rpc<null, StopIntent> = {
-  name: 'stop.intent',
-  decodeRequest: () => null,
-  decodeResponse: (payload) => intents.find((intent) => intent === payload),
-};
+export const stopIntentRpc = defineRpc({ name: 'stop.intent', request: field.none, response: intentSchema });
 
 /** Asks the node that is to stop, because it keeps its own reservation. */
-export const prepareStopRpc: Rpc<null, StopVerdict> = {
-  name: 'stop.prepare',
-  decodeRequest: () => null,
-  decodeResponse(payload) {
-    const { type, reason, allStopping } = fieldsOf(payload);
-    if (type === 'done') return { type };
-    if (type !== 'waiting' || typeof reason !== 'string') return undefined;
-    return { type, reason, allStopping: allStopping === true };
-  },
-};
+export const prepareStopRpc = defineRpc({ name: 'stop.prepare', request: field.none, response: verdictSchema });

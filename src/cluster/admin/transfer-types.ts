@@ -1,19 +1,24 @@
 /** The types of a leadership transfer. */
+import * as v from 'valibot';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
 import type { TransferState } from '../replica/options.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
 
-export type TransferOutcome =
-  | { readonly type: 'done'; readonly partition: PartitionId; readonly leader: NodeId; readonly term: number }
+export const transferOutcomeSchema = v.variant('type', [
+  v.object({ type: v.literal('done'), partition: field.partitionId, leader: field.nodeId, term: field.count }),
   /** The partition or the node does not exist. */
-  | { readonly type: 'not_found'; readonly detail: string }
+  v.object({ type: v.literal('not_found'), detail: v.string() }),
   /** The target has no voting replica of the partition. Nothing was started. */
-  | { readonly type: 'refused'; readonly partition: PartitionId; readonly detail: string }
-  | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string }
+  v.object({ type: v.literal('refused'), partition: field.partitionId, detail: v.string() }),
+  v.object({ type: v.literal('no_leader'), partition: field.partitionId, detail: v.string() }),
   /** The target is stopping or did not take over, and will not as a result of this request. A retry may succeed. */
-  | { readonly type: 'not_moved'; readonly partition: PartitionId; readonly detail: string }
+  v.object({ type: v.literal('not_moved'), partition: field.partitionId, detail: v.string() }),
   /** The transfer started but did not finish in time. It may still finish. */
-  | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string };
+  v.object({ type: v.literal('unknown'), partition: field.partitionId, detail: v.string() }),
+]);
+export type TransferOutcome = Infer<typeof transferOutcomeSchema>;
 
 /** Transfers the leadership of this node's replicas. */
 export interface LocalLeaderships {

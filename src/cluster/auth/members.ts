@@ -1,24 +1,26 @@
 /** Asks the members of the cluster whether they require tokens, and makes them refresh their copy of the policy. */
+import * as v from 'valibot';
 import type { LimitsConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { fieldsOf } from '../../base/shapes.ts';
 import { farthestMs } from '../map/distance.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
 import type { PolicyCache } from './policy-cache.ts';
-import { areTexts } from '../map/policy.ts';
 
-export interface MemberReport {
-  readonly required: boolean;
+const reportSchema = v.object({
+  required: field.flag,
   /** The member has durably promised to require tokens, regardless of its settings. */
-  readonly promised: boolean;
+  promised: field.flag,
   /** The ways in which the member accepts plaintext. Each completes a sentence that starts with its node id. */
-  readonly plaintext: readonly string[];
-}
+  plaintext: field.texts,
+});
+export type MemberReport = Infer<typeof reportSchema>;
 
 /** Every member, including joining ones. Undefined for a member that did not respond. */
 export type MemberReports = ReadonlyMap<NodeId, MemberReport | undefined>;
@@ -35,14 +37,7 @@ export interface AuthMembersPorts {
 }
 
 /** Carries no policy: the member fetches it from the leader, and promises to require tokens if enabling has begun. */
-const authSyncRpc: Rpc<null, MemberReport | null> = {
-  name: 'auth.sync',
-  decodeRequest: () => null,
-  decodeResponse(payload) {
-    const { required, promised, plaintext } = fieldsOf(payload);
-    return areTexts(plaintext) ? { required: required === true, promised: promised === true, plaintext } : undefined;
-  },
-};
+const authSyncRpc = defineRpc({ name: 'auth.sync', request: field.none, response: v.nullable(reportSchema) });
 
 /** A refresh asks the metadata leader, which asks a follower that may be twice as far away. */
 const refreshRoundTrips = 3;

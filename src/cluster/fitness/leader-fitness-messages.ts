@@ -1,25 +1,21 @@
 /** The peer calls of `leader-fitness.ts`. */
-import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { notification } from '../../network/rpc/rpc.ts';
-import { isNodeId } from '../../network/rpc/shapes.ts';
+import * as v from 'valibot';
+import * as field from '../../network/rpc/fields.ts';
+import { defineNotification } from '../../network/rpc/schema.ts';
 import { penaltyMsMax, unfitCauses, type Penalty } from './leader-penalties.ts';
 
-/** The caller has had an incident that only it can see. It was out of touch for `pauseMs`. */
-export const incidentRpc = notification('leaders.incident', (payload) => {
-  const { cause: sentCause, pauseMs } = fieldsOf(payload);
-  const cause = unfitCauses.find((known) => known === sentCause);
-  return cause !== undefined && isCount(pauseMs) ? { cause, pauseMs } : undefined;
-});
-
-/** The running penalties in the caller's own record. */
-export const penaltiesRpc = notification('leaders.penalties', decodePenalties);
+const causeSchema = v.picklist(unfitCauses);
 
 /** Omits a penalty whose cause only a newer release knows. */
-export function decodePenalties(payload: unknown): readonly Penalty[] | undefined {
-  if (!Array.isArray(payload)) return undefined;
-  return payload.map(fieldsOf).flatMap(({ nodeId, cause: sentCause, remainingMs }) => {
-    const cause = unfitCauses.find((known) => known === sentCause);
-    if (cause === undefined || !isNodeId(nodeId) || !isCount(remainingMs)) return [];
-    return { nodeId, cause, remainingMs: Math.min(remainingMs, penaltyMsMax) };
-  });
-}
+export const penaltiesSchema = field.validItems<Penalty>(
+  v.object({ nodeId: field.nodeId, cause: causeSchema, remainingMs: field.countCutTo(penaltyMsMax) }),
+);
+
+/** The caller has had an incident that only it can see. It was out of touch for `pauseMs`. */
+export const incidentRpc = defineNotification(
+  'leaders.incident',
+  v.object({ cause: causeSchema, pauseMs: field.count }),
+);
+
+/** The running penalties in the caller's own record. */
+export const penaltiesRpc = defineNotification('leaders.penalties', penaltiesSchema);

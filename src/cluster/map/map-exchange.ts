@@ -14,6 +14,7 @@
  * - The peer's own record must be newer than this map. Revisions grow with a forced recovery, so a node from the lost
  *   side cannot bring its members back.
  */
+import * as v from 'valibot';
 import type { PlacementConfig } from '../../config/config.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -21,8 +22,9 @@ import type { Transport } from '../../core/ports/transport.ts';
 import type { LiveMap } from './live-map.ts';
 import { decodeMapChange, encodeMapChange, type MapChange } from './records.ts';
 import { memberNodes } from './partition-map.ts';
-import { fieldsOf, isCount } from '../../base/shapes.ts';
-import { notification, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import * as field from '../../network/rpc/fields.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import { defineNotification, defineRpc } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface MapExchangePorts {
@@ -35,26 +37,19 @@ export interface MapExchangePorts {
   readonly onPoll: () => void;
 }
 
-interface AtEpoch {
-  readonly epoch: number;
-}
+const epochSchema = v.object({ epoch: field.count });
 
 /** Fetches the records that are newer than the epoch. */
-const mapSinceRpc: Rpc<AtEpoch, MapChange | null> = {
+const mapSinceRpc = defineRpc({
   name: 'map.since',
-  decodeRequest: decodeEpoch,
+  request: epochSchema,
+  response: v.nullable(field.decodedBy(decodeMapChange)),
   encodeResponse: (change) => change && encodeMapChange(change),
-  decodeResponse: decodeMapChange,
   malformedReply: null,
-};
+});
 
 /** Announces the epoch of the sender's map. */
-const mapNewerRpc = notification('map.newer', decodeEpoch);
-
-function decodeEpoch(payload: unknown): AtEpoch | undefined {
-  const { epoch } = fieldsOf(payload);
-  return isCount(epoch) ? { epoch } : undefined;
-}
+const mapNewerRpc = defineNotification('map.newer', epochSchema);
 
 export class MapExchange {
   readonly #ports: MapExchangePorts;

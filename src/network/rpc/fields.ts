@@ -9,12 +9,18 @@ import { isBytes, isNodeId, isPartitionId } from './shapes.ts';
 /** An integer from 0 to 2^53 - 1. */
 export const count = v.custom<number>(isCount);
 export const positiveCount = v.pipe(count, v.minValue(1));
+/** A time that `Date` can represent. */
+export const wallMs = v.pipe(count, v.maxValue(8.64e15));
+export const finite = v.pipe(v.number(), v.finite());
+/** A finite number that is not negative. */
+export const amount = v.pipe(finite, v.minValue(0));
 /** Unlike `v.number`, it accepts NaN, so a ratio of 0 to 0 does not invalidate its message. */
 export const float = v.custom<number>((value) => typeof value === 'number');
 export const bytes = v.custom<Uint8Array>(isBytes);
 export const texts = v.array(v.string());
 
 export const nodeId = v.custom<NodeId>(isNodeId);
+export const nodeIds = v.array(nodeId);
 export const partitionId = v.custom<PartitionId>(isPartitionId);
 export const replicaId = v.custom<ReplicaId>(isCount);
 export const term = v.custom<Term>(isCount);
@@ -79,6 +85,11 @@ export function validItems<Item>(item: Schema<Item>): Schema<Item[]> {
 /** A map with any keys. `v.record` would drop the keys `constructor` and `prototype`, which are valid names. */
 export function mapOf<Value>(value: Schema<Value>): Schema<Record<string, Value>> {
   return v.custom<Record<string, Value>>((map) => isFields(map) && Object.values(map).every((one) => v.is(value, one)));
+}
+
+/** Lowers a larger count to `max`. */
+export function countCutTo(max: number): Schema<number> {
+  return v.pipe(count, v.toMaxValue(max));
 }
 
 /** Keeps the start of a long text. */

@@ -11,11 +11,13 @@
  *
  * Only performance depends on this. A lost or late announcement costs one cycle.
  */
+import * as v from 'valibot';
 import type { Logger } from '../../base/logger.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { CompactionCycle } from '../../storage/leveldb/compaction-cycle.ts';
-import { notification, tryCall } from '../../network/rpc/rpc.ts';
+import { tryCall } from '../../network/rpc/rpc.ts';
+import { defineNotification } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 
 export interface CompactionSpacingOptions {
@@ -27,7 +29,7 @@ export interface CompactionSpacingOptions {
 }
 
 /** Announces the start of a compaction. */
-const compactionRpc = notification('merge', () => ({}));
+const compactionRpc = defineNotification('merge', v.fallback(v.object({}), {}));
 
 /** Nodes are in step if their compactions start within this fraction of a cycle. */
 const inStepFraction = 1 / 8;

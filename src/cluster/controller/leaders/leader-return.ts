@@ -11,7 +11,9 @@ import { sleep } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
-import { notification, tryCall, type Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall } from '../../../network/rpc/rpc.ts';
+import { defineNotification, defineRpc } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import { metadataPartition } from '../../map/records.ts';
 import type { LocalReplicas } from '../../routing/local-replicas.ts';
@@ -42,14 +44,10 @@ export interface LeaderReturnPorts extends LeaderBalancerPorts {
 }
 
 /** The caller leads a partition that a preferred node could lead. */
-const misplacedRpc = notification('leaders.misplaced', () => null);
+const misplacedRpc = defineNotification('leaders.misplaced', field.none);
 
 /** Whether the node is preferred according to its own setting and map. */
-const isPreferredRpc: Rpc<null, boolean> = {
-  name: 'leaders.preferred',
-  decodeRequest: () => null,
-  decodeResponse: (payload) => payload === true,
-};
+const isPreferredRpc = defineRpc({ name: 'leaders.preferred', request: field.none, response: field.flag });
 
 const checkEveryMs = 1000;
 /** A survey costs one status request per node, so one that moves nothing is not repeated at once. */

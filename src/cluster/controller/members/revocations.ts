@@ -2,13 +2,16 @@
  * Revokes node certificates. The list is one record of the metadata group and travels with the partition map, by which
  * each member closes and refuses connections (`server/node/lifecycle/exclusions.ts`).
  */
+import * as v from 'valibot';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { survives } from '../../../base/group-survival.ts';
 import { votersOf } from '../../../base/status-layout.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
-import { tryCall, type Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall } from '../../../network/rpc/rpc.ts';
+import { defineRpc } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import type { CertificateStatus, ChangeOptions, ClusterChangeOutcome, Revocation } from '../../admin/change-types.ts';
 import { metadataStatus, partitionStatuses, type StatusReports } from '../../admin/status.ts';
@@ -34,11 +37,7 @@ export interface RevocationsPorts {
 const revokedMax = 1000;
 
 /** Asks for the serial number of the certificate that a member has loaded. Null without peer TLS. */
-const certificateRpc: Rpc<null, string | null> = {
-  name: 'member.certificate',
-  decodeRequest: () => null,
-  decodeResponse: (payload) => (typeof payload === 'string' || payload === null ? payload : undefined),
-};
+const certificateRpc = defineRpc({ name: 'member.certificate', request: field.none, response: v.nullable(v.string()) });
 
 export class Revocations {
   readonly #ports: RevocationsPorts;

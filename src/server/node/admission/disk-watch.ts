@@ -9,7 +9,7 @@
  *
  * An announcement expires unless it is repeated, so a dead or unreachable node blocks no writes.
  */
-import { fieldsOf, isCount } from '../../../base/shapes.ts';
+import * as v from 'valibot';
 import type { StorageConfig } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
 import type { Clock } from '../../../base/clock.ts';
@@ -17,7 +17,9 @@ import type { NodeId } from '../../../core/ports/ids.ts';
 import type { DiskSpace } from '../../../core/ports/storage.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import { DiskFullError, inMiB } from '../../../storage/directory/disk-space.ts';
-import { notification, tryCall } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall } from '../../../network/rpc/rpc.ts';
+import { defineNotification } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 
 export interface DiskWatchOptions {
@@ -46,10 +48,7 @@ interface MeasuredDisk {
 }
 
 /** Announces low disk space, or with `null` that there is enough again. */
-const diskRpc = notification('disk', (payload) => {
-  const { freeBytes } = fieldsOf(payload);
-  return isCount(freeBytes) || freeBytes === null ? { freeBytes } : undefined;
-});
+const diskRpc = defineNotification('disk', v.object({ freeBytes: v.nullable(field.count) }));
 
 /** The extra space that a split or a move takes returns within this time after its end. */
 const copySpaceMs = 60_000;

@@ -12,16 +12,17 @@
  * - A description is never stale. The controller gives it only after a quorum has confirmed its leadership, in a read
  *   that began after the request arrived.
  */
+import * as v from 'valibot';
 import { hostAndPort } from '../../../base/addresses.ts';
-import { decodeAll, fieldsOf } from '../../../base/shapes.ts';
-import { isPeerAddress } from '../../../cluster/addresses/announcements.ts';
+import { peerAddressSchema } from '../../../cluster/addresses/announcements.ts';
 import { dialList, returningInitialMembers, type DialTarget } from '../../../cluster/addresses/dial-list.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { mayReturn } from '../../../cluster/map/records.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { notification, tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
+import { defineNotification, defineRpc, type Schema } from '../../../network/rpc/schema.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
-import { isNodeId } from '../../../network/rpc/shapes.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { isDuplicateOf, type ClusterDescription, type DescribedNode } from './duplicate-rule.ts';
 
@@ -35,17 +36,20 @@ export interface DuplicatesPorts extends Pick<NodeParts, 'config' | 'identity' |
   };
 }
 
-const introduceRpc = notification('cluster.introduce', (payload) => {
-  const { peer } = fieldsOf(payload);
-  return isPeerAddress(peer) ? { peer } : undefined;
+const introduceRpc = defineNotification('cluster.introduce', v.object({ peer: peerAddressSchema }));
+
+const descriptionSchema: Schema<ClusterDescription> = v.object({
+  clusterId: field.hex32,
+  clusterName: v.string(),
+  nodes: v.array(v.object({ nodeId: field.nodeId, peer: v.string(), isExpected: v.boolean() })),
 });
 
 /** The response is null unless the node leads the metadata group with a quorum. */
-const describeRpc: Rpc<null, ClusterDescription | null> = {
+const describeRpc = defineRpc({
   name: 'cluster.describe',
-  decodeRequest: () => null,
-  decodeResponse: decodeDescription,
-};
+  request: field.none,
+  response: v.nullable(descriptionSchema),
+});
 
 export class Duplicates {
   readonly #ports: DuplicatesPorts;
@@ -117,17 +121,4 @@ export class Duplicates {
     };
     return tryCall(caller, target.nodeId, rpc, request, config.transport.handshakeTimeoutMs);
   }
-}
-
-function decodeDescription(payload: unknown): ClusterDescription | undefined {
-  const { clusterId, clusterName, nodes: listed } = fieldsOf(payload);
-  const nodes = decodeAll(listed, decodeNode);
-  if (typeof clusterId !== 'string' || !/^[0-9a-f]{32}$/.test(clusterId)) return undefined;
-  return typeof clusterName === 'string' && nodes !== undefined ? { clusterId, clusterName, nodes } : undefined;
-}
-
-function decodeNode(payload: unknown): DescribedNode | undefined {
-  const { nodeId, peer, isExpected } = fieldsOf(payload);
-  const isValid = isNodeId(nodeId) && typeof peer === 'string' && typeof isExpected === 'boolean';
-  return isValid ? { nodeId, peer, isExpected } : undefined;
 }

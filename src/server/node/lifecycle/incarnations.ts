@@ -5,13 +5,14 @@
  * incarnation and a new nonce before it connects, and every peer durably records the highest. A stale copy thus shows
  * in its incarnation, and two copies started from the same state show in their nonces.
  */
+import * as v from 'valibot';
 import { givenUpNonce } from '../../../cluster/map/records.ts';
-import { fieldsOf, isCount } from '../../../base/shapes.ts';
 import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Hello } from '../../../core/ports/transport.ts';
 import type { OpenIdentity } from '../../../storage/directory/identity.ts';
-import type { Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { defineRpc, type Infer } from '../../../network/rpc/schema.ts';
 
 /**
  * Returns the reason to refuse the sender of `hello`, or undefined if it is the known start or a newer one. On return,
@@ -53,29 +54,20 @@ export function verifyIncarnation(
   return undefined;
 }
 
-export interface SeenResponse {
+const seenSchema = v.object({
   /** The newest start of the caller that the peer has seen. */
-  readonly seen: PeerIncarnation | null;
+  seen: field.orNull(v.object({ incarnation: field.count, nonce: v.fallback(v.string(), '') })),
   /** The peer's own directory was copied too, after it last met the caller. */
-  readonly copied?: true;
-}
+  copied: field.mark,
+});
+export type SeenResponse = Infer<typeof seenSchema>;
 
 /** Asked by a node that checks whether its data directory is stale (`stale-copy.ts`). */
-export const memberSeenRpc: Rpc<{ readonly clusterId: string | null }, SeenResponse> = {
+export const memberSeenRpc = defineRpc({
   name: 'member.seen',
-  decodeRequest(payload) {
-    const { clusterId } = fieldsOf(payload);
-    return { clusterId: typeof clusterId === 'string' ? clusterId : null };
-  },
-  decodeResponse(payload) {
-    const { seen, copied } = fieldsOf(payload);
-    const { incarnation, nonce } = fieldsOf(seen);
-    return {
-      seen: isCount(incarnation) ? { incarnation, nonce: typeof nonce === 'string' ? nonce : '' } : null,
-      ...(copied === true && { copied }),
-    };
-  },
-};
+  request: v.fallback(v.object({ clusterId: v.nullable(v.string()) }), { clusterId: null }),
+  response: v.fallback(seenSchema, { seen: null }),
+});
 
 /** Only an identity on a real disk can have been copied. */
 type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;

@@ -1,15 +1,12 @@
 /** A node announces its shutdown, so that peers stop sending it requests and leaderships. */
+import * as v from 'valibot';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { notification } from '../../../network/rpc/rpc.ts';
+import { defineNotification } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
-import { fieldsOf } from '../../../base/shapes.ts';
 
 /** The nonce identifies the start that is ending. */
-export const leavingRpc = notification('leaving', (payload) => {
-  const { nonce } = fieldsOf(payload);
-  return typeof nonce === 'string' ? { nonce } : undefined;
-});
+export const leavingRpc = defineNotification('leaving', v.object({ nonce: v.string() }));
 
 export function registerLeaving(
   server: RpcRegistry,

@@ -1,39 +1,43 @@
 /** The peer calls with which a backup's coordinator takes and reads a cut. `cut.ts` explains the protocol. */
+import * as v from 'valibot';
 import type { BackupRecord } from '../../../api/backup/format.ts';
-import type { PartitionMark } from '../../../api/backup/position.ts';
 import type { Finish } from '../../../core/kv/commands/two-phase.ts';
 import { branches } from '../../../core/kv/intents.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
-import { notification, type Rpc } from '../../../network/rpc/rpc.ts';
-import { decodeAll, fieldsOf, isCount, isListOf } from '../../../base/shapes.ts';
-import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { defineNotification, defineRpc, type Infer } from '../../../network/rpc/schema.ts';
+import { decodeAll, isCount } from '../../../base/shapes.ts';
+import { isBytes } from '../../../network/rpc/shapes.ts';
 
-export interface CutId {
-  readonly cut: string;
-}
+const cutIdSchema = v.object({ cut: v.string() });
+export type CutId = Infer<typeof cutIdSchema>;
 
-export interface HoldRequest extends CutId {
+const holdSchema = v.object({
+  ...cutIdSchema.entries,
   /** The partitions that the receiver is believed to lead. */
-  readonly partitions: readonly PartitionId[];
+  partitions: v.array(field.partitionId),
   /** Writes resume after this time, even if the cut is unfinished. */
-  readonly pauseMs: number;
-}
+  pauseMs: field.count,
+});
+export type HoldRequest = Infer<typeof holdSchema>;
+
+/** The part of a position (`PartitionMark`) that only the partition's leader knows. */
+const logMarkSchema = v.object({ index: field.count, fingerprint: field.count, logTime: field.count });
+export type LogMark = Infer<typeof logMarkSchema>;
 
 /** One partition in a cut. `keys` and `bytes` include expired, leased and moved keys. */
-export interface PartitionCut {
-  readonly partition: PartitionId;
-  readonly generation: number;
+const partitionCutSchema = v.object({
+  partition: field.partitionId,
+  generation: field.count,
   /** Includes the partition's revision base. */
-  readonly index: number;
-  readonly keys: number;
-  readonly bytes: number;
+  index: field.count,
+  keys: field.count,
+  bytes: field.count,
   /** The partitions that were split from it. Absent if there are none. */
-  readonly children?: readonly PartitionId[];
-  readonly mark: LogMark;
-}
-
-/** The part of a position that only the partition's leader knows. */
-export type LogMark = Pick<PartitionMark, 'index' | 'fingerprint' | 'logTime'>;
+  children: v.optional(v.array(field.partitionId)),
+  mark: logMarkSchema,
+});
+export type PartitionCut = Infer<typeof partitionCutSchema>;
 
 /**
  * - `busy`: the node has too many cuts open.
@@ -46,37 +50,54 @@ export type LogMark = Pick<PartitionMark, 'index' | 'fingerprint' | 'logTime'>;
  */
 const reasons = ['busy', 'contended', 'not_leader', 'slow', 'changed', 'restoring', 'gone'] as const;
 
-export interface SourceFailure {
-  readonly type: 'failed';
-  readonly reason: (typeof reasons)[number];
-}
+const failureSchema = v.object({ type: v.literal('failed'), reason: v.picklist(reasons) });
+export type SourceFailure = Infer<typeof failureSchema>;
 
 /** A share of a transaction that its home had committed at the cut. */
 export interface CommittedShare extends Finish {
   readonly partition: PartitionId;
 }
 
-export type HoldResponse = { readonly type: 'held'; readonly shares: readonly CommittedShare[] } | SourceFailure;
+/** The coordinator passes each share on to the leader of its partition. */
+const shareSchema = field.asSent<CommittedShare>(
+  v.object({
+    step: v.literal('finish'),
+    partition: field.partitionId,
+    id: v.object({ home: field.partitionId, revision: field.count, serial: v.exactOptional(field.count) }),
+    revision: field.count,
+    branch: v.picklist(branches),
+  }),
+);
 
-export interface ConfirmRequest extends CutId {
+const holdResponseSchema = v.variant('type', [
+  v.object({ type: v.literal('held'), shares: v.array(shareSchema) }),
+  failureSchema,
+]);
+export type HoldResponse = Infer<typeof holdResponseSchema>;
+
+const confirmSchema = v.object({
+  ...cutIdSchema.entries,
   /** Only the shares of the receiver's partitions. */
-  readonly shares: readonly CommittedShare[];
-}
+  shares: v.array(shareSchema),
+});
+export type ConfirmRequest = Infer<typeof confirmSchema>;
 
-export type ConfirmResponse =
-  | { readonly type: 'confirmed'; readonly partitions: readonly PartitionCut[] }
-  | SourceFailure;
+const confirmResponseSchema = v.variant('type', [
+  v.object({ type: v.literal('confirmed'), partitions: v.array(partitionCutSchema) }),
+  failureSchema,
+]);
+export type ConfirmResponse = Infer<typeof confirmResponseSchema>;
 
 /** Asks for the keys that changed since an earlier cut, which the receiver keeps until the cut is released. */
-export interface ChangesRequest extends CutId {
+const changesSchema = v.object({
+  ...cutIdSchema.entries,
   /** Only the receiver's partitions. */
-  readonly since: readonly (LogMark & { readonly partition: PartitionId })[];
-}
+  since: v.array(v.object({ partition: field.partitionId, ...logMarkSchema.entries })),
+});
+export type ChangesRequest = Infer<typeof changesSchema>;
 
-export interface ChangeCount {
-  readonly partition: PartitionId;
-  readonly keys: number;
-}
+const changeCountSchema = v.object({ partition: field.partitionId, keys: field.count });
+export type ChangeCount = Infer<typeof changeCountSchema>;
 
 /**
  * - `compacted`: the log does not reach back far enough.
@@ -86,39 +107,43 @@ export interface ChangeCount {
  */
 const unknownCauses = ['compacted', 'diverged', 'time_stepped_back', 'too_many'] as const;
 
-export interface ChangesUnknown {
-  readonly type: 'unknown';
-  readonly cause: (typeof unknownCauses)[number];
-}
+const unknownSchema = v.object({ type: v.literal('unknown'), cause: v.picklist(unknownCauses) });
+export type ChangesUnknown = Infer<typeof unknownSchema>;
 
-export type ChangesResponse =
-  | { readonly type: 'changes'; readonly counts: readonly ChangeCount[] }
-  | (ChangesUnknown & { readonly partition: PartitionId })
-  | SourceFailure;
+const changesResponseSchema = v.variant('type', [
+  v.object({ type: v.literal('changes'), counts: v.array(changeCountSchema) }),
+  v.object({ ...unknownSchema.entries, partition: field.partitionId }),
+  failureSchema,
+]);
+export type ChangesResponse = Infer<typeof changesResponseSchema>;
 
 /** Reading keeps no position, so a request may be repeated. */
-export interface PageRequest extends CutId {
-  readonly partition: PartitionId;
+const pageRequestSchema = v.object({
+  ...cutIdSchema.entries,
+  partition: field.partitionId,
   /** Empty, or the `next` of a page. */
-  readonly from: Uint8Array;
+  from: field.bytes,
   /** Reads only the keys that a `ChangesRequest` has found. */
-  readonly changes?: true;
-}
+  changes: field.mark,
+});
+export type PageRequest = Infer<typeof pageRequestSchema>;
 
 export interface PageLimits {
   readonly limit: number;
   readonly bytesMax: number;
 }
 
-export interface Page {
-  readonly type: 'page';
-  readonly records: readonly BackupRecord[];
+const pageSchema = v.object({
+  type: v.literal('page'),
+  /** Every key of a backup passes through here, so the rows have a faster decoder than a schema. */
+  records: field.decodedBy((rows) => decodeAll(rows, decodeRecord)),
   /** The keys in the page's range that were omitted. */
-  readonly expired: number;
-  readonly leased: number;
+  expired: field.count,
+  leased: field.count,
   /** Where the next page starts, or null after the last one. */
-  readonly next: Uint8Array | null;
-}
+  next: v.nullable(field.bytes),
+});
+export type Page = Infer<typeof pageSchema>;
 
 export function failed(reason: SourceFailure['reason']): SourceFailure {
   return { type: 'failed', reason };
@@ -128,122 +153,48 @@ export function deletion(key: Uint8Array): BackupRecord {
   return { key, value: key.subarray(0, 0), contentType: '', ttlMs: 0, deleted: true };
 }
 
-export const holdRpc: Rpc<HoldRequest, HoldResponse> = {
+const shutdownReply = (): SourceFailure => failed('gone');
+
+export const holdRpc = defineRpc({
   name: 'backup.hold',
-  decodeRequest(payload) {
-    const { cut, partitions, pauseMs } = fieldsOf(payload);
-    if (typeof cut !== 'string' || !isListOf(partitions, isPartitionId)) return undefined;
-    return isCount(pauseMs) ? { cut, partitions, pauseMs } : undefined;
-  },
-  decodeResponse(payload) {
-    const { type, shares } = fieldsOf(payload);
-    return type === 'held' && isListOf(shares, isShare) ? { type, shares } : decodeFailure(payload);
-  },
-  shutdownReply: () => failed('gone'),
-};
+  request: holdSchema,
+  response: holdResponseSchema,
+  shutdownReply,
+});
 
-export const confirmRpc: Rpc<ConfirmRequest, ConfirmResponse> = {
+export const confirmRpc = defineRpc({
   name: 'backup.confirm',
-  decodeRequest(payload) {
-    const { cut, shares } = fieldsOf(payload);
-    return typeof cut === 'string' && isListOf(shares, isShare) ? { cut, shares } : undefined;
-  },
-  decodeResponse(payload) {
-    const { type, partitions } = fieldsOf(payload);
-    return type === 'confirmed' && isListOf(partitions, isPartitionCut) ? { type, partitions } : decodeFailure(payload);
-  },
-  shutdownReply: () => failed('gone'),
-};
+  request: confirmSchema,
+  response: confirmResponseSchema,
+  shutdownReply,
+});
 
-export const changesRpc: Rpc<ChangesRequest, ChangesResponse> = {
+export const changesRpc = defineRpc({
   name: 'backup.changes',
-  decodeRequest(payload) {
-    const { cut, since } = fieldsOf(payload);
-    const isSince = (one: unknown): one is ChangesRequest['since'][number] =>
-      isLogMark(one) && isPartitionId(fieldsOf(one)['partition']);
-    return typeof cut === 'string' && isListOf(since, isSince) ? { cut, since } : undefined;
-  },
-  decodeResponse(payload) {
-    const { type, counts, partition, cause: sent } = fieldsOf(payload);
-    const cause = unknownCauses.find((known) => known === sent);
-    if (type === 'unknown' && cause !== undefined && isPartitionId(partition)) return { type, cause, partition };
-    return type === 'changes' && isListOf(counts, isChangeCount) ? { type, counts } : decodeFailure(payload);
-  },
-  shutdownReply: () => failed('gone'),
-};
+  request: changesSchema,
+  response: changesResponseSchema,
+  shutdownReply,
+});
 
 /** On the wire a record is an array, which saves its field names. That of a deleted key has only the key. */
-export const pageRpc: Rpc<PageRequest, Page | SourceFailure> = {
+export const pageRpc = defineRpc({
   name: 'backup.page',
-  decodeRequest(payload) {
-    const { cut, partition, from, changes } = fieldsOf(payload);
-    if (typeof cut !== 'string' || !isPartitionId(partition) || !isBytes(from)) return undefined;
-    return changes === true ? { cut, partition, from, changes } : { cut, partition, from };
-  },
+  request: pageRequestSchema,
+  response: v.variant('type', [pageSchema, failureSchema]),
   encodeResponse: (page) => (page.type === 'page' ? { ...page, records: page.records.map(encodeRecord) } : page),
-  decodeResponse(payload) {
-    const { type, records: rows, expired, leased, next } = fieldsOf(payload);
-    if (type !== 'page') return decodeFailure(payload);
-    const records = decodeAll(rows, decodeRecord);
-    if (records === undefined || !isCount(expired) || !isCount(leased)) return undefined;
-    return next === null || isBytes(next) ? { type, records, expired, leased, next } : undefined;
-  },
-  shutdownReply: () => failed('gone'),
-};
+  shutdownReply,
+});
 
 /** Keeps a cut open while the coordinator reads from other nodes or waits for its client. */
-export const renewRpc = notification('backup.renew', decodeCutId);
+export const renewRpc = defineNotification('backup.renew', cutIdSchema);
 
-export const releaseRpc = notification('backup.release', decodeCutId);
+export const releaseRpc = defineNotification('backup.release', cutIdSchema);
 
 /** Tells every member when a backup succeeded, for their metrics. `at` is wall time in ms. */
-export const succeededRpc = notification('backup.succeeded', decodeTime);
+export const succeededRpc = defineNotification('backup.succeeded', v.object({ at: field.count }));
 
 /** Likewise for the time of the newest point that a continuous backup has stored. */
-export const storedRpc = notification('backup.stored', decodeTime);
-
-function decodeTime(payload: unknown): { readonly at: number } | undefined {
-  const { at } = fieldsOf(payload);
-  return isCount(at) ? { at } : undefined;
-}
-
-function decodeCutId(payload: unknown): CutId | undefined {
-  const { cut } = fieldsOf(payload);
-  return typeof cut === 'string' ? { cut } : undefined;
-}
-
-function decodeFailure(payload: unknown): SourceFailure | undefined {
-  const fields = fieldsOf(payload);
-  const reason = reasons.find((known) => known === fields['reason']);
-  return fields['type'] === 'failed' && reason !== undefined ? failed(reason) : undefined;
-}
-
-function isShare(share: unknown): share is CommittedShare {
-  const { step, partition, id, revision, branch } = fieldsOf(share);
-  const numbers = [revision, fieldsOf(id)['revision'], fieldsOf(id)['serial'] ?? 0];
-  const places = [partition, fieldsOf(id)['home']];
-  return (
-    step === 'finish' && places.every(isPartitionId) && numbers.every(isCount) && branches.some((one) => one === branch)
-  );
-}
-
-function isPartitionCut(value: unknown): value is PartitionCut {
-  const { partition, generation, index, keys, bytes, children = [], mark } = fieldsOf(value);
-  if (!isLogMark(mark)) return false;
-  return (
-    isPartitionId(partition) && isListOf(children, isPartitionId) && [generation, index, keys, bytes].every(isCount)
-  );
-}
-
-function isLogMark(value: unknown): value is LogMark {
-  const { index, fingerprint, logTime } = fieldsOf(value);
-  return [index, fingerprint, logTime].every(isCount);
-}
-
-function isChangeCount(value: unknown): value is ChangeCount {
-  const { partition, keys } = fieldsOf(value);
-  return isPartitionId(partition) && isCount(keys);
-}
+export const storedRpc = defineNotification('backup.stored', v.object({ at: field.count }));
 
 function encodeRecord({ key, value, contentType, ttlMs, deleted }: BackupRecord): readonly unknown[] {
   return deleted === true ? [key] : [key, value, contentType, ttlMs];

@@ -1,5 +1,4 @@
 /** The sender of a request, as reports and logs name it. */
-import { fieldsOf } from '../../../base/shapes.ts';
 
 /** An unknown part is empty. */
 export interface CallerId {
@@ -23,10 +22,4 @@ export function programOf({ client }: CallerId): string {
 /** Differs between callers, because no part contains a space. */
 export function callerText({ tokenId, address, client }: CallerId): string {
   return `${tokenId} ${address} ${client}`;
-}
-
-export function decodeCaller(encoded: unknown): CallerId | undefined {
-  const { tokenId, address, client } = fieldsOf(encoded);
-  if (typeof tokenId !== 'string' || typeof address !== 'string' || typeof client !== 'string') return undefined;
-  return { tokenId, address, client };
 }
