@@ -1,22 +1,32 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
+import * as v from 'valibot';
 import type { ResponseBody } from '../../api/schemas.ts';
 import type { SurvivalReport } from '../../base/survival.ts';
-import type { AbandonCause } from '../../core/kv/range-record.ts';
-import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { NodeDescriptor } from '../map/descriptors.ts';
+import { isAbandonCause, type AbandonCause } from '../../core/kv/range-record.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
 import type { RevokedCertificate, MoveReason } from '../map/records.ts';
+import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
+import { isSerial } from '../../base/serial-numbers.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Infer, Schema } from '../../network/rpc/schema.ts';
 
-export interface NodeAddition extends NodeDescriptor {
+const nodeAdditionSchema = v.object({
+  nodeId: field.nodeId,
+  http: v.string(),
+  peer: v.string(),
+  labels: field.mapOf(v.string()),
   /** The node's share of replicas relative to other nodes. Greater than 0, and usually 1. */
-  readonly weight: number;
-}
+  weight: v.pipe(v.number(), v.gtValue(0)),
+});
+export type NodeAddition = Infer<typeof nodeAdditionSchema>;
 
-export interface Revocation {
+const revocationSchema = v.object({
   /** In the form of `canonicalSerial`. */
-  readonly serial: string;
+  serial: v.custom<string>(isSerial),
   /** Revokes the certificate even if a partition loses its majority. */
-  readonly force: boolean;
-}
+  force: field.flag,
+});
+export type Revocation = Infer<typeof revocationSchema>;
 
 export interface CertificateStatus {
   /** `serial` is null for a member that is unreachable or has no peer TLS. */
@@ -24,25 +34,28 @@ export interface CertificateStatus {
   readonly revoked: readonly RevokedCertificate[];
 }
 
-/** A request to the cluster's controller. */
-export type ClusterChange =
-  | { readonly type: 'add_node'; readonly node: NodeAddition }
-  | { readonly type: 'remove_node'; readonly nodeId: NodeId }
-  | { readonly type: 'cancel_drain'; readonly nodeId: NodeId }
-  | { readonly type: 'readmit_node'; readonly nodeId: NodeId }
-  | ({ readonly type: 'revoke_certificate' } & Revocation)
-  | { readonly type: 'set_replicas'; readonly factor: number }
-  | { readonly type: 'split_partition'; readonly partition: PartitionId }
-  | ({ readonly type: 'set_partitions' } & PartitioningChange)
-  /** `partition` is the parent or the child of one split. Without it, all splits are cancelled. */
-  | { readonly type: 'cancel_splits'; readonly partition?: PartitionId | undefined }
-  | { readonly type: 'rebalance' };
-
 /** What is undefined stays as it is. */
-export interface PartitioningChange {
-  readonly count?: number | undefined;
-  readonly auto?: boolean | undefined;
-}
+const partitioningChangeSchema = v.object({
+  count: v.optional(v.pipe(field.positiveCount, v.maxValue(partitionsMax))),
+  auto: v.optional(v.boolean()),
+});
+export type PartitioningChange = Infer<typeof partitioningChangeSchema>;
+
+/** A request to the cluster's controller. */
+export const clusterChangeSchema = v.variant('type', [
+  v.object({ type: v.literal('add_node'), node: nodeAdditionSchema }),
+  v.object({ type: v.literal('remove_node'), nodeId: field.nodeId }),
+  v.object({ type: v.literal('cancel_drain'), nodeId: field.nodeId }),
+  v.object({ type: v.literal('readmit_node'), nodeId: field.nodeId }),
+  v.object({ type: v.literal('revoke_certificate'), ...revocationSchema.entries }),
+  v.object({ type: v.literal('set_replicas'), factor: v.custom<number>(isReplicationFactor) }),
+  v.object({ type: v.literal('split_partition'), partition: field.partitionId }),
+  v.object({ type: v.literal('set_partitions'), ...partitioningChangeSchema.entries }),
+  /** `partition` is the parent or the child of one split. Without it, all splits are cancelled. */
+  v.object({ type: v.literal('cancel_splits'), partition: v.optional(field.nullAsUndefined(field.partitionId)) }),
+  v.object({ type: v.literal('rebalance') }),
+]);
+export type ClusterChange = Infer<typeof clusterChangeSchema>;
 
 export interface ChangeOptions {
   /** Returns the plan without changing anything. */
@@ -52,66 +65,88 @@ export interface ChangeOptions {
 }
 
 /** Moves one replica between nodes. Without `from` it adds a replica, and without `to` it removes one. */
-export interface PlannedMove {
-  readonly partition: PartitionId;
-  readonly from: NodeId | undefined;
-  readonly to: NodeId | undefined;
+const plannedMoveSchema = v.object({
+  partition: field.partitionId,
+  from: field.lenient(field.nodeId),
+  to: field.lenient(field.nodeId),
   /** The size of the partition's keys and values, if known. */
-  readonly bytes: number;
-}
+  bytes: field.count,
+});
+export type PlannedMove = Infer<typeof plannedMoveSchema>;
 
-export interface PlannedSplit {
-  readonly partition: PartitionId;
+const plannedSplitSchema = v.object({
+  partition: field.partitionId,
   /** The id that the new partition is expected to get. */
-  readonly child: PartitionId;
+  child: field.partitionId,
   /** An estimate of the keys and values that are copied. */
-  readonly bytes: number;
-}
+  bytes: field.count,
+});
+export type PlannedSplit = Infer<typeof plannedSplitSchema>;
 
-export interface PlanSummary {
-  /** Only for a change of the partitions: the splits that it starts, or those that it cancels. */
-  readonly splits?: readonly PlannedSplit[];
-  readonly moves: readonly PlannedMove[];
+const zoneSurvivalSchema = v.object({
+  zone: v.string(),
+  down: v.boolean(),
+  mayFail: v.boolean(),
+  stops: v.object({ partitions: field.count, metadata: v.boolean() }),
+});
+
+export const survivalSchema: Schema<SurvivalReport> = v.object({
+  nodes: v.union([field.count, v.literal(-1)]),
+  zones: v.array(zoneSurvivalSchema),
+  summary: v.string(),
+});
+
+const planSchema = v.object({
+  moves: v.array(plannedMoveSchema),
   /** The number of replicas that move. */
-  readonly replicas: number;
-  readonly bytes: number;
+  replicas: field.count,
+  bytes: field.count,
   /** The fraction of all replicas that this plan moves, and the least that any plan must move. Both 0 to 1. */
-  readonly fraction: number;
-  readonly ideal: number;
+  fraction: field.float,
+  ideal: field.float,
   /** Warnings for the operator about reduced safety during or after the change. */
-  readonly risks: readonly string[];
+  risks: field.texts,
+  /** Only for a change of the partitions: the splits that it starts, or those that it cancels. */
+  splits: field.lenient(v.array(plannedSplitSchema)),
   /** Once the moves have finished. Only for a change that places replicas. */
-  readonly survival?: SurvivalReport;
-}
+  survival: field.lenient(survivalSchema),
+});
+export type PlanSummary = Infer<typeof planSchema>;
+
+export const changeOutcomeSchema = v.variant('type', [
+  v.object({ type: v.literal('accepted'), plan: planSchema }),
+  /** Nothing was started, and `detail` says why. With `mayPass`, the same change may be accepted later. */
+  v.object({ type: v.literal('refused'), detail: v.string(), mayPass: field.mark }),
+  v.object({ type: v.literal('not_found'), detail: v.string() }),
+  /** The metadata group has no leader. Nothing was started. */
+  v.object({ type: v.literal('no_leader'), detail: v.string() }),
+  v.object({ type: v.literal('unknown'), detail: v.string() }),
+]);
 
 export type ClusterChangeOutcome =
-  | { readonly type: 'accepted'; readonly plan: PlanSummary }
-  /** Nothing was started, and `detail` says why. With `mayPass`, the same change may be accepted later. */
-  | { readonly type: 'refused'; readonly detail: string; readonly mayPass?: true }
-  | { readonly type: 'feature_not_enabled'; readonly detail: string }
-  | { readonly type: 'not_found'; readonly detail: string }
-  /** The metadata group has no leader. Nothing was started. */
-  | { readonly type: 'no_leader'; readonly detail: string }
-  | { readonly type: 'unknown'; readonly detail: string };
+  | Infer<typeof changeOutcomeSchema>
+  /** The node that takes the request decides this, so it never travels. */
+  | { readonly type: 'feature_not_enabled'; readonly detail: string };
 
 /** The current step of a move. `record` is the last. */
 export type MoveStep = ResponseBody<'operations'>['operations'][number]['step'];
 
-export interface OperationStatus {
-  readonly partition: PartitionId;
-  readonly reason: MoveReason;
-  readonly from: readonly NodeId[];
-  readonly to: readonly NodeId[];
-  readonly step: MoveStep;
+const operationSchema = v.object({
+  partition: field.partitionId,
+  reason: field.anyName<MoveReason>(),
+  from: field.nodeIds,
+  to: field.nodeIds,
+  step: field.anyName<MoveStep>(),
   /** How far the new replicas have caught up, 0 to 1. */
-  readonly progress: number;
+  progress: field.float,
   /** The number of entries that the new replicas lack. */
-  readonly lag: number;
+  lag: field.count,
   /** When the move was decided, in ms since 1970. */
-  readonly sinceMs: number;
+  sinceMs: field.count,
   /** Why the move is stalled, for the operator. */
-  readonly blockedBy: string | undefined;
-}
+  blockedBy: field.lenient(v.string()),
+});
+export type OperationStatus = Infer<typeof operationSchema>;
 
 export type WaitCause =
   | 'node_down'
@@ -124,65 +159,72 @@ export type WaitCause =
   | 'other';
 
 /** Why a cluster change does not advance, for the operator. */
-export interface BlockReason {
-  readonly cause: WaitCause;
+const blockReasonSchema = v.object({
+  cause: field.anyName<WaitCause>(),
   /** A clause, like "n4 is low on disk space". */
-  readonly detail: string;
+  detail: v.string(),
   /** One or more sentences. */
-  readonly remedy: string;
-}
+  remedy: v.string(),
+});
+export type BlockReason = Infer<typeof blockReasonSchema>;
 
 /** A cluster change that is getting nowhere. A controller of a later release may add types and causes. */
-export interface WaitingChange extends BlockReason {
-  readonly type: 'drain' | 'removal' | 'join' | 'repair' | 'replicas' | 'move' | 'split';
+const waitingChangeSchema = v.object({
+  type: field.anyName<'drain' | 'removal' | 'join' | 'repair' | 'replicas' | 'move' | 'split'>(),
   /** Names the change, like "the drain of n2". */
-  readonly subject: string;
+  subject: v.string(),
+  ...blockReasonSchema.entries,
+  partitions: v.array(field.partitionId),
   /** The node that drains, is removed or joins. */
-  readonly node?: NodeId | undefined;
-  readonly partitions: readonly PartitionId[];
-}
+  node: field.lenient(field.nodeId),
+});
+export type WaitingChange = Infer<typeof waitingChangeSchema>;
 
-export interface SplitOperation {
-  readonly partition: PartitionId;
-  readonly child: PartitionId;
-  readonly step: 'copy' | 'prune';
+const splitOperationSchema = v.object({
+  partition: field.partitionId,
+  child: field.partitionId,
+  step: v.picklist(['copy', 'prune']),
   /** Of the step, 0 to 1. */
-  readonly progress: number;
+  progress: field.float,
   /** When the split was decided, in ms since 1970. */
-  readonly sinceMs: number;
-  readonly blockedBy: string | undefined;
+  sinceMs: field.count,
+  blockedBy: field.lenient(v.string()),
   /** Writes to the moving keys are being slowed, so that the copy can catch up. */
-  readonly slowsWrites?: boolean | undefined;
-}
+  slowsWrites: field.mark,
+});
+export type SplitOperation = Infer<typeof splitOperationSchema>;
 
-export interface PartitioningStatus {
-  /** The partitions that serve keys. */
-  readonly count: number;
-  readonly target: number;
-  readonly auto: boolean;
-  /** Why a split that is due has not begun. */
-  readonly blockedBy: string | undefined;
-  /** Describes a split that is postponed on purpose. It is not a fault. */
-  readonly notice?: string | undefined;
-  readonly splits: readonly SplitOperation[];
-  /** Those of the last hour. Undefined if there are none. */
-  readonly abandoned?: readonly AbandonedSplit[] | undefined;
-}
-
-export interface AbandonedSplit {
-  readonly partition: PartitionId;
-  readonly child: PartitionId;
-  readonly cause: AbandonCause;
+const abandonedSplitSchema = v.object({
+  partition: field.partitionId,
+  child: field.partitionId,
+  cause: v.custom<AbandonCause>(isAbandonCause),
   /** In ms since 1970. */
-  readonly atMs: number;
-}
+  atMs: field.count,
+});
+export type AbandonedSplit = Infer<typeof abandonedSplitSchema>;
 
-export type Operations = {
-  readonly operations: readonly OperationStatus[];
+const partitioningStatusSchema = v.object({
+  /** The partitions that serve keys. */
+  count: field.count,
+  target: field.count,
+  auto: v.boolean(),
+  /** Why a split that is due has not begun. */
+  blockedBy: field.lenient(v.string()),
+  /** Describes a split that is postponed on purpose. It is not a fault. */
+  notice: field.lenient(v.string()),
+  splits: v.array(splitOperationSchema),
+  /** Those of the last hour. Undefined if there are none. */
+  abandoned: field.lenient(v.array(abandonedSplitSchema)),
+});
+export type PartitioningStatus = Infer<typeof partitioningStatusSchema>;
+
+export const operationsSchema = v.object({
+  operations: v.array(operationSchema),
   /** This field and the next are undefined if a peer's report of them is malformed. */
-  readonly partitioning: PartitioningStatus | undefined;
-  readonly waiting?: readonly WaitingChange[] | undefined;
-};
+  partitioning: field.lenient(partitioningStatusSchema),
+  waiting: field.lenient(v.array(waitingChangeSchema)),
+});
+export type Operations = Infer<typeof operationsSchema>;
 
 export type OperationsOutcome =
   | ({ readonly type: 'operations' } & Operations)

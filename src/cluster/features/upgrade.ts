@@ -1,7 +1,7 @@
 /** The operator's calls, which any node serves: the status of an upgrade, and finalizing it. */
 import * as v from 'valibot';
+import type { Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import type { Fields } from '../../base/shapes.ts';
 import { metadataPartition } from '../map/records.ts';
 import { isUnanswered, unknownAfterRefusal, type LeaderCalls, type LeaderCall } from '../routing/leader-calls.ts';
 import type { LevelExchange } from './level-exchange.ts';
@@ -27,12 +27,12 @@ export type FinalizeOutcome =
   /** The raise may have started. If so, the controller completes it once every member is reachable. */
   | { readonly type: 'unknown'; readonly detail: string };
 
-type LeaderResponse = Fields & ({ readonly type: 'active' | 'raising' } | Refused);
-
-interface Refused extends Fields {
-  readonly type: 'refused';
-  readonly detail: string;
-}
+const responseSchema = v.variant('type', [
+  v.object({ type: v.picklist(['active', 'raising']) }),
+  v.object({ type: v.literal('refused'), detail: v.string() }),
+]);
+type LeaderResponse = Infer<typeof responseSchema>;
+type Refused = Extract<LeaderResponse, { readonly type: 'refused' }>;
 
 const notConfirmed: FinalizeOutcome = {
   type: 'unknown',
@@ -47,11 +47,8 @@ export class Upgrade {
     this.#ports = ports;
     this.#finalize = {
       kind: 'cluster.finalize',
-      decodePayload: ({ level }) => (v.is(levelSchema, level) ? { level } : undefined),
-      decodeResponse: ({ type, detail }) => {
-        if (type === 'active' || type === 'raising') return { type };
-        return type === 'refused' && typeof detail === 'string' ? { type, detail } : undefined;
-      },
+      payload: v.object({ level: levelSchema }),
+      result: responseSchema,
       handle: (_partition, { level }, deadlineAt) => this.#finalizeAsLeader(level, deadlineAt),
     };
   }

@@ -3,6 +3,7 @@
  * lost, the call is repeated on the current leader. They must also ignore their caller, because a third node passes a
  * call on if the link to the leader is cut.
  */
+import * as v from 'valibot';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
@@ -12,9 +13,10 @@ import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type Next } from './leader-search.ts';
 import { LeaderWatch } from './leader-watch.ts';
-import { fieldsOf, isCount, isFields, type Fields } from '../../base/shapes.ts';
-import { decodeLeaderHint, isNodeId, isPartitionId } from '../../network/rpc/shapes.ts';
+import type { Fields } from '../../base/shapes.ts';
+import * as field from '../../network/rpc/fields.ts';
 import { call as callPeer, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
+import { decode, type Infer, type Schema } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 
@@ -27,13 +29,12 @@ export interface LeaderCallsPorts extends LeaderSources {
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
 }
 
-/** Defines a call: its name, its decoders, and its handler on the leader. */
+/** Defines a call: its name, its schemas, and its handler on the leader. */
 export interface LeaderCall<Payload extends Fields, Result extends Fields> {
   /** The name of the peer call. */
   readonly kind: string;
-  /** Undefined when malformed. */
-  decodePayload(fields: Fields): Payload | undefined;
-  decodeResponse(fields: Fields): Result | undefined;
+  readonly payload: Schema<Payload>;
+  readonly result: Schema<Result>;
   /** Responds by `deadlineAt`. Undefined if this node does not lead the partition, in which case it did nothing. */
   handle(partition: PartitionId, payload: Payload, deadlineAt: number): Promise<Result | undefined>;
 }
@@ -194,38 +195,45 @@ export class LeaderCalls {
   }
 }
 
-interface LeaderRequest<Payload> {
-  readonly partition: PartitionId;
-  readonly payload: Payload;
-  readonly remainingMs: number;
+const envelopeSchema = v.object({
+  partition: field.partitionId,
+  remainingMs: field.count,
   /** The caller cannot reach this node, which may be the leader. */
-  readonly passTo?: NodeId;
+  passTo: field.lenient(field.nodeId),
+});
+
+type LeaderRequest<Payload> = Infer<typeof envelopeSchema> & { readonly payload: Payload };
+
+type LeaderResponse<Result> = { readonly type: 'answer'; readonly answer: Result } | NotLeader;
+
+interface NotLeader {
+  readonly type: 'not_leader';
+  readonly hint: LeaderHint | null;
+  /** A leader has answered, but the answer could not be decoded. */
+  readonly hasRun?: true;
 }
 
-type LeaderResponse<Result> =
-  | { readonly type: 'answer'; readonly answer: Result }
-  /** With `hasRun`, a leader has answered, but the answer could not be decoded. */
-  | { readonly type: 'not_leader'; readonly hint: LeaderHint | null; readonly hasRun?: true };
+/** A malformed response counts as `not_leader`, so that the search moves on. */
+const notLeaderSchema = v.pipe(
+  v.fallback(v.object({ type: v.optional(v.unknown()), hint: field.orNull(field.leaderHint), hasRun: field.mark }), {
+    hint: null,
+  }),
+  v.transform(({ type, hint, hasRun }): NotLeader => ({
+    type: 'not_leader',
+    hint,
+    ...((type === 'answer' || hasRun) && { hasRun: true }),
+  })),
+);
 
 function rpcOf<Payload extends Fields, Result extends Fields>(
   call: LeaderCall<Payload, Result>,
 ): Rpc<LeaderRequest<Payload>, LeaderResponse<Result>> {
+  const requestSchema = v.object({ ...envelopeSchema.entries, payload: call.payload });
+  const answerSchema = v.object({ type: v.literal('answer'), answer: call.result });
   return {
     name: call.kind,
-    decodeRequest(request) {
-      const { partition, remainingMs, payload, passTo } = fieldsOf(request);
-      const decoded = isFields(payload) ? call.decodePayload(payload) : undefined;
-      if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
-      return { partition, payload: decoded, remainingMs, ...(isNodeId(passTo) && { passTo }) };
-    },
-    // A malformed response counts as `not_leader`, so that the search moves on.
-    decodeResponse(response) {
-      const { type, answer, hint, hasRun } = fieldsOf(response);
-      const decoded = type === 'answer' && isFields(answer) ? call.decodeResponse(answer) : undefined;
-      if (decoded !== undefined) return { type: 'answer', answer: decoded };
-      const marks = (type === 'answer' || hasRun === true) && ({ hasRun: true } as const);
-      return { type: 'not_leader', hint: decodeLeaderHint(hint) ?? null, ...marks };
-    },
+    decodeRequest: (request) => decode(requestSchema, request),
+    decodeResponse: (response) => decode(answerSchema, response) ?? decode(notLeaderSchema, response),
   };
 }
 

@@ -1,12 +1,14 @@
 /** The calls with which a parent's leader fills and opens its child. The child's leader serves them. */
-import { fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
+import * as v from 'valibot';
+import type { Fields } from '../../base/shapes.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { SplitStep } from '../../core/kv/commands/split.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import { splitStepIn } from '../../core/kv/split-step.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Infer, Schema } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { isBytes } from '../../network/rpc/shapes.ts';
 import { isUnanswered, type LeaderCall, type LeaderCallArgs, type LeaderCalls } from '../routing/leader-calls.ts';
 import type { Leadership, Leaderships } from './leadership.ts';
 import { readRows, removalOf, rowsPerEntryMax, type PageSize, type RowCursor, type RowPage } from './rows.ts';
@@ -14,25 +16,46 @@ import { readRows, removalOf, rowsPerEntryMax, type PageSize, type RowCursor, ty
 export type ChildStep = Extract<SplitStep, { step: 'reset' | 'load' | 'open' }>;
 
 /** Where the parent stands. The child continues from there. */
-export type ParentState = { readonly incarnation: number; readonly logTime: number };
+const parentStateSchema = v.object({ incarnation: field.count, logTime: field.count });
+export type ParentState = Infer<typeof parentStateSchema>;
 
 /** The child's state after a step. */
-export type ChildState = {
-  readonly type: 'applied';
-  readonly accepted: boolean;
-  readonly incarnation: number;
-  readonly index: number;
-  readonly keys: number;
-  readonly bytes: number;
-};
+const childStateSchema = v.object({
+  type: v.literal('applied'),
+  accepted: v.boolean(),
+  incarnation: field.count,
+  index: field.count,
+  keys: field.count,
+  bytes: field.count,
+});
+export type ChildState = Infer<typeof childStateSchema>;
 
 /** The call may be repeated. */
-export type Blocked = { readonly type: 'blocked'; readonly detail: string };
+const blockedSchema = v.object({ type: v.literal('blocked'), detail: v.string() });
+export type Blocked = Infer<typeof blockedSchema>;
 
-type StepRequest = ParentState & { readonly body: Uint8Array };
-type LeftoversRequest = { readonly attempt: number; readonly from: RowCursor };
-/** `body` is a `load` of the rows' removals. */
-type Leftovers = { readonly type: 'rows'; readonly body: Uint8Array; readonly next: RowCursor | null };
+const stepRequestSchema = v.object({
+  /** Safety: a command that cannot be decoded would stop every replica. */
+  body: v.pipe(field.bytes, v.check(isChildStep)),
+  ...parentStateSchema.entries,
+});
+type StepRequest = Infer<typeof stepRequestSchema>;
+
+const cursorSchema: Schema<RowCursor> = v.object({ table: field.count, at: field.count, name: field.bytes });
+
+const leftoversRequestSchema = v.object({ attempt: field.count, from: cursorSchema });
+type LeftoversRequest = Infer<typeof leftoversRequestSchema>;
+
+const leftoversSchema = v.object({
+  type: v.literal('rows'),
+  /** A `load` of the rows' removals. */
+  body: v.pipe(
+    field.bytes,
+    v.check((body) => rowsIn(body) !== undefined),
+  ),
+  next: v.nullable(cursorSchema),
+});
+type Leftovers = Infer<typeof leftoversSchema>;
 
 export class ChildCalls {
   readonly #calls: LeaderCalls;
@@ -44,15 +67,15 @@ export class ChildCalls {
     this.#calls = calls;
     this.#step = {
       kind: 'split.step',
-      decodePayload: decodeStepRequest,
-      decodeResponse: (fields) => decodeChildState(fields) ?? decodeBlocked(fields),
+      payload: stepRequestSchema,
+      result: v.variant('type', [childStateSchema, blockedSchema]),
       handle: (partition, request, deadlineAt) =>
         leaderships.run(partition, (child) => takeStep(child, request, deadlineAt)),
     };
     this.#leftovers = {
       kind: 'split.leftovers',
-      decodePayload: decodeLeftoversRequest,
-      decodeResponse: (fields) => decodeLeftovers(fields) ?? decodeBlocked(fields),
+      payload: leftoversRequestSchema,
+      result: v.variant('type', [leftoversSchema, blockedSchema]),
       handle: (partition, request) => leaderships.run(partition, (child) => listLeftovers(child, request, page)),
     };
   }
@@ -134,35 +157,7 @@ function rowsIn(body: Uint8Array): readonly SplitRow[] | undefined {
   return step?.step === 'load' ? step.rows : undefined;
 }
 
-/** Safety: a command that cannot be decoded would stop every replica. */
-function decodeStepRequest({ body, incarnation, logTime }: Fields): StepRequest | undefined {
-  if (!isBytes(body) || !isCount(incarnation) || !isCount(logTime)) return undefined;
+function isChildStep(body: Uint8Array): boolean {
   const step = splitStepIn(body)?.step;
-  return step === 'reset' || step === 'load' || step === 'open' ? { body, incarnation, logTime } : undefined;
-}
-
-function decodeChildState({ type, accepted, incarnation, index, keys, bytes }: Fields): ChildState | undefined {
-  if (type !== 'applied' || typeof accepted !== 'boolean') return undefined;
-  if (!isCount(incarnation) || !isCount(index) || !isCount(keys) || !isCount(bytes)) return undefined;
-  return { type, accepted, incarnation, index, keys, bytes };
-}
-
-function decodeLeftoversRequest({ attempt, from }: Fields): LeftoversRequest | undefined {
-  const cursor = decodeCursor(from);
-  return isCount(attempt) && cursor !== undefined ? { attempt, from: cursor } : undefined;
-}
-
-function decodeLeftovers({ type, body, next }: Fields): Leftovers | undefined {
-  const cursor = next === null ? null : decodeCursor(next);
-  if (type !== 'rows' || !isBytes(body) || rowsIn(body) === undefined || cursor === undefined) return undefined;
-  return { type, body, next: cursor };
-}
-
-function decodeCursor(cursor: unknown): RowCursor | undefined {
-  const { table, at, name } = fieldsOf(cursor);
-  return isCount(table) && isCount(at) && isBytes(name) ? { table, at, name } : undefined;
-}
-
-function decodeBlocked({ type, detail }: Fields): Blocked | undefined {
-  return type === 'blocked' && typeof detail === 'string' ? blocked(detail) : undefined;
+  return step === 'reset' || step === 'load' || step === 'open';
 }

@@ -61,6 +61,11 @@ export function lenient<Of extends Schema>(schema: Of): v.OptionalSchema<Of, und
   return v.fallback(v.optional(schema), undefined);
 }
 
+/** Like `v.optional`, for a type that has the property even if it is undefined. */
+export function orUndefined<Value>(schema: Schema<Value>): Schema<Value | undefined> {
+  return v.optional(schema, () => undefined);
+}
+
 /** Null if the value is absent or malformed. */
 export function orNull<Value>(schema: Schema<Value>): Schema<Value | null> {
   return v.fallback(v.nullable(schema), null);
@@ -85,6 +90,11 @@ export function validItems<Item>(item: Schema<Item>): Schema<Item[]> {
 /** A map with any keys. `v.record` would drop the keys `constructor` and `prototype`, which are valid names. */
 export function mapOf<Value>(value: Schema<Value>): Schema<Record<string, Value>> {
   return v.custom<Record<string, Value>>((map) => isFields(map) && Object.values(map).every((one) => v.is(value, one)));
+}
+
+/** Accepts any text as one of the names, because a later release may add some that this node only displays. */
+export function anyName<Name extends string>(): Schema<Name> {
+  return v.custom<Name>((value) => typeof value === 'string');
 }
 
 /** Lowers a larger count to `max`. */

@@ -33,9 +33,9 @@ export function defineRpc<Request extends Schema, Response extends Schema>(
   const { request: requestSchema, response: responseSchema, isResponseTo, ...rest } = definition;
   return {
     ...rest,
-    decodeRequest: (payload) => decode(requestSchema, payload),
+    decodeRequest: (payload) => decode(requestSchema, payload) as Infer<Request> | undefined,
     decodeResponse(payload, request) {
-      const response = decode(responseSchema, payload);
+      const response = decode(responseSchema, payload) as Infer<Response> | undefined;
       return response !== undefined && isResponseTo?.(response, request) === false ? undefined : response;
     },
   };
@@ -43,14 +43,14 @@ export function defineRpc<Request extends Schema, Response extends Schema>(
 
 /** Declares a call whose response carries nothing. A malformed request is ignored. */
 export function defineNotification<Request extends Schema>(name: string, request: Request): Rpc<Infer<Request>, null> {
-  return notification(name, (payload) => decode(request, payload));
+  return notification(name, (payload) => decode(request, payload) as Infer<Request> | undefined);
 }
 
 /** Otherwise Valibot would describe every wrong item of a long list. */
 const stopAtFirstIssue = { abortEarly: true };
 
 /** Returns undefined if the payload is malformed. */
-export function decode<Of extends Schema>(schema: Of, payload: unknown): Infer<Of> | undefined {
+export function decode<Message>(schema: Schema<Message>, payload: unknown): Message | undefined {
   const result = v.safeParse(schema, payload, stopAtFirstIssue);
-  return result.success ? (result.output as Infer<Of>) : undefined;
+  return result.success ? result.output : undefined;
 }

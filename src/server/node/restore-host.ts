@@ -1,4 +1,5 @@
 /** Routes the calls of a restore to the partition leaders, and serves them where this node is the leader. */
+import * as v from 'valibot';
 import { generationMax } from '../../api/limits.ts';
 import { asBuffer, successor } from '../../base/bytes.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
@@ -6,7 +7,7 @@ import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../cluster/metadata/writer.ts';
-import { decodeLineage, lineageOf, type Lineage } from '../../cluster/replica/lineage.ts';
+import { decodeLineage, lineageOf } from '../../cluster/replica/lineage.ts';
 import {
   isUnanswered,
   LeaderCalls,
@@ -20,9 +21,10 @@ import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Replica } from '../../cluster/replica/replica.ts';
+import * as field from '../../network/rpc/fields.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { isCount, type Fields } from '../../base/shapes.ts';
-import { isBytes } from '../../network/rpc/shapes.ts';
+import type { Fields } from '../../base/shapes.ts';
 import {
   blocked,
   type AttemptCall,
@@ -43,11 +45,38 @@ export interface RestoreHostPorts extends LeaderCallsPorts {
   readonly onCorruption: (error: unknown) => void;
 }
 
-type Applied = { readonly type: 'applied'; readonly result: Uint8Array; readonly lineage?: Lineage | undefined };
-type StepRequest = { readonly body: Uint8Array };
-type LeftoversRequest = { readonly attempt: number; readonly from: Uint8Array };
-type RaiseRequest = { readonly attempt: number; readonly generation: number };
-type RecordRequest = { readonly generation: number };
+const blockedSchema = v.object({ type: v.literal('blocked'), detail: v.string(), final: field.flag });
+const doneOrBlockedSchema = v.variant('type', [v.object({ type: v.literal('done') }), blockedSchema]);
+const keyPageSchema = v.object({ type: v.literal('keys'), keys: v.array(field.bytes), more: field.flag });
+const generationSchema = v.pipe(field.count, v.maxValue(generationMax));
+
+const appliedSchema = v.object({
+  type: v.literal('applied'),
+  result: v.pipe(
+    field.bytes,
+    v.check((result) => isRestore(result, decodeResult)),
+  ),
+  lineage: field.lenient(field.decodedBy(decodeLineage)),
+});
+type Applied = Infer<typeof appliedSchema>;
+
+const stepSchema = v.object({
+  // Safety: a command that cannot be decoded would stop every replica.
+  body: v.pipe(
+    field.bytes,
+    v.check((body) => isRestore(body, (bytes) => decodeCommand(bytes).command)),
+  ),
+});
+type StepRequest = Infer<typeof stepSchema>;
+
+const leftoversSchema = v.object({ attempt: field.count, from: field.bytes });
+type LeftoversRequest = Infer<typeof leftoversSchema>;
+
+const raiseSchema = v.object({ attempt: field.count, generation: generationSchema });
+type RaiseRequest = Infer<typeof raiseSchema>;
+
+const recordSchema = v.object({ generation: generationSchema });
+type RecordRequest = Infer<typeof recordSchema>;
 
 const done: Done = { type: 'done' };
 const leftoversPage = { limit: 1000, bytesMax: 32 * 1024 };
@@ -59,35 +88,29 @@ export class RestoreHost implements RestoreBackend {
 
   readonly #step: LeaderCall<StepRequest, Applied | Blocked> = {
     kind: 'restore.step',
-    // Safety: a command that cannot be decoded would stop every replica.
-    decodePayload: ({ body }) => (isRestore(body, (bytes) => decodeCommand(bytes).command) ? { body } : undefined),
-    decodeResponse: ({ result, lineage, ...rest }) =>
-      isRestore(result, decodeResult)
-        ? { type: 'applied', result, lineage: decodeLineage(lineage) }
-        : decodeBlocked(rest),
+    payload: stepSchema,
+    result: v.variant('type', [appliedSchema, blockedSchema]),
     handle: (partition, { body }, deadlineAt) => this.#propose(partition, body, deadlineAt),
   };
 
   readonly #leftovers: LeaderCall<LeftoversRequest, KeyPage | Blocked> = {
     kind: 'restore.leftovers',
-    decodePayload: ({ attempt, from }) => (isCount(attempt) && isBytes(from) ? { attempt, from } : undefined),
-    decodeResponse: ({ keys, more, ...rest }) =>
-      Array.isArray(keys) && keys.every(isBytes) ? { type: 'keys', keys, more: more === true } : decodeBlocked(rest),
+    payload: leftoversSchema,
+    result: v.variant('type', [keyPageSchema, blockedSchema]),
     handle: (partition, request) => this.#asLeader(partition, (replica) => this.#listKeys(replica, request)),
   };
 
   readonly #raise: LeaderCall<RaiseRequest, Done | Blocked> = {
     kind: 'restore.raise',
-    decodePayload: ({ attempt, generation }) =>
-      isCount(attempt) && isGeneration(generation) ? { attempt, generation } : undefined,
-    decodeResponse: decodeDone,
+    payload: raiseSchema,
+    result: doneOrBlockedSchema,
     handle: (partition, request) => this.#asLeader(partition, (replica) => raiseGeneration(replica, request)),
   };
 
   readonly #record: LeaderCall<RecordRequest, Done | Blocked> = {
     kind: 'restore.record',
-    decodePayload: ({ generation }) => (isGeneration(generation) ? { generation } : undefined),
-    decodeResponse: decodeDone,
+    payload: recordSchema,
+    result: doneOrBlockedSchema,
     handle: (_partition, { generation }, deadlineAt) =>
       this.#asLeader(metadataPartition, () => this.#writeMap(generation, deadlineAt)),
   };
@@ -224,23 +247,11 @@ function raiseGeneration(replica: Replica, { attempt, generation }: RaiseRequest
   return result.type === 'refused' ? blocked(result.reason) : done;
 }
 
-function isRestore(bytes: unknown, decode: (bytes: Buffer) => { readonly type: string }): bytes is Uint8Array {
+function isRestore(bytes: Uint8Array, decode: (bytes: Buffer) => { readonly type: string }): boolean {
   try {
-    return isBytes(bytes) && decode(asBuffer(bytes)).type === 'restore';
+    return decode(asBuffer(bytes)).type === 'restore';
   } catch (error) {
     if (error instanceof CommandFormatError) return false;
     throw error;
   }
-}
-
-function isGeneration(value: unknown): value is number {
-  return isCount(value) && value <= generationMax;
-}
-
-function decodeDone(fields: Fields): Done | Blocked | undefined {
-  return fields['type'] === 'done' ? done : decodeBlocked(fields);
-}
-
-function decodeBlocked({ type, detail, final }: Fields): Blocked | undefined {
-  return type === 'blocked' && typeof detail === 'string' ? blocked(detail, final === true) : undefined;
 }

@@ -9,10 +9,12 @@ import {
   type Cluster,
   type PlanOptions,
 } from '../../../src/cluster/controller/moves/placements.ts';
-import { decodeSurvival, withSurvival } from '../../../src/cluster/controller/moves/plan-survival.ts';
+import { withSurvival } from '../../../src/cluster/controller/moves/plan-survival.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { zoneGauges } from '../../../src/server/metrics/zone-gauges.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
+import { survivalSchema } from '../../../src/cluster/admin/change-types.ts';
+import { decode } from '../../../src/network/rpc/schema.ts';
 
 /** `zones` has a character for each node from n1 on, and `-` stands for none. */
 function clusterIn(zones: string, down?: string): Cluster {
@@ -40,7 +42,7 @@ test('draining the last node of a zone names the zone that must then not fail', 
     '1 node may fail, or zone b; losing zone a would stop 6 of 6 partitions and the metadata group',
   );
   expect(risks).toEqual([expect.stringMatching(/not survive the loss of zone a\. .*Add a node in another zone/)]);
-  expect(decodeSurvival(survival)).toEqual(survival);
+  expect(decode(survivalSchema, survival)).toEqual(survival);
   expect(drain(clusterIn('aaab'), 'n4').risks).toHaveLength(1);
 });
 

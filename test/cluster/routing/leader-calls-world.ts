@@ -1,8 +1,9 @@
 /** Nodes n1 to n4 that call a partition's leader over a scripted network. */
+import * as v from 'valibot';
 import { GroupMembers, type GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls, type LeaderCall, type Unanswered } from '../../../src/cluster/routing/leader-calls.ts';
-import { isCount, type Fields } from '../../../src/base/shapes.ts';
+import type { Fields } from '../../../src/base/shapes.ts';
 import type { ChangeResult, ConfigurationChange, LogIndex } from '../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import {
@@ -16,6 +17,7 @@ import {
   type Fault,
 } from './router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
+import * as field from '../../../src/network/rpc/fields.ts';
 import { serve } from '../../network/rpc/serve.ts';
 
 interface Doubled extends Fields {
@@ -138,8 +140,8 @@ export class QuestionsWorld {
     const answered: WorldNode['answered'] = [];
     const double: WorldNode['double'] = {
       kind: 'double',
-      decodePayload: ({ of }) => (isCount(of) ? { of } : undefined),
-      decodeResponse: ({ by, twice }) => (typeof by === 'string' && isCount(twice) ? { by, twice } : undefined),
+      payload: v.object({ of: field.count }),
+      result: v.object({ by: v.string(), twice: field.count }),
       handle: (_, { of }, deadlineAt) => {
         if (replica.knows?.nodeId !== nodeId) return Promise.resolve(undefined);
         answered.push({ of, leftMs: deadlineAt - clock.monotonicMs() });

@@ -9,6 +9,7 @@ import * as digest from '../../../src/cluster/scrub/digest-messages.ts';
 import { digestHistoryRpc } from '../../../src/cluster/scrub/history-exchange.ts';
 import * as snapshot from '../../../src/cluster/snapshot/snapshot-messages.ts';
 import { defaults } from '../../../src/config/config.ts';
+import * as field from '../../../src/network/rpc/fields.ts';
 import type { Rpc } from '../../../src/network/rpc/rpc.ts';
 import { systemClock } from '../../../src/server/node/clock.ts';
 import * as backup from '../../../src/server/service/backup/messages.ts';
@@ -52,7 +53,7 @@ function samplesOf<Request, Response>(
 function leaderCallRpc(): Rpc<unknown, unknown> {
   const registered: Rpc<unknown, unknown>[] = [];
   const server = { register: (rpc: Rpc<unknown, unknown>) => registered.push(rpc) };
-  const call = { kind: 'leader call', decodePayload: plain, decodeResponse: plain };
+  const call = { kind: 'leader call', payload: field.anyFields, result: field.anyFields };
   new LeaderCalls({ clock: systemClock, limits: defaults.limits } as never).register(server as never, call as never);
   return registered[0]!;
 }

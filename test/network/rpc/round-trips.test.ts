@@ -12,6 +12,7 @@ import { readManyRpc, type SharedRequest } from '../../../src/cluster/routing/sh
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Rpc } from '../../../src/network/rpc/rpc.ts';
+import { decode as decodeAs } from '../../../src/network/rpc/schema.ts';
 import { encodePayload } from '../../../src/network/transport/payloads.ts';
 import { endLeasesTask, type LeasesToEnd } from '../../../src/server/service/leases/end-messages.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';
@@ -165,9 +166,9 @@ describe('read.many', () => {
 
 describe('a delegated task carries its input and its result:', () => {
   function expectCarried<Input, Result>(task: LeaderTask<Input, Result>, input: object, results: readonly object[]) {
-    expect(task.decodeInput(overWire(input) as never)).toEqual(input);
+    expect(decodeAs(task.input, overWire(input))).toEqual(input);
     for (const sent of results)
-      expect(task.decodeResult(overWire(task.encodeResult(sent as Result)) as never)).toEqual(sent);
+      expect(decodeAs(task.result, overWire(task.encodeResult(sent as Result)))).toEqual(sent);
   }
 
   test('lease.end', () => {

@@ -6,26 +6,28 @@
  * Safety: the change needs a majority of the previous voters, among which the quarantined replica counts but never
  * responds. If the others are not a majority, the group stalls.
  */
-import { decodeConfiguration, encodeConfiguration } from '../../../core/raft/configuration.ts';
-import type { Configuration, ReplicaId } from '../../../core/raft/types.ts';
+import * as v from 'valibot';
+import { encodeConfiguration } from '../../../core/raft/configuration.ts';
+import type { Configuration } from '../../../core/raft/types.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { GroupMembers } from '../../admin/group-members.ts';
 import { isUnanswered } from '../../routing/leader-calls.ts';
 import type { PartitionMap } from '../../map/partition-map.ts';
-import { isCount, type Fields } from '../../../base/shapes.ts';
-import { isBytes, isNodeId, isPartitionId } from '../../../network/rpc/shapes.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import type { Infer } from '../../../network/rpc/schema.ts';
 import { placementOf, placementWithout } from '../moves/placements.ts';
 import type { MoveRecord } from '../../map/records.ts';
 import type { MetadataState } from '../../metadata/state.ts';
 import { removeUnlistedMember } from './unlisted-learners.ts';
 import type { MetadataWriter } from '../../metadata/writer.ts';
+import { encodedConfigurationSchema } from '../../admin/configuration-schema.ts';
 
-export interface LeaveRequest {
-  readonly partition: PartitionId;
-  readonly nodeId: NodeId;
-  readonly replicaId: ReplicaId;
-}
+export const leaveRequestSchema = v.object({
+  partition: field.partitionId,
+  nodeId: field.nodeId,
+  replicaId: field.replicaId,
+});
+export type LeaveRequest = Infer<typeof leaveRequestSchema>;
 
 export type LeaveResponse =
   | { readonly type: 'left_out'; readonly configuration: Configuration }
@@ -74,29 +76,13 @@ function notYet(detail: string): LeaveResponse {
   return { type: 'not_yet', detail };
 }
 
-export function decodeLeaveRequest({ partition, nodeId, replicaId }: Fields): LeaveRequest | undefined {
-  if (!isPartitionId(partition) || !isNodeId(nodeId) || !isCount(replicaId)) return undefined;
-  return { partition, nodeId, replicaId: replicaId as ReplicaId };
-}
-
-export type EncodedLeaveResponse = Fields &
-  (
-    | { readonly type: 'left_out'; readonly configuration: Uint8Array }
-    | { readonly type: 'not_yet'; readonly detail: string }
-  );
+export const leaveResponseSchema = v.variant('type', [
+  v.object({ type: v.literal('left_out'), configuration: encodedConfigurationSchema }),
+  v.object({ type: v.literal('not_yet'), detail: v.string() }),
+]);
+export type EncodedLeaveResponse = Infer<typeof leaveResponseSchema>;
 
 export function encodeLeaveResponse(response: LeaveResponse): EncodedLeaveResponse {
   if (response.type === 'not_yet') return { ...response };
   return { type: 'left_out', configuration: encodeConfiguration(response.configuration) };
-}
-
-export function decodeLeaveResponse({ type, configuration, detail }: Fields): EncodedLeaveResponse | undefined {
-  if (type === 'not_yet') return typeof detail === 'string' ? { type, detail } : undefined;
-  if (type !== 'left_out' || !isBytes(configuration)) return undefined;
-  try {
-    decodeConfiguration(configuration);
-    return { type, configuration };
-  } catch {
-    return undefined;
-  }
 }

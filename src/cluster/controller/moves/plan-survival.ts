@@ -1,13 +1,6 @@
 /** Adds to a plan what the cluster will survive once its moves have finished. Pure, and used only for display. */
 import type { Voters } from '../../../base/group-survival.ts';
-import { decodeAll, fieldsOf, isCount } from '../../../base/shapes.ts';
-import {
-  nameZones,
-  reportSurvival,
-  type Layout,
-  type SurvivalReport,
-  type ZoneSurvival,
-} from '../../../base/survival.ts';
+import { nameZones, reportSurvival, type Layout } from '../../../base/survival.ts';
 import { criticalZones, spansZones, zoneAdvice } from '../../../base/zone-advice.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { PlanSummary } from '../../admin/change-types.ts';
@@ -71,19 +64,4 @@ function layoutAfter(cluster: Cluster, { moves }: PlanSummary, { leaving, joinin
     partitions: map.partitions.map(votersOf),
     metadata: votersOf(map.metadata),
   };
-}
-
-export function decodeSurvival(payload: unknown): SurvivalReport | undefined {
-  const { nodes, zones: reported, summary } = fieldsOf(payload);
-  const zones = decodeAll(reported, decodeZone);
-  if (!(nodes === -1 || isCount(nodes)) || zones === undefined || typeof summary !== 'string') return undefined;
-  return { nodes, zones, summary };
-}
-
-function decodeZone(payload: unknown): ZoneSurvival | undefined {
-  const { zone, down, mayFail, stops } = fieldsOf(payload);
-  const { partitions, metadata } = fieldsOf(stops);
-  if (typeof zone !== 'string' || typeof down !== 'boolean' || typeof mayFail !== 'boolean') return undefined;
-  if (!isCount(partitions) || typeof metadata !== 'boolean') return undefined;
-  return { zone, down, mayFail, stops: { partitions, metadata } };
 }

@@ -3,14 +3,15 @@
  * alone cannot tell one large tag from several that happen to share a half, so the partition's leader reads its keys,
  * a page for each call of the controller.
  */
+import * as v from 'valibot';
 import { successor } from '../../../base/bytes.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import { keyHash } from '../../../base/key-hash.ts';
-import { decodeAll, fieldsOf, isCount, type Fields } from '../../../base/shapes.ts';
 import type { Config } from '../../../config/config.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import type { Infer } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
-import { isBytes } from '../../../network/rpc/shapes.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';
 import { isUnanswered, type LeaderCall, type LeaderCalls, type Unanswered } from '../../routing/leader-calls.ts';
 import { Leaderships, type Leadership, type LeadershipPorts } from '../../split/leadership.ts';
@@ -21,13 +22,14 @@ export interface LargeTagsPorts extends LeadershipPorts {
   readonly config: Pick<Config, 'placement'>;
 }
 
-type PageSizes = {
-  readonly bytes: number;
+const pageSizesSchema = v.object({
+  bytes: field.count,
   /** The hashes that have the most bytes in the page. */
-  readonly largest: readonly { readonly hash: number; readonly bytes: number }[];
+  largest: v.array(v.object({ hash: field.count, bytes: field.count })),
   /** Where the next page begins, if there is one. */
-  readonly next: Uint8Array | null;
-};
+  next: v.nullable(field.bytes),
+});
+type PageSizes = Infer<typeof pageSizesSchema>;
 
 /** A result, with the end of the range and the size for which it holds. */
 interface TagVerdict {
@@ -56,8 +58,8 @@ export class LargeTags {
     this.#leaderships = new Leaderships(ports);
     this.#call = {
       kind: 'split.sizes',
-      decodePayload: ({ from }) => (isBytes(from) ? { from } : undefined),
-      decodeResponse: decodePageSizes,
+      payload: v.object({ from: field.bytes }),
+      result: pageSizesSchema,
       handle: (partition, { from }) => this.#leaderships.run(partition, (leadership) => readPage(leadership, from)),
     };
   }
@@ -131,13 +133,4 @@ async function readPage({ partition, storage, check }: Leadership, from: Uint8Ar
     largest: sizes.slice(0, hashesPerPage),
     next: moreAfter === undefined ? null : successor(moreAfter),
   };
-}
-
-function decodePageSizes(page: Fields): PageSizes | undefined {
-  const largest = decodeAll(page['largest'], (size) => {
-    const { hash, bytes } = fieldsOf(size);
-    return isCount(hash) && isCount(bytes) ? { hash, bytes } : undefined;
-  });
-  const { bytes, next } = page;
-  return largest && isCount(bytes) && (next === null || isBytes(next)) ? { bytes, largest, next } : undefined;
 }

@@ -1,162 +1,108 @@
 /** The calls with which a node searches the logs of a partition's replicas. */
-import { decodeAll, fieldsOf, isCount, type Fields } from '../../../base/shapes.ts';
-import type { TransactionId } from '../../../core/kv/intents.ts';
-import type { HashRange } from '../../../core/kv/range-record.ts';
-import type { PartitionId } from '../../../core/ports/ids.ts';
-import type { Rpc } from '../../../network/rpc/rpc.ts';
-import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
-import type { ChangesQuery, LoggedChange } from './types.ts';
+import * as v from 'valibot';
+import * as field from '../../../network/rpc/fields.ts';
+import { defineRpc, type Infer } from '../../../network/rpc/schema.ts';
 
 /** The newest entry that is still to be read, and how many of its matches were returned already. */
-export interface SearchPosition {
-  readonly index: number;
-  readonly skip: number;
+const positionSchema = v.object({
+  index: field.count,
+  skip: field.count,
   /** An `open` was passed. A child's clock means nothing before its first, which looks like any repeated one. */
-  readonly mayBeUnopened?: boolean;
-}
+  mayBeUnopened: v.optional(v.boolean()),
+});
+export type SearchPosition = Infer<typeof positionSchema>;
 
-export type SearchRequest = Pick<ChangesQuery, 'target' | 'limit' | 'untilMs' | 'revision'> & {
-  readonly hashes: HashRange;
-  readonly generation: number;
-  readonly position: SearchPosition;
-  /** The caller has enough changes that are newer than this. */
-  readonly floorMs: number | undefined;
-  /** From the first page, so that all changes of a key are converted alike. */
-  readonly offsetMs: number | undefined;
-  readonly withValues: boolean;
-  readonly account: unknown;
-};
+/** In the form of `encodeAccount`. */
+const accountSchema = v.optional(v.array(v.unknown()));
 
-export interface FoundChange extends LoggedChange {
-  /** Set if only the log of this transaction's home can name the token. */
-  readonly transaction: TransactionId | undefined;
-}
-
-/** `paused`: the page is full, or its time is up. `done`: no older change is wanted. `start`: the log has no more. */
-const searchEnds = ['paused', 'done', 'start', 'compacted', 'recovered'] as const;
-
-export type SearchPage = {
-  readonly changes: readonly FoundChange[];
-  readonly end: (typeof searchEnds)[number];
-  readonly position: SearchPosition;
-  /** Wall time minus log time. */
-  readonly offsetMs: number;
-  /** The time of the oldest command that was read. */
-  readonly sinceMs: number | undefined;
-};
-
-export type AuthorsRequest = { readonly ids: readonly TransactionId[]; readonly account: unknown };
-/** One for each id, and empty if it is unknown. */
-export type Authors = { readonly tokenIds: readonly string[] };
-
-/** The applied entries that a replica's log holds: those with `firstIndex` <= index <= `appliedIndex`. */
-export interface LogSpan {
-  readonly partition: number;
-  readonly generation: number;
-  readonly firstIndex: number;
-  readonly appliedIndex: number;
-}
-
-export interface ReplicaSearchRequest {
-  readonly partition: PartitionId;
-  readonly payload: SearchRequest;
-  readonly remainingMs: number;
-}
-
-type Check = (value: unknown) => boolean;
-
-const isText: Check = (value) => typeof value === 'string';
-const isFlag: Check = (value) => typeof value === 'boolean';
-const isTime: Check = Number.isFinite;
-const isPosition = shape({ index: isCount, skip: isCount, mayBeUnopened: optional(isFlag) });
-const isTransactionId = shape<TransactionId>({ home: isCount, revision: isCount, serial: optional(isCount) });
-
-const isChange = shape<FoundChange>({
-  atMs: isTime,
-  mayBeEarlier: isFlag,
-  type: oneOf(['put', 'delete', 'expire']),
-  key: isBytes,
-  revision: isCount,
-  partition: isCount,
-  size: optional(isCount),
-  value: optional(isBytes),
-  contentType: optional(isText),
-  tokenId: optional(isText),
-  transaction: optional(isTransactionId),
+const transactionIdSchema = v.object({
+  home: field.count,
+  revision: field.count,
+  serial: v.exactOptional(field.count),
 });
 
+/** `ChangesQuery` describes the first four fields. */
+const searchSchema = v.object({
+  target: v.object({ type: v.picklist(['key', 'prefix']), bytes: field.bytes }),
+  limit: field.count,
+  untilMs: v.optional(field.finite),
+  revision: v.optional(field.count),
+  hashes: v.object({ from: field.count, to: field.count }),
+  generation: field.count,
+  position: positionSchema,
+  /** The caller has enough changes that are newer than this. */
+  floorMs: v.optional(field.finite),
+  /** From the first page, so that all changes of a key are converted alike. */
+  offsetMs: v.optional(field.finite),
+  withValues: v.boolean(),
+  account: accountSchema,
+});
+export type SearchRequest = Infer<typeof searchSchema>;
+
+/** A `LoggedChange`, as a log holds it. */
+const changeSchema = v.object({
+  atMs: field.finite,
+  mayBeEarlier: v.boolean(),
+  type: v.picklist(['put', 'delete', 'expire']),
+  key: field.bytes,
+  revision: field.count,
+  partition: field.count,
+  size: field.orUndefined(field.count),
+  value: field.orUndefined(field.bytes),
+  contentType: field.orUndefined(v.string()),
+  tokenId: field.orUndefined(v.string()),
+  /** Set if only the log of this transaction's home can name the token. */
+  transaction: v.optional(transactionIdSchema),
+});
+export type FoundChange = Infer<typeof changeSchema>;
+
+const pageSchema = v.object({
+  changes: v.array(changeSchema),
+  /** `paused`: the page is full, or its time is up. `done`: no older change is wanted. `start`: the log has no more. */
+  end: v.picklist(['paused', 'done', 'start', 'compacted', 'recovered']),
+  position: positionSchema,
+  /** Wall time minus log time. */
+  offsetMs: field.finite,
+  /** The time of the oldest command that was read. */
+  sinceMs: v.optional(field.finite),
+});
+export type SearchPage = Infer<typeof pageSchema>;
+
+const authorsRequestSchema = v.object({ ids: v.array(transactionIdSchema), account: accountSchema });
+export type AuthorsRequest = Infer<typeof authorsRequestSchema>;
+
+/** One for each id, and empty if it is unknown. */
+const authorsSchema = v.object({ tokenIds: field.texts });
+export type Authors = Infer<typeof authorsSchema>;
+
+/** The applied entries that a replica's log holds: those with `firstIndex` <= index <= `appliedIndex`. */
+const spanSchema = v.object({
+  partition: field.count,
+  generation: field.count,
+  firstIndex: field.count,
+  appliedIndex: field.count,
+});
+export type LogSpan = Infer<typeof spanSchema>;
+
+/** A third node may pass this call and the next on, with the fields that a newer release has added. */
 export const searchCall = {
   kind: 'changes.search',
-  decodePayload: decoder<SearchRequest>({
-    target: shape({ type: oneOf(['key', 'prefix']), bytes: isBytes }),
-    limit: isCount,
-    untilMs: optional(isTime),
-    revision: optional(isCount),
-    hashes: shape({ from: isCount, to: isCount }),
-    generation: isCount,
-    position: isPosition,
-    floorMs: optional(isTime),
-    offsetMs: optional(isTime),
-    withValues: isFlag,
-    account: optional(Array.isArray),
-  }),
-  decodeResponse: decoder<SearchPage>({
-    changes: listOf(isChange),
-    end: oneOf(searchEnds),
-    position: isPosition,
-    offsetMs: isTime,
-    sinceMs: optional(isTime),
-  }),
+  payload: field.asSent(searchSchema),
+  result: field.asSent(pageSchema),
 };
 
 export const authorsCall = {
   kind: 'changes.authors',
-  decodePayload: decoder<AuthorsRequest>({ ids: listOf(isTransactionId), account: optional(Array.isArray) }),
-  decodeResponse: decoder<Authors>({ tokenIds: listOf(isText) }),
+  payload: field.asSent(authorsRequestSchema),
+  result: field.asSent(authorsSchema),
 };
-
-const decodeSpan = decoder<LogSpan>({
-  partition: isCount,
-  generation: isCount,
-  firstIndex: isCount,
-  appliedIndex: isCount,
-});
 
 /** Covers all of a node's replicas, so that a node that does not respond delays a report only once. */
-export const spansRpc: Rpc<null, readonly LogSpan[]> = {
-  name: 'changes.spans',
-  decodeRequest: () => null,
-  decodeResponse: (payload) => decodeAll(payload, (span) => decodeSpan(fieldsOf(span))),
-};
+export const spansRpc = defineRpc({ name: 'changes.spans', request: field.none, response: v.array(spanSchema) });
 
 /** Like `searchCall`, but served by the node that is asked, in any role. Null if its replica cannot be searched. */
-export const replicaSearchRpc: Rpc<ReplicaSearchRequest, SearchPage | null> = {
+export const replicaSearchRpc = defineRpc({
   name: 'changes.search_replica',
-  decodeRequest(request) {
-    const { partition, payload, remainingMs } = fieldsOf(request);
-    const decoded = searchCall.decodePayload(fieldsOf(payload));
-    if (!isPartitionId(partition) || !isCount(remainingMs) || decoded === undefined) return undefined;
-    return { partition, payload: decoded, remainingMs };
-  },
-  decodeResponse: (payload) => searchCall.decodeResponse(fieldsOf(payload)) ?? null,
-};
-
-function decoder<Message>(checks: Record<keyof Message, Check>): (fields: Fields) => Message | undefined {
-  return (fields) => (shape(checks)(fields) ? (fields as Message) : undefined);
-}
-
-function shape<Message>(checks: Record<keyof Message, Check>): Check {
-  return (value) => Object.entries<Check>(checks).every(([name, check]) => check(fieldsOf(value)[name]));
-}
-
-function optional(check: Check): Check {
-  return (value) => value === undefined || check(value);
-}
-
-function listOf(check: Check): Check {
-  return (value) => Array.isArray(value) && value.every(check);
-}
-
-function oneOf(values: readonly unknown[]): Check {
-  return (value) => values.includes(value);
-}
+  request: v.object({ partition: field.partitionId, payload: searchCall.payload, remainingMs: field.count }),
+  response: field.orNull(searchCall.result),
+});
