@@ -11,7 +11,6 @@ const followerSchema = v.object({
   /** Set for a voter that has not responded to this leader: the entries that it certainly lacks. */
   lagMin: v.optional(field.count),
 });
-export type FollowerStatus = Infer<typeof followerSchema>;
 
 /** One replica as its node reports it. Only a leader knows the `matchIndex` of its followers. */
 export const reportedReplicaSchema = v.object({

@@ -10,7 +10,6 @@ const requestSchema = v.object({
   /** The time until the caller's deadline. */
   remainingMs: field.count,
 });
-export type TransferRequest = Infer<typeof requestSchema>;
 
 const responseSchema = v.variant('type', [
   ...transferOutcomeSchema.options,

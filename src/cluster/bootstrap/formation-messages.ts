@@ -40,7 +40,6 @@ const prepareSchema = v.object({
 export type PrepareRequest = Infer<typeof prepareSchema>;
 
 const prepareResponseSchema = v.variant('type', [v.object({ type: v.literal('prepared') }), refusedInFullSchema]);
-export type PrepareResponse = Infer<typeof prepareResponseSchema>;
 
 /** Asks an initial member for its durable state. The caller sends its own member list for comparison. */
 export const formationStateRpc = defineRpc({

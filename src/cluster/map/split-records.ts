@@ -79,7 +79,7 @@ export function splitKey(child: PartitionId): Buffer {
   return Buffer.from(`split/${child}`);
 }
 
-export function isSplitPhase(value: unknown): value is SplitPhase {
+function isSplitPhase(value: unknown): value is SplitPhase {
   return splitPhases.some((phase) => phase === value);
 }
 

@@ -17,7 +17,6 @@ export type ChildStep = Extract<SplitStep, { step: 'reset' | 'load' | 'open' }>;
 
 /** Where the parent stands. The child continues from there. */
 const parentStateSchema = v.object({ incarnation: field.count, logTime: field.count });
-export type ParentState = Infer<typeof parentStateSchema>;
 
 /** The child's state after a step. */
 const childStateSchema = v.object({

@@ -21,7 +21,7 @@ export interface TransactionId {
   /** The revision of the home's prepare or, with a `serial`, of the last entry that the home had applied. */
   readonly revision: number;
   /** Set if the home does not prepare (`commands/commit.ts`). Distinguishes the ids that have the same revision. */
-  readonly serial?: number;
+  readonly serial?: number | undefined;
 }
 
 const hasSerial = 2 ** 31;

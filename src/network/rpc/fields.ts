@@ -87,7 +87,7 @@ export function validItems<Item>(item: Schema<Item>): Schema<Item[]> {
   );
 }
 
-/** A map with any keys. `v.record` would drop the keys `constructor` and `prototype`, which are valid names. */
+/** A map with any keys. `v.record` would also accept a list or bytes. */
 export function mapOf<Value>(value: Schema<Value>): Schema<Record<string, Value>> {
   return v.custom<Record<string, Value>>((map) => isFields(map) && Object.values(map).every((one) => v.is(value, one)));
 }
@@ -111,14 +111,14 @@ export function textCutTo(charactersMax: number): Schema<string> {
 }
 
 /**
- * Checks a value but yields the original, with its unknown fields and its order of keys. It suits a value that this node
- * passes on to another. The schema must have no defaults and no transformations, because they would not be applied.
+ * Checks a value but yields the original, with its unknown fields and its order of keys. It suits a value that this
+ * node passes on to another. The schema must have no defaults and no transformations, which would not be applied.
  */
 export function asSent<Message>(schema: Schema<Message>): Schema<Message> {
   return v.custom<Message>((value) => v.is(schema, value));
 }
 
-/** A part that has a decoder of its own, because it is also stored or forwarded. That returns undefined if malformed. */
+/** A part that is also stored or forwarded, and so has a decoder, which returns undefined if it is malformed. */
 export function decodedBy<Part>(decodePart: (value: unknown) => Part | undefined): Schema<Part> {
   return v.nonOptional(v.pipe(v.unknown(), v.transform(decodePart))) as Schema<Part>;
 }

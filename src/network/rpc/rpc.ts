@@ -3,6 +3,8 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Lane, Transport } from '../../core/ports/transport.ts';
 
 /**
+ * `defineRpc` in `schema.ts` derives the decoders from schemas. Only a call on a hot path writes them by hand.
+ *
  * Encoders return plain values that MessagePack carries, and may be omitted for types that already are such values.
  * Decoders receive arbitrary values from a peer, and return undefined for a malformed one.
  */
@@ -46,7 +48,7 @@ export function tryCall<Request, Response>(
   return call(transport, to, rpc, request, timeoutMs).catch(() => undefined);
 }
 
-/** Declares a call whose response carries nothing. A malformed request is ignored. */
+/** Like `defineNotification`, with a hand-written decoder. */
 export function notification<Request>(
   name: string,
   decodeRequest: (payload: unknown) => Request | undefined,

@@ -1,9 +1,9 @@
 /**
- * Declares a peer call with two Valibot schemas, which give both the types of its messages and their checks. `fields.ts`
- * has the common parts.
+ * Declares a peer call with two Valibot schemas, which give both the types of its messages and their checks.
+ * `fields.ts` has the common parts.
  *
- * A schema only decodes. The sender's object goes on the wire as it is, unless the call has an encoder. `v.object` drops
- * the fields that it does not list, so a newer peer may add some.
+ * A schema only decodes. The sender's object goes on the wire as it is, unless the call has an encoder. `v.object`
+ * drops the fields that it does not list, so a newer peer may add some.
  */
 import * as v from 'valibot';
 import { notification, type Rpc } from './rpc.ts';

@@ -63,7 +63,7 @@ const shareSchema = field.asSent<CommittedShare>(
   v.object({
     step: v.literal('finish'),
     partition: field.partitionId,
-    id: v.object({ home: field.partitionId, revision: field.count, serial: v.exactOptional(field.count) }),
+    id: v.object({ home: field.partitionId, revision: field.count, serial: v.optional(field.count) }),
     revision: field.count,
     branch: v.picklist(branches),
   }),

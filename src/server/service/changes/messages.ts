@@ -18,7 +18,7 @@ const accountSchema = v.optional(v.array(v.unknown()));
 const transactionIdSchema = v.object({
   home: field.count,
   revision: field.count,
-  serial: v.exactOptional(field.count),
+  serial: v.optional(field.count),
 });
 
 /** `ChangesQuery` describes the first four fields. */
