@@ -6,6 +6,8 @@ import { decode } from '@msgpack/msgpack';
 import { expect, test } from 'vitest';
 import { isFields } from '../../../src/base/shapes.ts';
 import { encodePayload } from '../../../src/network/transport/payloads.ts';
+import { leaderSamples } from './leader-samples.ts';
+import { nodeSamples } from './node-samples.ts';
 import { samples } from './peer-samples.ts';
 
 const wrongValues = {
@@ -30,23 +32,25 @@ function* damaged(value: unknown, wrong: unknown, path = '$'): Generator<readonl
 }
 
 test('peer messages keep their bytes, and their decoders accept the same wrong parts', async () => {
-  const lines = samples.flatMap(({ name, message, encode, decode: decodeMessage }) => {
-    const bytes = Buffer.from(encodePayload(encode(message)));
-    const payload = decode(bytes);
-    expect(decodeMessage(payload), name).toEqual(message);
-    const accepted = new Map<string, string[]>();
-    for (const [kind, wrong] of Object.entries(wrongValues)) {
-      for (const [path, changed] of damaged(payload, wrong)) {
-        const decoded = decodeMessage(changed);
-        if (decoded === undefined) continue;
-        const isCut = kind === 'long' && !JSON.stringify(decoded).includes(wrongValues.long);
-        accepted.set(path, [...(accepted.get(path) ?? []), isCut ? 'long (not kept)' : kind]);
+  const lines = [...samples, ...nodeSamples, ...leaderSamples].flatMap(
+    ({ name, message, encode, decode: decodeMessage }) => {
+      const bytes = Buffer.from(encodePayload(encode(message)));
+      const payload = decode(bytes);
+      expect(decodeMessage(payload), name).toEqual(message);
+      const accepted = new Map<string, string[]>();
+      for (const [kind, wrong] of Object.entries(wrongValues)) {
+        for (const [path, changed] of damaged(payload, wrong)) {
+          const decoded = decodeMessage(changed);
+          if (decoded === undefined) continue;
+          const isCut = kind === 'long' && !JSON.stringify(decoded).includes(wrongValues.long);
+          accepted.set(path, [...(accepted.get(path) ?? []), isCut ? 'long (not kept)' : kind]);
+        }
       }
-    }
-    return [
-      `${name} ${bytes.toString('base64')}`,
-      ...Array.from(accepted, ([path, kinds]) => `  ${path}: ${kinds.join(', ')}`),
-    ];
-  });
+      return [
+        `${name} ${bytes.toString('base64')}`,
+        ...Array.from(accepted, ([path, kinds]) => `  ${path}: ${kinds.join(', ')}`),
+      ];
+    },
+  );
   await expect(`${lines.join('\n')}\n`).toMatchFileSnapshot('peer-codecs.txt');
 });

@@ -16,39 +16,7 @@ import * as backup from '../../../src/server/service/backup/messages.ts';
 import { KeyRanges } from '../../../src/core/kv/key-ranges.ts';
 import { pollRpc, resultsRpc } from '../../../src/server/service/watch/poll-messages.ts';
 import { changesRpc } from '../../../src/server/service/watch/changes-messages.ts';
-
-export interface Sample {
-  readonly name: string;
-  readonly message: unknown;
-  readonly encode: (message: unknown) => unknown;
-  readonly decode: (payload: unknown) => unknown;
-}
-
-const plain = (message: unknown): unknown => message;
-
-/** The messages are untyped, so that they need no branded ids. The test checks that each survives a round trip. */
-function samplesOf<Request, Response>(
-  typed: Rpc<Request, Response>,
-  request: unknown,
-  ...responses: unknown[]
-): Sample[] {
-  const {
-    name,
-    encodeRequest = plain,
-    decodeRequest,
-    encodeResponse = plain,
-    decodeResponse,
-  } = typed as Rpc<unknown, unknown>;
-  return [
-    { name: `${name} request`, message: request, encode: encodeRequest, decode: decodeRequest },
-    ...responses.map((message) => ({
-      name: `${name} response`,
-      message,
-      encode: encodeResponse,
-      decode: (payload: unknown) => decodeResponse(payload, request),
-    })),
-  ];
-}
+import { samplesOf, type Sample } from './sample.ts';
 
 function leaderCallRpc(): Rpc<unknown, unknown> {
   const registered: Rpc<unknown, unknown>[] = [];
