@@ -18,7 +18,7 @@
  * node's anonymous resident memory over its peak before the split. Disk is the largest data directory at a phase's end.
  */
 import { defaults } from '../dist/config/config.js';
-import { withAutoLimits } from '../dist/server/node/auto-limits.js';
+import { withAutoLimits } from '../dist/cluster/host/auto-limits.js';
 import { Bars, median, parseFlags, sleep, Table, writeReport } from './lib/report.js';
 import { withSteadyLoad } from './lib/steady-load.js';
 

@@ -55,6 +55,8 @@ const clusterLayers = [
   ['admin', 'bootstrap'],
   ['auth', 'split'],
   ['controller'],
+  // Runs all of the above for the replicas of one node.
+  ['host'],
 ];
 
 const innerLayers = { client: clientLayers, cluster: clusterLayers };
@@ -88,7 +90,15 @@ const consensus = [
   'network/rpc',
   ...shared,
 ];
-const nodeParts = ['storage', 'network/transport', 'cluster', 'cluster/snapshot', 'cluster/scrub', 'server/service'];
+const nodeParts = [
+  'storage',
+  'network/transport',
+  'cluster',
+  'cluster/host',
+  'cluster/snapshot',
+  'cluster/scrub',
+  'server/service',
+];
 
 /** @type {Record<string, Module>} */
 const modules = {
@@ -209,6 +219,10 @@ const modules = {
     types: ['api/schemas'],
     packages: ['node:', 'valibot'],
   },
+  'cluster/host': {
+    values: ['cluster', 'cluster/snapshot', 'cluster/scrub', 'storage/corruption', ...consensus],
+    packages: ['valibot'],
+  },
   /** Knows neither replicas nor peers, so it cannot wait for them. */
   'cluster/scheduler': { values: ['core/kv/command', ...shared] },
   'cluster/replica': { values: consensus, packages: ['node:'] },
@@ -260,7 +274,7 @@ const modules = {
   /** Other modules count through ports. Only this one knows the exposition format. */
   'server/metrics': {
     values: ['api/errors', ...shared],
-    types: ['cluster/scheduler', 'cluster', 'cluster/replica/options', 'network/sockets/certificates'],
+    types: ['cluster/scheduler', 'cluster', 'cluster/host', 'cluster/replica/options', 'network/sockets/certificates'],
     packages: ['node:', 'prom-client'],
   },
 

@@ -1,8 +1,9 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
+import type { AppliedRead } from '../replica/read/applied-read.ts';
 import type { Account } from '../scheduler/account.ts';
-import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from './requests.ts';
+import type { KvOutcome, LeaderRequest, Moved, Origin, Restoring, StaleValue } from './requests.ts';
 import type { ReadRequest } from './shared-read-messages.ts';
 
 export interface LocalReplicas {
@@ -47,6 +48,8 @@ export interface StampedReplicas extends LocalReplicas {
     answer: (outcome: LocalOutcome) => void,
   ): void;
 }
+
+export type LeaderState = AppliedRead & { readonly origin: Origin };
 
 /** The outcome of a request at a local replica. `not_leader` carries the leader that the replica knows, if any. */
 export type LocalOutcome =

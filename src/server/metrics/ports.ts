@@ -4,11 +4,8 @@
  */
 import type { Survival } from '../../base/survival.ts';
 import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
-import type { ReplicaStatus } from '../../cluster/admin/status-types.ts';
-import type { ScrubReadings, SnapshotReadings } from '../../core/ports/meters.ts';
-import type { ReplicaQueues } from '../../cluster/replica/options.ts';
+import type { GroupReadings } from '../../cluster/host/group-host.ts';
 import type { ErrorCode } from '../../api/errors.ts';
-import type { SchedulerReadings } from '../../cluster/scheduler/scheduler.ts';
 
 /** The simple routes count as get, put or delete. `none`: the response was sent before routing. */
 export type Operation =
@@ -84,7 +81,7 @@ export interface HttpMetrics {
 }
 
 /** The node's state at a scrape. Totals only increase, and restart at zero with the node. */
-export interface NodeReadings {
+export interface NodeReadings extends GroupReadings {
   readonly ready: boolean;
   /** In the whole cluster, including the metadata group. */
   readonly partitions: number;
@@ -94,14 +91,8 @@ export interface NodeReadings {
   readonly splitsAbandoned: { readonly cancelled: number; readonly disk: number };
   /** In the whole cluster. Empty unless this node leads the metadata group. */
   readonly waitingChanges: readonly { readonly type: string; readonly cause: string }[];
-  /** All local replicas, including the metadata group's, quarantined ones and those being removed. */
-  readonly replicas: readonly ReplicaStatus[];
   /** A partition that no operation has reached is absent. */
   readonly partitionCounts: readonly PartitionCounts[];
-  /** Summed over all groups. */
-  readonly queues: ReplicaQueues;
-  readonly electionsStarted: number;
-  readonly electionsWon: number;
   readonly pendingBytes: number;
   /** The data directory's file system. Undefined while it cannot be measured. */
   readonly disk: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
@@ -111,20 +102,11 @@ export interface NodeReadings {
   /** In-flight client writes at local leaders, and their limit, which is Infinity while the disk keeps up. */
   readonly writesUnderWay: number;
   readonly writesUnderWayMax: number;
-  /** Writes that wait for admission because the log's disk has stalled. */
-  readonly writesStalled: number;
-  readonly scheduler: SchedulerReadings;
-  /** The writes that have waited for a follower to catch up, and the partitions in which some do now. */
-  readonly catchUps: { readonly delayedWrites: number; readonly delayingPartitions: number };
-  readonly snapshots: SnapshotReadings;
-  readonly scrubs: ScrubReadings;
   readonly watchers: number;
   readonly watchQueuedBytes: number;
   /** In the partitions that this node leads. */
   readonly leasesActive: number;
   readonly leasesExpired: number;
-  /** Requests that had to wait for a key that a transaction had locked. */
-  readonly lockWaits: number;
   readonly transactions: TransactionReadings;
   /** Validations of marks and snapshot pages, by their result. */
   readonly rangeChecks: Readonly<Record<string, number>>;

@@ -3,7 +3,7 @@ import { tooOldVersion } from '../../base/oldest-peer.ts';
 import type { Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { DiskStall } from './admission/storage-watch.ts';
-import type { GroupHost } from './groups/group-host.ts';
+import type { GroupHost } from '../../cluster/host/group-host.ts';
 
 export interface NodeHealthOptions {
   /** The data that the node lacks, such as replicas that are not rebuilt. It forwards their requests meanwhile. */

@@ -33,7 +33,7 @@ import {
   type KeyPage,
   type RestoreBackend,
 } from '../service/restore/backend.ts';
-import type { HostedReplicas } from './groups/hosted-replicas.ts';
+import type { HostedReplicas } from '../../cluster/host/hosted-replicas.ts';
 
 export interface RestoreHostPorts extends LeaderCallsPorts {
   readonly map: LiveMap;

@@ -5,7 +5,7 @@ import { allGroups, buildPartitionMap } from '../../../src/cluster/map/partition
 import { Revocations, type RevocationsPorts } from '../../../src/cluster/controller/members/revocations.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { inactiveStatus } from '../../../src/server/node/groups/inactive-status.ts';
+import { inactiveStatus } from '../../../src/cluster/host/inactive-status.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as [NodeId, NodeId, NodeId];

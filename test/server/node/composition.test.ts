@@ -1,7 +1,7 @@
 /** What a whole node must know before it takes part in Raft. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { GroupHost } from '../../../src/server/node/groups/group-host.ts';
+import { GroupHost } from '../../../src/cluster/host/group-host.ts';
 import { Nodes, p1 } from './world.ts';
 
 test('an initial member starts no replica until the cluster is bootstrapped', async () => {

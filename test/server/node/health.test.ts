@@ -1,6 +1,6 @@
 /** Which problems of a node fail the check of a load balancer. */
 import { expect, test } from 'vitest';
-import type { GroupHost } from '../../../src/server/node/groups/group-host.ts';
+import type { GroupHost } from '../../../src/cluster/host/group-host.ts';
 import { NodeHealth, type NodeHealthOptions } from '../../../src/server/node/health.ts';
 
 function healthWith(changes: Partial<NodeHealthOptions> = {}): NodeHealth {

@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
-import { HostedReplicas } from '../../../src/server/node/groups/hosted-replicas.ts';
+import { HostedReplicas } from '../../../src/cluster/host/hosted-replicas.ts';
 import { increment, put } from '../../core/kv/partition.ts';
 import { started, write } from './backup-world.ts';
 import { backendOf, deletePrefix, serviceWith } from './deposed-world.ts';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { KeyQueues } from '../../../src/cluster/replica/write/key-queues.ts';
 import { defaults, type Config } from '../../../src/config/config.ts';
 import { MiB } from '../../../src/config/declaration.ts';
-import { partitionLimits } from '../../../src/server/node/groups/partition-limits.ts';
+import { partitionLimits } from '../../../src/cluster/host/partition-limits.ts';
 import { put, touch } from '../../core/kv/partition.ts';
 import { commit, scan } from './range-world.ts';
 import { context, numbered, SplitWorld } from './split-world.ts';

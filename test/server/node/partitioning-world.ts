@@ -3,7 +3,7 @@ import { expect, onTestFinished, vi } from 'vitest';
 import type { ClusterChange } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { SnapshotHost } from '../../../src/cluster/snapshot/snapshot-host.ts';
-import { HostedReplicas } from '../../../src/server/node/groups/hosted-replicas.ts';
+import { HostedReplicas } from '../../../src/cluster/host/hosted-replicas.ts';
 import { put } from '../../core/kv/partition.ts';
 import type { SplitWorld } from './split-world.ts';
 import { Client } from './transaction-world.ts';

@@ -1,7 +1,7 @@
 /** The partition count and `auto`, on whole nodes. */
 import { expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import { withAutoLimits } from '../../../src/server/node/auto-limits.ts';
+import { withAutoLimits } from '../../../src/cluster/host/auto-limits.ts';
 import { put } from '../../core/kv/partition.ts';
 import { change, join, leaders, magnifySizes, restartController, status, untilCount } from './partitioning-world.ts';
 import { numbered, SplitWorld } from './split-world.ts';

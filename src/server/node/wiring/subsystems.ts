@@ -41,7 +41,7 @@ import { LeaderPoints } from '../../service/watch/leader-points.ts';
 import { sharingPages } from '../../service/watch/local-changes.ts';
 import { DiskWatch } from '../admission/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
-import { GroupHost } from '../groups/group-host.ts';
+import { GroupHost } from '../../../cluster/host/group-host.ts';
 import { CompactionSpacing } from '../compaction-spacing.ts';
 import type { OtherClusters } from '../lifecycle/other-clusters.ts';
 import { MetadataHost } from '../metadata-host.ts';

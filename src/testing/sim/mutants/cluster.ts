@@ -8,7 +8,7 @@ export const clusterMutants = {
       'again with no record of its earlier votes.',
     edits: [
       {
-        file: 'server/node/groups/replica-lifecycle',
+        file: 'cluster/host/replica-lifecycle',
         find: 'if (this.#isInitialRemoved(partition)) {',
         replace: 'if (false) {',
       },
@@ -142,7 +142,7 @@ export const clusterMutants = {
       'lost data.',
     edits: [
       {
-        file: 'server/node/quarantine/quarantined-replicas',
+        file: 'cluster/host/quarantined-replicas',
         find: 'const { quarantineStore, isDead } = this.#options;',
         replace: '$& for (const { partition } of this.#retained()) quarantineStore.forget(partition);',
       },

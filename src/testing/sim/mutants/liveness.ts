@@ -30,6 +30,6 @@ export const livenessMutants = {
   'backed-up-leader-followed': {
     description: 'Followers keep a leader that gets their acknowledgements seconds late.',
     storyOnly: true,
-    edits: [{ file: 'server/node/groups/group-host', find: 'isFromLeader && this', replace: 'false && this' }],
+    edits: [{ file: 'cluster/host/group-host', find: 'isFromLeader && this', replace: 'false && this' }],
   },
 } satisfies Record<string, Mutant>;

@@ -110,7 +110,7 @@ export const splitMutants = {
     replace: "return { phase: 'abandoned', progress: 0, blockedBy: null, cause: 'cancelled' };",
   }),
   'split-keeps-abandoned': simulatedBug('A node keeps its replica of an abandoned child.', {
-    file: 'server/node/groups/replica-lifecycle',
+    file: 'cluster/host/replica-lifecycle',
     find: 'this.#isStopped ? [] : map.abandoned',
     replace: '[]',
   }),

@@ -1,0 +1,488 @@
+/** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
+import { unreachable } from '../../base/assert.ts';
+import { IntMap } from '../../base/lists.ts';
+import type { IssuedId } from '../replica/write/transaction-ids.ts';
+import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../routing/requests.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
+import type { KeyRanges } from '../../core/kv/key-ranges.ts';
+import { ownsKey } from '../../core/kv/range-record.ts';
+import type { Dedup } from '../../core/kv/types.ts';
+import type { LeaseId } from '../../core/kv/leases.ts';
+import { isRestoring } from '../../core/kv/restore-record.ts';
+import { ignoresLoad } from '../../core/kv/command.ts';
+import type { RaftStatus, Term } from '../../core/raft/types.ts';
+import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { ChangePoint, ChangesOutcome } from '../replica/change-log.ts';
+import type { LogEnd, ReplicaOutcome, ReplicaQueues, TransferState } from '../replica/options.ts';
+import type { WaitingRead } from '../replica/pending.ts';
+import type { Observation } from '../replica/read/atomic-reads.ts';
+import type { Replica } from '../replica/replica.ts';
+import type { Subscription } from '../replica/subscriptions.ts';
+import type { WriteConditions } from '../replica/write/conditions.ts';
+import type { WriteOptions } from '../replica/write/lock-queue.ts';
+import { metadataPartition } from '../map/records.ts';
+import type { ReplicaStatus } from '../admin/status-types.ts';
+import type {
+  LeaderState,
+  LocalOutcome,
+  RoutedReplicas,
+  StampedRead,
+  StampedReplicas,
+} from '../routing/local-replicas.ts';
+import type { ReadRequest } from '../routing/shared-read-messages.ts';
+import type { LocalLeaderships, LocalTransfer } from '../admin/transfer-types.ts';
+import { nodeAccount, type Account } from '../scheduler/account.ts';
+import type { AdmittedWrite, WriteQueue } from '../scheduler/write-queue.ts';
+import { PartitionCounters } from './partition-counters.ts';
+
+interface Write extends Omit<WriteOptions, 'load'> {
+  readonly account: Account;
+  readonly body: Buffer;
+  readonly conditions: WriteConditions;
+  readonly respond: (outcome: ReplicaOutcome) => void;
+}
+
+type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
+
+export interface HostedReplicasOptions {
+  readonly nodeId: NodeId;
+  readonly writes: Pick<WriteQueue, 'add' | 'refusal'>;
+  /** The disk time that the writes in flight need. */
+  readonly diskWaitMs: () => number;
+  /** Peers that have announced their shutdown. */
+  readonly leaving: ReadonlySet<NodeId>;
+  /** Whether a node that has not started its groups yet will host the partition. */
+  readonly willHost: (partition: PartitionId) => boolean;
+  readonly isHalted: () => boolean;
+  /** Receives errors, such as a corrupt record, from reads that run outside the drive loop. */
+  readonly onFailure: (error: unknown) => void;
+}
+
+export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLeaderships {
+  readonly counters = new PartitionCounters();
+  readonly #options: HostedReplicasOptions;
+  readonly #replicas = new IntMap<Replica>();
+
+  constructor(options: HostedReplicasOptions) {
+    this.#options = options;
+  }
+
+  add(replica: Replica): void {
+    this.#replicas.set(replica.partition, replica);
+  }
+
+  remove(replica: Replica): void {
+    this.#replicas.delete(replica.partition);
+  }
+
+  all(): readonly Replica[] {
+    return this.#replicas.values();
+  }
+
+  hosts(partition: PartitionId): boolean {
+    const replica = this.#replicas.get(partition);
+    return replica === undefined ? this.#options.willHost(partition) : !replica.removed;
+  }
+
+  replica(partition: PartitionId): Replica | undefined {
+    return this.#replicas.get(partition);
+  }
+
+  leader(partition: PartitionId): LeaderHint | undefined {
+    return this.#replicas.get(partition)?.leader();
+  }
+
+  staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined {
+    const replica = this.readable(partition);
+    try {
+      const found = replica?.staleRead(key);
+      if (replica === undefined || found === undefined) return undefined;
+      if (!ownsKey(replica.range(), key)) return movedFrom(replica);
+      if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
+      this.counters.of(partition).reads += 1;
+      const { term, ...value } = found;
+      const origin = this.#origin(replica, term);
+      return { type: 'stale_value', origin, ...value, ...(replica.isCatchingUp && { catchingUp: true }) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  isCatchingUp(partition: PartitionId): boolean {
+    return this.readable(partition)?.isCatchingUp === true;
+  }
+
+  beforeStaleRead(partition: PartitionId, key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {
+    try {
+      return this.readable(partition)?.beforeStaleRead(key, deadlineAt);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  appliedRead(partition: PartitionId, key: Uint8Array, lease: LeaseId): LeaderState | undefined {
+    const replica = this.readable(partition);
+    try {
+      const found = replica?.appliedRead(key, lease);
+      return replica && found && { ...found, origin: this.#origin(replica, found.term) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  observe(partition: PartitionId, keys: readonly Uint8Array[]): Observation | undefined {
+    try {
+      return this.readable(partition)?.observe(keys);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  logEnd(partition: PartitionId): LogEnd | undefined {
+    try {
+      return this.readable(partition)?.logEnd();
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  committedTermAfter(partition: PartitionId, end: LogEnd): number | undefined {
+    try {
+      return this.readable(partition)?.committedTermAfter(end);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  issueTransactionId(
+    partition: PartitionId,
+    share: TransactionCommand,
+    dedup: Dedup | undefined,
+  ): IssuedId | undefined {
+    try {
+      return this.readable(partition)?.transactionIds.issue(share, dedup);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  changes(partition: PartitionId, after: ChangePoint, bytesMax: number): ChangesOutcome | undefined {
+    try {
+      return this.readable(partition)?.changes.read(after, bytesMax);
+    } catch (error) {
+      this.#options.onFailure(error);
+      return undefined;
+    }
+  }
+
+  subscribe(partition: PartitionId, ranges: KeyRanges, afterIndex: number): Subscription | undefined {
+    return this.readable(partition)?.subscriptions.add(ranges, afterIndex);
+  }
+
+  execute(
+    partition: PartitionId,
+    request: LeaderRequest,
+    deadlineAt: number,
+    account?: Account,
+  ): Promise<LocalOutcome> {
+    return new Promise((resolve) => this.perform(partition, request, deadlineAt, resolve, account));
+  }
+
+  perform(
+    partition: PartitionId,
+    request: LeaderRequest,
+    deadlineAt: number,
+    respond: (outcome: LocalOutcome) => void,
+    account = nodeAccount,
+  ): void {
+    const replica = this.#replicas.get(partition);
+    if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
+    const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
+    this.#count(replica, request);
+    if (request.type === 'write') {
+      const { body, failOnStall, term = replica.term } = request;
+      const write = { body, conditions: { term, deadlineAt }, respond: settle, failOnStall, account };
+      if (!('ifUnchanged' in request)) return this.#write(replica, write);
+      const waiting = { deadlineAt, answer: settle };
+      return replica.guards.admit(request.ifUnchanged, waiting, (guard) =>
+        this.#write(replica, { ...write, conditions: { term, deadlineAt, guard } }),
+      );
+    }
+    replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), undefined);
+  }
+
+  read(
+    partition: PartitionId,
+    request: ReadRequest,
+    { deadlineAt, stamp, account }: StampedRead,
+    respond: (outcome: LocalOutcome) => void,
+  ): void {
+    const replica = this.readable(partition);
+    if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
+    const settle = (outcome: ReplicaOutcome): void => {
+      // Watches ask with one of these fields, and then wait for their node's replica to reach the position.
+      if (outcome.type === 'point' && stamp !== undefined && ('reportsLocks' in request || 'keys' in request))
+        replica.notices.reported(stamp.nodeId, outcome.index);
+      respond(this.#local(replica, outcome));
+    };
+    this.#count(replica, request);
+    try {
+      replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), stamp);
+    } catch (error) {
+      this.#options.onFailure(error);
+      settle({ type: 'not_leader' });
+    }
+  }
+
+  isConfirmableBy(partition: PartitionId, nodeId: NodeId): boolean {
+    return this.#replicas.get(partition)?.isConfirmableBy(nodeId) === true;
+  }
+
+  /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
+  refusal(partition: PartitionId, account: Account): Overloaded | undefined {
+    const reason = this.#replicas.get(partition)?.leads === true ? this.#options.writes.refusal(account) : undefined;
+    return reason === undefined ? undefined : this.#overloaded(partition, reason);
+  }
+
+  transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer {
+    const { nodeId, leaving } = this.#options;
+    const replica = this.#replicas.get(partition);
+    if (replica?.leader()?.nodeId !== nodeId) return { type: 'not_leader' };
+    // The target would not take over, and writes would be blocked until the transfer times out.
+    if (leaving.has(to)) return { type: 'not_moved', detail: `${to} is about to stop` };
+    const result = replica.leadership.transfer(to);
+    switch (result.type) {
+      case 'refused':
+        return { type: 'refused', detail: result.reason };
+      case 'started':
+        return { type: 'started', term: replica.status().term };
+      case 'done':
+      case 'not_leader':
+        return { type: result.type };
+      default:
+        return unreachable(result);
+    }
+  }
+
+  transferStanding(partition: PartitionId, to: NodeId, term: Term): TransferState {
+    return this.#replicas.get(partition)?.leadership.transferStanding(to, term) ?? 'uncertain';
+  }
+
+  /** Summed over all replicas. */
+  queues(): ReplicaQueues {
+    const total = { messages: 0, writes: 0, reads: 0 };
+    for (const replica of this.all()) {
+      const { messages, writes, reads } = replica.queues();
+      total.messages += messages;
+      total.writes += writes;
+      total.reads += reads;
+    }
+    return total;
+  }
+
+  /** The transaction records of the partitions that are led here, and the age of the oldest. */
+  unresolvedTransactions(): { readonly unresolved: number; readonly oldestMs: number } {
+    let [unresolved, oldestMs] = [0, 0];
+    try {
+      for (const { ageMs } of this.all().flatMap((replica) => replica.unresolvedTransactions())) {
+        unresolved += 1;
+        oldestMs = Math.max(oldestMs, ageMs);
+      }
+    } catch (error) {
+      this.#options.onFailure(error);
+    }
+    return { unresolved, oldestMs };
+  }
+
+  /** `receiving` lists the partitions that are receiving a snapshot. */
+  statuses(receiving: ReadonlySet<PartitionId>): ReplicaStatus[] {
+    return this.#replicas.values().map((replica) => this.#status(replica, receiving.has(replica.partition)));
+  }
+
+  /** The replica, if its state may be read without a quorum. */
+  readable(partition: PartitionId): Replica | undefined {
+    const replica = this.#replicas.get(partition);
+    return replica?.removed === false && !this.#options.isHalted() ? replica : undefined;
+  }
+
+  /** Counts on arrival, so that a partition that is overloaded or stuck still shows its load. */
+  #count(replica: Replica, { type }: LeaderRequest): void {
+    // Watches ask for log positions even when nothing happens.
+    if (!replica.leads || type === 'point') return;
+    const counters = this.counters.of(replica.partition);
+    if (type === 'write') counters.writes += 1;
+    else counters.reads += 1;
+  }
+
+  #write(replica: Replica, write: Write): void {
+    const { body, conditions, respond } = write;
+    // Client load must not block metadata writes either. A follower redirects instead of reporting its load.
+    if (replica.partition === metadataPartition || !replica.leads || ignoresLoad(body)) {
+      replica.split.follower?.charge(body);
+      return replica.propose(body, conditions, respond);
+    }
+    const { deadlineAt } = conditions;
+    const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#pace(replica, write) });
+    if (isHeld !== true) this.#pace(replica, write);
+  }
+
+  /** Delays the write if a follower could not catch up otherwise. */
+  #pace(replica: Replica, write: Write): void {
+    const { catchUp } = replica;
+    const { body } = write;
+    const { deadlineAt } = write.conditions;
+    if (catchUp.isMetering && catchUp.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) })) return;
+    this.#admit(replica, write);
+  }
+
+  #admit(replica: Replica, write: Write): void {
+    const { account, body, conditions, respond } = write;
+    // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
+    if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
+    const start = (admitted: AdmittedWrite): void => this.#propose(replica, write, admitted);
+    const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
+    this.#options.writes.add({ account, body, deadlineAt: conditions.deadlineAt, start, refuse });
+  }
+
+  #propose(replica: Replica, { body, conditions, respond, failOnStall }: Write, load: AdmittedWrite): void {
+    const settle = (outcome: ReplicaOutcome): void => {
+      load.end(outcome.type === 'result');
+      respond(outcome);
+    };
+    // The replica may have ended while the write waited.
+    if (this.#replicas.get(replica.partition) !== replica) return settle({ type: 'not_leader' });
+    replica.propose(body, conditions, settle, { load, failOnStall });
+  }
+
+  #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {
+    const { partition } = replica;
+    const { type } = outcome;
+    switch (type) {
+      case 'value':
+        return { type, origin: this.#origin(replica, outcome.term), record: outcome.record, logTime: outcome.logTime };
+      case 'values':
+        return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
+      case 'point': {
+        const { term, incarnation, index, locked, verdict, lineage } = outcome;
+        const origin = this.#origin(replica, term);
+        return {
+          type,
+          origin,
+          point: { incarnation, index },
+          ...(locked && { locked }),
+          ...(verdict && { verdict }),
+          ...(lineage && { lineage }),
+        };
+      }
+      case 'result': {
+        const { result, term, logTime, replayed, collected } = outcome;
+        // The range changed before the command was applied, so it had no effect.
+        if (result.type === 'wrong_epoch') return movedFrom(replica);
+        if (result.type === 'restoring') return { type: 'restoring', partition };
+        // On arrival, a batch was counted as one write.
+        if (result.type === 'batch') this.counters.of(partition).writes += result.results.length - 1;
+        const done = { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed } as const;
+        return collected === undefined ? done : { collected, ...done };
+      }
+      case 'not_leader':
+        // A stopped replica still names the leader that it knew last, which may be itself.
+        return { type: 'not_leader', partition, hint: replica.isStopped ? undefined : replica.leader() };
+      case 'moved':
+        return movedFrom(replica);
+      case 'restoring':
+        return { type, partition };
+      case 'conflict':
+        return { ...outcome, partition };
+      case 'overloaded':
+        return this.#overloaded(partition, outcome.detail);
+      case 'disk_full':
+      case 'unknown':
+      case 'in_progress':
+        return { type, partition, detail: outcome.detail };
+      default:
+        return unreachable(outcome);
+    }
+  }
+
+  #overloaded(partition: PartitionId, detail: string): Overloaded {
+    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.diskWaitMs()) };
+  }
+
+  #origin(replica: Replica, term: number) {
+    return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#options.nodeId };
+  }
+
+  #isRestoring(replica: Replica): boolean {
+    try {
+      return this.readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
+    } catch (error) {
+      this.#options.onFailure(error);
+      return false;
+    }
+  }
+
+  /** The rows that a split has moved count only in the child. */
+  #ownedCounts(replica: Replica): Pick<ReplicaStatus, 'keys' | 'bytes'> {
+    const { keys, bytes } = replica.machineState();
+    try {
+      const moved = this.readable(replica.partition)?.range().moved;
+      return { keys: keys - (moved?.keys ?? 0), bytes: bytes - (moved?.bytes ?? 0) };
+    } catch (error) {
+      this.#options.onFailure(error);
+      return { keys, bytes };
+    }
+  }
+
+  #status(replica: Replica, isReceiving: boolean): ReplicaStatus {
+    const { partition } = replica;
+    const status = replica.status();
+    return {
+      partition,
+      nodeId: this.#options.nodeId,
+      role: status.role === 'leader' ? 'leader' : isLearner(status) ? 'learner' : 'follower',
+      state: isReceiving ? 'snapshot' : 'ok',
+      term: status.term,
+      leader: replica.leader()?.nodeId,
+      lastIndex: status.lastIndex,
+      commitIndex: status.commitIndex,
+      appliedIndex: status.appliedIndex,
+      ...this.#ownedCounts(replica),
+      ...(this.#isRestoring(replica) ? { restoring: true } : {}),
+      followers: status.progress.flatMap(({ replicaId, matchIndex, nextIndex, state }) => {
+        const nodeId = replica.hostOf(replicaId);
+        if (nodeId === undefined || nodeId === this.#options.nodeId) return [];
+        // A new learner does lack the whole log.
+        const isUnknown = matchIndex === 0 && state === 'probe' && !status.configuration.learners.includes(replicaId);
+        return { nodeId, matchIndex, ...(isUnknown && { lagMin: Math.max(1, status.lastIndex - nextIndex + 1) }) };
+      }),
+    };
+  }
+}
+
+function movedFrom(replica: Replica): Moved {
+  const { partition } = replica;
+  const { revisionBase, children } = replica.range();
+  const detail = `partition ${partition} is taking part in a split; retry`;
+  return { type: 'no_leader', partition, detail, moved: { revisionBase, children } };
+}
+
+function waitingRead(
+  request: ReadRequest,
+  deadlineAt: number,
+  answer: (outcome: ReplicaOutcome) => void,
+  account: Account | undefined,
+): WaitingRead<ReplicaOutcome> {
+  const query = request.type === 'read' ? ({ type: 'key', key: request.key } as const) : request;
+  return { query, deadlineAt, answer, account, failOnStall: 'failOnStall' in request && request.failOnStall };
+}
+
+function isLearner({ configuration, replicaId }: RaftStatus): boolean {
+  return configuration.learners.includes(replicaId);
+}
