@@ -76,6 +76,8 @@ export type ChangesOutcome =
       readonly lineage?: Lineage;
       /** With `entries`: contains every key that a transaction of another home has kept locked since `through`. */
       readonly locked?: KeyRanges;
+      /** With `locked`: the earliest prepare of those transactions. */
+      readonly lockedSince?: number;
       /** With `entries`: later shares were prepared after this entry, or are `locked`. Default: `through`. */
       readonly finishedThrough?: number;
     }
@@ -145,11 +147,11 @@ export class ChangeLog {
     const locks = [...transactions().locks()].filter(
       ([, { id, revision }]) => id.home !== partition && this.indexOf(revision) <= index,
     );
-    return {
-      ...outcome,
-      ...(finishedThrough < index && { finishedThrough }),
-      ...(locks.length > 0 && { locked: new KeyRanges(lockedRanges({ locks: () => locks })) }),
-    };
+    const page = finishedThrough < index ? { ...outcome, finishedThrough } : outcome;
+    if (locks.length === 0) return page;
+    const oldest = locks.reduce((lowest, [, { revision }]) => Math.min(lowest, revision), Infinity);
+    const locked = new KeyRanges(lockedRanges({ locks: () => locks }));
+    return { ...page, locked, lockedSince: Math.max(0, this.indexOf(oldest)) };
   }
 
   /**

@@ -68,7 +68,7 @@ describe('the shares in a change log', () => {
     await apply(world, 'n1', put('b', '2'), { ...prepare, request: undefined }, put('b', '4'));
     const locked = new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('a\0') }]);
     expect(pageAt(world, 2)).not.toHaveProperty('locked');
-    expect(pageAt(world, 4)).toMatchObject({ locked: { bounds: locked.bounds } });
+    expect(pageAt(world, 4)).toMatchObject({ locked: { bounds: locked.bounds }, lockedSince: 3 });
 
     await apply(world, 'n1', { type: 'two_phase', step: 'finish', id, revision: 3, branch: 'then' }, put('b', '6'));
     const pages = [2, 4, 5, 6].map((index) => pageAt(world, index));

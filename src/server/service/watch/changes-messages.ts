@@ -63,7 +63,7 @@ export function decodeChangesRequest(payload: unknown): ChangesRequest | undefin
  */
 export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
-  const { type, through, entries, lineage, locked, finishedThrough } = response;
+  const { type, through, entries, lineage, locked, lockedSince, finishedThrough } = response;
   const encoded = entries.map(({ index, changes, ordinals }) => {
     const implied = versionOfEntry(through.incarnation, index);
     return [
@@ -78,6 +78,7 @@ export function encodeChanges(response: ChangesResponse): Fields {
     ...{ type, ...through, entries: encoded },
     ...(lineage && { lineage }),
     ...(locked && { locked: locked.encode() }),
+    ...(lockedSince !== undefined && { lockedSince }),
     ...(finishedThrough !== undefined && { finishedThrough }),
     ...(transactions.length > 0 && { transactions }),
   };
@@ -112,11 +113,11 @@ function versionOfEntry(incarnation: number, index: number): Version {
 
 export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   if (!isFields(payload)) return undefined;
-  const { type, detail, incarnation, index, entries, finishedThrough } = payload;
+  const { type, detail, incarnation, index, entries, lockedSince, finishedThrough } = payload;
   if (type === 'not_here') return { type };
   if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
   if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
-  if (finishedThrough !== undefined && (!isCount(finishedThrough) || finishedThrough > index)) return undefined;
+  if (!isAbsentOrAtMost(lockedSince, index) || !isAbsentOrAtMost(finishedThrough, index)) return undefined;
   const transactions = decodeAll(payload['transactions'] ?? [], decodeTransaction);
   const locked = KeyRanges.decode(payload['locked']);
   if (transactions === undefined || (locked === undefined && payload['locked'] !== undefined)) return undefined;
@@ -125,8 +126,16 @@ export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   const lineage = decodeLineage(payload['lineage']);
   if (lineage === undefined && payload['lineage'] !== undefined) return undefined;
   const through = { incarnation, index };
-  const unfinished = { ...(locked && { locked }), ...(finishedThrough !== undefined && { finishedThrough }) };
+  const unfinished = {
+    ...(locked && { locked }),
+    ...(lockedSince !== undefined && { lockedSince }),
+    ...(finishedThrough !== undefined && { finishedThrough }),
+  };
   return decoded && { type, entries: decoded, through, ...(lineage && { lineage }), ...unfinished };
+}
+
+function isAbsentOrAtMost(value: unknown, max: number): value is number | undefined {
+  return value === undefined || (isCount(value) && value <= max);
 }
 
 function decodeEntry(

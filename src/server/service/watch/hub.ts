@@ -50,7 +50,7 @@ import { Feed } from './feed.ts';
 import type { HistoryLeases } from './history-leases.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
-import { unlockedPoint, type AskPoint } from './positions.ts';
+import { mayLackWrites, unlockedPoint, type AskPoint } from './positions.ts';
 import { ReadBudget } from './read-budget.ts';
 import { canResumeIn, currentPartitions, soleHashOf, startingPoints } from './watched-partitions.ts';
 import { discardingSink, Watcher, type WatchSink } from './watcher.ts';
@@ -228,7 +228,7 @@ export class WatchHub {
     for (const [partition, outcome] of points) {
       if (outcome.type !== 'point') continue;
       watcher.followChildren(partition, outcome.lineage);
-      reported.set(partition, outcome.point);
+      if (!mayLackWrites(outcome, watcher.keys)) reported.set(partition, outcome.point);
     }
     this.#keepHistory([watcher], { isLive: cursorOnly !== true });
     // Send the starting position, so that the client can resume even if no event follows.
@@ -302,14 +302,19 @@ export class WatchHub {
   /**
    * Asks for the leader's position in each partition of the watch. A resumed watch uses the partitions of its cursor.
    * If they do not fit this cluster, the current partitions are used instead, and `#begin` then checks the cursor.
+   *
+   * A resumed watch of whole transactions leaves the wait for locked keys to its first round. It can then send events
+   * meanwhile, which matters under constant transactions, because `mirror.sync()` resumes the watch.
    */
   async #pointsFor(
-    { target, from, deadlineAt }: WatchCall,
+    { target, from, deadlineAt, transactions, list }: WatchCall,
     hash: number | undefined,
   ): Promise<ReadonlyMap<PartitionId, KvOutcome>> {
     const { map, cluster, point } = this.#options;
     const keys = keysOf(target);
-    const ask = (partition: PartitionId): Promise<KvOutcome> => unlockedPoint(point, partition, deadlineAt, keys);
+    const waitsForLocks = transactions !== true || from === undefined || list !== undefined;
+    const ask = (partition: PartitionId): Promise<KvOutcome> =>
+      waitsForLocks ? unlockedPoint(point, partition, deadlineAt, keys) : point(partition, deadlineAt);
     if (from === undefined || from.cluster !== (cluster() ?? from.cluster) || !canResumeIn(map, from.positions, hash)) {
       return startingPoints(currentPartitions(map, hash), hash, ask);
     }

@@ -61,7 +61,7 @@ test('responses survive a round trip, also over the wire', () => {
     answer,
     { ...answer, entries: [] },
     { ...answer, finishedThrough: 0 },
-    { ...answer, locked: new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]) },
+    { ...answer, locked: new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]), lockedSince: 7 },
     ...(
       [
         { type: 'local' },
@@ -88,6 +88,7 @@ test.each([
   { transactions: [[41, '1-40', 42]] },
   { transactions: [[41, '1-40', 40, -1]] },
   { locked: ['a'] },
+  { lockedSince: -1 },
   { finishedThrough: '3' },
   { finishedThrough: 1e6 },
 ])('a response with %j is refused', (fields) => {

@@ -131,7 +131,7 @@ export class TransactionOrder {
     this.#clocksDueAt = 0;
   }
 
-  /** The parts to send next as one event, in order of arrival. Undefined if all must wait. */
+  /** The parts to send next as one event. Undefined if all must wait. */
   next(): readonly HeldPart[] | undefined {
     return this.#withClocks(() => this.#alone() ?? this.#together());
   }
@@ -262,7 +262,7 @@ export class TransactionOrder {
     return transaction.parts.every((part) => this.#predecessors(part, newSearch()).next().done === true);
   }
 
-  /** Returns the parts in order of arrival, or else a transaction that is not complete. */
+  /** Returns the parts in the order of one event, or else a transaction that is not complete. */
   #withPredecessors(first: readonly HeldTransaction[]): HeldPart[] | HeldTransaction {
     const transactions = new Set(first);
     const search = newSearch();
@@ -272,7 +272,7 @@ export class TransactionOrder {
         for (const earlier of this.#predecessors(part, search)) transactions.add(earlier.transaction);
       }
     }
-    return [...transactions].flatMap(({ parts }) => parts).sort((one, other) => one.arrival - other.arrival);
+    return [...transactions].flatMap(({ parts }) => parts).sort(inEventOrder);
   }
 
   *#predecessors(part: HeldPart, { visited, passedOver }: PredecessorSearch): Generator<HeldPart, void, undefined> {
@@ -306,6 +306,15 @@ const noParts: readonly HeldPart[] = [];
 
 function newSearch(): PredecessorSearch {
   return { visited: new Map(), passedOver: new Map() };
+}
+
+/**
+ * Within a partition, a finish takes the place of its prepare, and so precedes the writes that began after its commit.
+ * This keeps the order of each key, also across a split, because a child has a higher id than its parent.
+ */
+function inEventOrder(one: HeldPart, other: HeldPart): number {
+  const placeOf = ({ isFinish, begunBy, index }: HeldPart): number => (isFinish ? begunBy : index);
+  return one.partition - other.partition || placeOf(one) - placeOf(other) || one.arrival - other.arrival;
 }
 
 /** The parts that change a key of `changes`. */

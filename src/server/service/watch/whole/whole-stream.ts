@@ -90,10 +90,12 @@ export class WholeStream implements ChangeHolder {
    * Call it when the page's parts are added, and the watcher's position has advanced. A write waits for the shares that
    * were prepared before it, and the page says which of those may still come. One without entries says nothing.
    */
-  endPage(partition: PartitionId, { entries, through, locked, finishedThrough = through.index }: ChangesPage): void {
+  endPage(partition: PartitionId, page: ChangesPage): void {
+    const { entries, through, locked, lockedSince = 0, finishedThrough = through.index } = page;
     if (!this.#ports.hasParticipants()) this.order.finishedThrough(partition, through.index);
-    else if (entries.length > 0 && locked?.overlaps(this.#watcher.keys) !== true) {
-      this.order.finishedThrough(partition, finishedThrough);
+    else if (entries.length > 0) {
+      const unlockedThrough = locked?.overlaps(this.#watcher.keys) === true ? lockedSince - 1 : Infinity;
+      this.order.finishedThrough(partition, Math.min(finishedThrough, unlockedThrough));
     }
     this.#send();
   }

@@ -87,10 +87,10 @@ export class Log {
   page(after: number, entriesMax: number): Polled {
     const index = Math.max(after, Math.min(this.last, after + entriesMax));
     const entries = this.entries.slice(after, index).filter(({ changes }) => changes.length > 0);
-    const isLocked = this.lockedIds.some((id) => this.#intents.get(id)!.begunBy <= index);
+    const lockedSince = Math.min(...this.lockedIds.map((id) => this.#intents.get(id)!.begunBy));
     const unfinished = {
       finishedThrough: this.#spans.finishedThrough(index),
-      ...(isLocked && { locked: KeyRanges.all }),
+      ...(lockedSince <= index && { locked: KeyRanges.all, lockedSince }),
     };
     const lineage = { revisionBase: 0, children: [...this.children] };
     return { type: 'changes', entries, through: at(index), lineage, ...(entries.length > 0 && unfinished) };

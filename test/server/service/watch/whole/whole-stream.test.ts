@@ -76,6 +76,32 @@ describe('across partitions', () => {
     expect(told).toEqual(['c']);
   });
 
+  test('a transaction waits for no round while only later ones have locked keys', async () => {
+    const logs = new Logs();
+    const { told } = await logs.watch();
+    logs.of(2).isLeaderSlow = true;
+    commit(logs, 'T', 'a', 'b');
+    logs.of(2).prepare('U', 'c');
+    logs.of(2).finish('T');
+    await logs.run();
+    expect(told).toEqual(['a+b']);
+  });
+
+  test('a resumed watch sends events while keys are locked, but its bookmark waits for them', async () => {
+    const logs = new Logs();
+    const { cursor } = await logs.watch();
+    commit(logs, 'T', '_a', 'b');
+    logs.of(1).put('c');
+    const { told, bookmarks } = await logs.watch({ from: cursor });
+    expect([told, bookmarks]).toEqual([['c'], [0]]);
+    logs.of(2).finish('T');
+    await logs.run();
+    expect([told, bookmarks]).toEqual([
+      ['c', 'b'],
+      [0, 2],
+    ]);
+  });
+
   test('a page without watched changes does not end that wait', async () => {
     const logs = new Logs();
     const { cursor } = await logs.watch();

@@ -95,10 +95,10 @@ export class Writes {
     for (const [, shares] of Map.groupBy(applied, ({ partition }) => partition)) {
       for (const one of shares) {
         for (const other of shares) {
-          const isOvertaken =
-            (one.write.acknowledgedAt < other.write.beganAt && places.get(one.name)! > places.get(other.name)!) ||
-            (one.key === other.key && one.index < other.index && sequence.get(one.name)! > sequence.get(other.name)!);
-          if (isOvertaken) faults.push(`${other.name} has overtaken ${one.name}`);
+          const isEarlier =
+            one.write.acknowledgedAt < other.write.beganAt || (one.key === other.key && one.index < other.index);
+          if (isEarlier && sequence.get(one.name)! > sequence.get(other.name)!)
+            faults.push(`${other.name} has overtaken ${one.name}`);
         }
       }
     }
