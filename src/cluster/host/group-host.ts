@@ -241,6 +241,7 @@ export class GroupHost {
           onDelayed: (partition, follower) => this.#catchUps.delayed(partition, follower),
           onOutrun: (partition, follower, lagBytes) => this.#catchUps.outrun(partition, follower, lagBytes),
         },
+        writes: this.scheduler.writes,
         rangeSlots: this.scheduler.ranges,
         takeTurn: this.scheduler.requests.takeTurn,
         quotas: options.quotas,

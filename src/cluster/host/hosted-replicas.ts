@@ -9,7 +9,6 @@ import { ownsKey } from '../../core/kv/range-record.ts';
 import type { Dedup } from '../../core/kv/types.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import { isRestoring } from '../../core/kv/restore-record.ts';
-import { ignoresLoad } from '../../core/kv/command.ts';
 import type { RaftStatus, Term } from '../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../replica/change-log.ts';
@@ -18,9 +17,6 @@ import type { WaitingRead } from '../replica/pending.ts';
 import type { Observation } from '../replica/read/atomic-reads.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Subscription } from '../replica/subscriptions.ts';
-import type { WriteConditions } from '../replica/write/conditions.ts';
-import type { WriteOptions } from '../replica/write/lock-queue.ts';
-import { metadataPartition } from '../map/records.ts';
 import type { ReplicaStatus } from '../admin/status-types.ts';
 import type {
   LeaderState,
@@ -32,21 +28,14 @@ import type {
 import type { ReadRequest } from '../routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../admin/transfer-types.ts';
 import { nodeAccount, type Account } from '../scheduler/account.ts';
-import type { AdmittedWrite, WriteQueue } from '../scheduler/write-queue.ts';
+import type { WriteQueue } from '../scheduler/write-queue.ts';
 import { PartitionCounters } from './partition-counters.ts';
-
-interface Write extends Omit<WriteOptions, 'load'> {
-  readonly account: Account;
-  readonly body: Buffer;
-  readonly conditions: WriteConditions;
-  readonly respond: (outcome: ReplicaOutcome) => void;
-}
 
 type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
 
 export interface HostedReplicasOptions {
   readonly nodeId: NodeId;
-  readonly writes: Pick<WriteQueue, 'add' | 'refusal'>;
+  readonly writes: Pick<WriteQueue, 'refusal'>;
   /** The disk time that the writes in flight need. */
   readonly diskWaitMs: () => number;
   /** Peers that have announced their shutdown. */
@@ -206,15 +195,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
     this.#count(replica, request);
-    if (request.type === 'write') {
-      const { body, failOnStall, term = replica.term } = request;
-      const write = { body, conditions: { term, deadlineAt }, respond: settle, failOnStall, account };
-      if (!('ifUnchanged' in request)) return this.#write(replica, write);
-      const waiting = { deadlineAt, answer: settle };
-      return replica.guards.admit(request.ifUnchanged, waiting, (guard) =>
-        this.#write(replica, { ...write, conditions: { term, deadlineAt, guard } }),
-      );
-    }
+    if (request.type === 'write') return replica.submit(request, { deadlineAt, account, answer: settle });
     replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), undefined);
   }
 
@@ -319,46 +300,6 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const counters = this.counters.of(replica.partition);
     if (type === 'write') counters.writes += 1;
     else counters.reads += 1;
-  }
-
-  #write(replica: Replica, write: Write): void {
-    const { body, conditions, respond } = write;
-    // Client load must not block metadata writes either. A follower redirects instead of reporting its load.
-    if (replica.partition === metadataPartition || !replica.leads || ignoresLoad(body)) {
-      replica.split.follower?.charge(body);
-      return replica.propose(body, conditions, respond);
-    }
-    const { deadlineAt } = conditions;
-    const isHeld = replica.split.follower?.holds({ body, deadlineAt, proceed: () => this.#pace(replica, write) });
-    if (isHeld !== true) this.#pace(replica, write);
-  }
-
-  /** Delays the write if a follower could not catch up otherwise. */
-  #pace(replica: Replica, write: Write): void {
-    const { catchUp } = replica;
-    const { body } = write;
-    const { deadlineAt } = write.conditions;
-    if (catchUp.isMetering && catchUp.holds({ body, deadlineAt, proceed: () => this.#admit(replica, write) })) return;
-    this.#admit(replica, write);
-  }
-
-  #admit(replica: Replica, write: Write): void {
-    const { account, body, conditions, respond } = write;
-    // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
-    if (replica.isStopped || !replica.leads) return respond({ type: 'not_leader' });
-    const start = (admitted: AdmittedWrite): void => this.#propose(replica, write, admitted);
-    const refuse = (detail: string): void => respond({ type: 'overloaded', detail });
-    this.#options.writes.add({ account, body, deadlineAt: conditions.deadlineAt, start, refuse });
-  }
-
-  #propose(replica: Replica, { body, conditions, respond, failOnStall }: Write, load: AdmittedWrite): void {
-    const settle = (outcome: ReplicaOutcome): void => {
-      load.end(outcome.type === 'result');
-      respond(outcome);
-    };
-    // The replica may have ended while the write waited.
-    if (this.#replicas.get(replica.partition) !== replica) return settle({ type: 'not_leader' });
-    replica.propose(body, conditions, settle, { load, failOnStall });
   }
 
   #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {

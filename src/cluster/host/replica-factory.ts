@@ -19,6 +19,7 @@ type SharedOptions = Pick<
   | 'stamps'
   | 'lowDisks'
   | 'catchUps'
+  | 'writes'
   | 'rangeSlots'
   | 'takeTurn'
   | 'quotas'
@@ -72,6 +73,7 @@ export class ReplicaFactory {
       partition: partition.id,
       epoch: partition.epoch,
       isChild,
+      isMetadata,
       self: { replicaId, nodeId },
       members: partition.replicas,
       campaignsFirst: firstToCampaign === nodeId,
@@ -85,6 +87,7 @@ export class ReplicaFactory {
       stamps,
       // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
       lowDisks: isMetadata ? noLowDisks : lowDisks,
+      writes: shared.writes,
       rangeSlots: shared.rangeSlots,
       takeTurn: shared.takeTurn,
       quotas: shared.quotas,

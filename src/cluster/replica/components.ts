@@ -31,6 +31,7 @@ import { Ticks } from './ticks.ts';
 import { KeyLockQueue } from './write/lock-queue.ts';
 import { IdempotentRequests } from './write/idempotent-requests.ts';
 import { OwnerQuotas } from './write/owner-quotas.ts';
+import { WritePipeline } from './write/pipeline.ts';
 import { Proposals } from './write/proposals.ts';
 import { RangeGuards } from './write/range-guards.ts';
 import { SplitAccess } from './write/split-access.ts';
@@ -54,7 +55,7 @@ export interface Components {
   readonly applier: Applier;
   readonly reads: LinearizableReads;
   readonly gate: PrefetchGate;
-  readonly guards: RangeGuards;
+  readonly pipeline: WritePipeline;
   readonly freshness: Freshness;
   readonly commitLag: CommitLag;
   readonly largeValues: LargeValues;
@@ -135,7 +136,6 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     limits,
     farthestMs: () => options.farthestMs?.() ?? 0,
     onWait: options.onLockWait,
-    propose: (body, conditions, answer) => proposals.admit(body, conditions, answer),
   });
   const { onTransactionOverdue } = options;
   const { limitFactor } = limits;
@@ -266,8 +266,19 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     clock,
     leads: () => reads.isServing,
     reads,
-    locks,
     onFailure,
+  });
+  const pipeline = new WritePipeline({
+    isMetadata: options.isMetadata === true,
+    leads: () => reads.isServing,
+    term: () => leadership.term,
+    guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
+    split,
+    catchUp,
+    writes: options.writes,
+    gate,
+    locks,
+    proposals,
   });
   const freshness = new Freshness({ self: replicaId, state: () => applier.state, logClock, clock });
   const commitLag = new CommitLag({ appliedIndex: () => applier.state.appliedIndex, clock });
@@ -310,7 +321,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     applier,
     reads,
     gate,
-    guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
+    pipeline,
     freshness,
     commitLag,
     largeValues,

@@ -15,9 +15,7 @@ import { EntryKind, type Entry } from '../../core/raft/types.ts';
 import type { ReplicaOutcome } from './options.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
-import type { WriteConditions } from './write/conditions.ts';
 import { slotsFor } from './write/key-queues.ts';
-import type { KeyLockQueue, WriteOptions } from './write/lock-queue.ts';
 
 export interface PrefetchGateOptions {
   readonly partition: PartitionId;
@@ -25,7 +23,6 @@ export interface PrefetchGateOptions {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
   readonly leads: () => boolean;
   readonly reads: { add(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void };
-  readonly locks: Pick<KeyLockQueue, 'write'>;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -83,23 +80,25 @@ export class PrefetchGate {
 
   /**
    * A write also waits for the writes that are held before it, for at most half of its time. It is never refused here:
-   * only admission knows whether an earlier attempt was applied. Commands without keys, such as lease renewals and the
-   * steps that unlock a transaction's keys, are not held.
+   * only admission knows whether an earlier attempt was applied. A command without keys is not held.
    */
-  write(body: Buffer, conditions: WriteConditions, answer: Held['answer'], options?: WriteOptions): void {
-    const { partition, prefetcher, clock, leads, locks } = this.#options;
+  write<Write extends Waiting<ReplicaOutcome> & { readonly body: Buffer }>(
+    write: Write,
+    proceed: (write: Write) => void,
+  ): void {
+    const { partition, prefetcher, clock, leads } = this.#options;
+    const { body, deadlineAt, answer } = write;
     const mayHold = (prefetcher.isActive || this.#writes.length > 0) && leads();
     const keys = mayHold ? readsOfCommand(body) : noReads;
-    if (keys.length === 0) return locks.write(body, conditions, answer, options);
+    if (keys.length === 0) return proceed(write);
     const isReady =
       prefetcher.prefetch(partition, keys, () => {
         held.isReady = true;
         this.#releaseWrites();
       }) !== 'started';
-    if (isReady && this.#writes.length === 0) return locks.write(body, conditions, answer, options);
-    const { deadlineAt } = conditions;
+    if (isReady && this.#writes.length === 0) return proceed(write);
     const cancelTimer = clock.after(this.#halfTimeMs(deadlineAt), () => this.#releaseWrites(held));
-    const admit = (): void => locks.write(body, conditions, answer, options);
+    const admit = (): void => proceed(write);
     const held: HeldWrite = { deadlineAt, answer, admit, cancelTimer, slots: slotsFor(body), isReady };
     this.#writes.push(held);
     this.#writeSlots += held.slots;

@@ -30,8 +30,7 @@ import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
 import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
-import type { WriteConditions } from './write/conditions.ts';
-import type { WriteOptions } from './write/lock-queue.ts';
+import type { WriteCaller, WriteRequest } from './write/pipeline.ts';
 import type { SplitAccess } from './write/split-access.ts';
 import type { TransactionIds } from './write/transaction-ids.ts';
 import type { WriteHold } from './write/write-hold.ts';
@@ -50,7 +49,6 @@ export class Replica implements Driven {
   readonly split: Omit<SplitAccess, 'applied'>;
   readonly catchUp: Pick<Components['catchUp'], 'isMetering' | 'holds' | 'lagBytes'>;
   readonly transactionIds: TransactionIds;
-  readonly guards: Components['guards'];
   readonly #options: ReplicaOptions;
   readonly #parts: Components;
   readonly #driver: ReplicaDriver;
@@ -69,7 +67,6 @@ export class Replica implements Driven {
     this.split = this.#parts.split;
     this.catchUp = this.#parts.catchUp;
     this.transactionIds = this.#parts.transactionIds;
-    this.guards = this.#parts.guards;
     this.#driver = new ReplicaDriver(options, this.#parts, () => this.#wake());
   }
 
@@ -85,14 +82,9 @@ export class Replica implements Driven {
 
   // Requests. `answer` is called exactly once, at most a tick after `deadlineAt`.
 
-  /** Proposes an encoded command. The log takes ownership of `body`. */
-  propose(
-    body: Buffer,
-    conditions: WriteConditions,
-    answer: (outcome: ReplicaOutcome) => void,
-    options?: WriteOptions,
-  ): void {
-    this.#parts.gate.write(body, conditions, answer, options);
+  /** The only way in for a write. `write/pipeline.ts` says where it can wait. */
+  submit(request: WriteRequest, caller: WriteCaller): void {
+    this.#parts.pipeline.submit(request, caller);
   }
 
   /** A linearizable read. */

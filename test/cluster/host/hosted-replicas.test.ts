@@ -15,7 +15,7 @@ const [led, followed, elsewhere] = [1, 2, 3] as PartitionId[] as [PartitionId, P
 
 function node() {
   const admission = { isFull: true };
-  const writes = { add: () => undefined, refusal: (): string | undefined => '40 writes wait' };
+  const writes = { refusal: (): string | undefined => '40 writes wait' };
   const hosted = new HostedReplicas({
     nodeId,
     writes,
@@ -100,11 +100,7 @@ test('a write that names an earlier term is not appended, although the same node
   const { term } = world.node('n1');
   (await world.elect('n2')).leadership.transfer(nodeId);
   const leader = await world.elect('n1');
-  const writes: HostedReplicasOptions['writes'] = {
-    add: ({ start }) => start({ end: () => undefined, suspend: () => undefined, resume: () => undefined }),
-    refusal: () => undefined,
-  };
-  const hosted = new HostedReplicas({ nodeId, writes } as HostedReplicasOptions);
+  const hosted = new HostedReplicas({ nodeId } as HostedReplicasOptions);
   hosted.add(leader);
   const outcomes = [term, leader.term].map((named) =>
     hosted.execute(led, { type: 'write', partition: led, body: encodeCommand(put('k', 'v')), term: named }, Infinity),

@@ -13,6 +13,7 @@ import type { ReadQuery } from '../../../src/cluster/replica/pending.ts';
 import type { TermStampService } from '../../../src/cluster/stamps/term-stamps.ts';
 import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
 import { Replica } from '../../../src/cluster/replica/replica.ts';
+import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
 import { Pace } from '../../../src/cluster/scheduler/pace.ts';
 import { RangeQueue, type RangeSlot } from '../../../src/cluster/scheduler/range-queue.ts';
 import type { TakeTurn } from '../../../src/cluster/scheduler/request-queue.ts';
@@ -32,6 +33,8 @@ export interface Sent {
   readonly to: NodeId;
   readonly message: Message;
 }
+
+const ignore = (): void => undefined;
 
 export class World {
   now = 0;
@@ -139,6 +142,7 @@ export class World {
     });
     this.#rangeSlots.set(nodeId, rangeSlots);
     const replica = new Replica({
+      writes: { add: ({ start }) => start({ suspend: ignore, resume: ignore, end: ignore }) },
       rangeSlots,
       takeTurn: (cost, request) => this.takeTurn(cost, request),
       partition,
@@ -256,7 +260,7 @@ export class World {
     const body = encodeCommand(command, dedup);
     const replica = this.node(name);
     return this.#ask((answer) =>
-      replica.propose(body, { term: replica.term, deadlineAt: this.now + timeoutMs }, answer),
+      replica.submit({ body }, { deadlineAt: this.now + timeoutMs, account: nodeAccount, answer }),
     );
   }
 

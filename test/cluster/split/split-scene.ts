@@ -3,6 +3,8 @@ import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { SplitRecord } from '../../../src/cluster/map/split-records.ts';
+import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
@@ -30,6 +32,8 @@ export const childId = 2 as PartitionId;
 
 /** A load holds a quarter of this. */
 export const frameBytesMax = 4096;
+
+const caller = { deadlineAt: Infinity, account: nodeAccount };
 
 export class SplitScene {
   readonly parent: World;
@@ -112,8 +116,9 @@ export class SplitScene {
   put(key: string, value: string): Promise<boolean> {
     const leader = this.parent.node('n1');
     return new Promise((resolve) => {
-      leader.propose(encodeCommand(put(key, value)), { term: leader.term, deadlineAt: Infinity }, (outcome) =>
-        resolve(outcome.type === 'result' && outcome.result.type === 'put'),
+      leader.submit(
+        { body: encodeCommand(put(key, value)) },
+        { ...caller, answer: (outcome) => resolve(outcome.type === 'result' && outcome.result.type === 'put') },
       );
     });
   }
@@ -143,10 +148,11 @@ export class SplitScene {
     const command = decodeCommand(request.body).command as SplitCommand;
     const replica = this.#worldOf(partition).node('n1');
     const proposed = new Promise<LocalOutcome>((resolve) => {
-      replica.propose(request.body, { term: replica.term, deadlineAt: Infinity }, (outcome) => {
+      const answer = (outcome: ReplicaOutcome): void => {
         if (outcome.type !== 'result') return resolve({ type: 'not_leader', partition, hint: undefined });
         resolve({ ...outcome, type: 'done', origin: { partition, nodeId: n1, term: outcome.term as Term } });
-      });
+      };
+      replica.submit({ body: request.body }, { ...caller, answer });
     });
     return this.#report(command.step === 'load' ? `load ${command.loads}` : command.step, proposed);
   }

@@ -1,5 +1,6 @@
 /** Increments on whole nodes, in virtual time. The stories of `seeded/backup.ts` cover leases and transactions. */
 import { describe, expect, test, vi } from 'vitest';
+import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { backupLimits } from '../../../src/api/limits.ts';
 import { del, put, touch, transaction } from '../../core/kv/partition.ts';
@@ -58,7 +59,9 @@ describe('an increment', () => {
     const parent = nodes.replica(nodes.leaders()[0]!);
     const before = parent.machineState().appliedIndex;
     await nodes.done(
-      new Promise((resolve) => parent.propose(body, { term: parent.term, deadlineAt: nodes.now() + 5000 }, resolve)),
+      new Promise((answer) =>
+        parent.submit({ body }, { deadlineAt: nodes.now() + 5000, account: nodeAccount, answer }),
+      ),
     );
     expect(parent.machineState().appliedIndex).toBe(before + 1);
     expect(await incrementSince(nodes, base)).toBe('');

@@ -59,13 +59,17 @@ export async function splitWhileQueued(): Promise<Held> {
   const world = await SplitWorld.start();
   const { nodes, client } = world;
   const { mark } = await scan(client, moves);
-  const replica = nodes.replica(client.node.nodeId);
-  const propose = replica.propose.bind(replica);
   let resume: (() => void) | undefined;
-  replica.propose = (...write) => {
-    replica.propose = propose;
-    resume = () => propose(...write);
-  };
+  // The stage of a split is the first after the check of the ranges.
+  const unfollow = nodes.replica(client.node.nodeId).split.follow({
+    applied: () => undefined,
+    charge: () => undefined,
+    holds: ({ proceed }) => {
+      unfollow();
+      resume = proceed;
+      return true;
+    },
+  });
   const waiting = startCommit(client, [mark], { then: [put(stays, 'v')], timeoutMs: 30_000 });
   await nodes.until(() => resume !== undefined);
   await world.begin();

@@ -93,7 +93,7 @@ describe('a cancel', () => {
     await world.begin();
     await world.nodes.run(500);
     const parent = world.nodes.replica(world.nodes.leaders()[0]!);
-    vi.spyOn(parent, 'propose').mockImplementationOnce((_body, _options, answer) =>
+    vi.spyOn(parent, 'submit').mockImplementationOnce((_request, { answer }) =>
       answer({ type: 'unknown', detail: 'the entry is lost' }),
     );
     expect(await cancel(world, 2)).toMatchObject({ type: 'unknown' });

@@ -34,7 +34,7 @@ export interface SweeperOptions {
   readonly storage: Pick<Storage, 'expiringKeys' | 'rememberedResults'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly limits: SweepLimits;
-  /** Proposes on this replica, like `Replica.propose`. */
+  /** Proposes on this replica, like `Proposals.admitOwn`. */
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
   readonly hasLeases: () => boolean;
   readonly onFailure: (error: unknown) => void;

@@ -1,10 +1,9 @@
 /**
  * What a write relies on, and the one check of it.
  *
- * Between the router and the log, a write can wait in the hold of a split, the catch-up meter, the write queue, the
- * prefetch gate, the queue of a locked key and the queued proposals. Whatever was checked before such a wait may be
- * false after it: the replica can even lose its leadership and win it back. So the conditions travel with the write, and
- * `Proposals` checks them in the step that appends it. An earlier check only saves work.
+ * A write can wait at each stage of `pipeline.ts`. Whatever was checked before such a wait may be false after it: the
+ * replica can even lose its leadership and win it back. So the conditions travel with the write, and `Proposals` checks
+ * them in the step that appends it. An earlier check only saves work.
  *
  * The range of the partition, key locks and restores are not among them. An entry that is just ahead in the log can change
  * those, so the state machine checks them when it applies the write (`core/kv/machine.ts`).

@@ -9,7 +9,7 @@
  * transaction that locks the key too late to finish wastes the turn. So a write resumes only with enough time left, and
  * is refused on arrival if the queue ahead of it would use that time up.
  */
-import { decodeCommand, encodeCommand, settlesTransaction } from '../../../core/kv/command.ts';
+import { decodeCommand, encodeCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName, type ReadonlyTransactionTable } from '../../../core/kv/transaction-table.ts';
@@ -29,7 +29,6 @@ export interface KeyLockQueueOptions {
   readonly limits: Pick<ReplicaLimits, 'tickMs' | 'limitFactor'>;
   readonly farthestMs: () => number;
   readonly onWait: () => void;
-  readonly propose: (body: Buffer, conditions: WriteConditions, answer: Request['answer']) => void;
 }
 
 /** The node's count of writes that wait for its disk. A write is not counted while it waits for a lock. */
@@ -38,11 +37,13 @@ export interface DiskLoad {
   resume(): void;
 }
 
-export interface WriteOptions {
-  readonly load?: DiskLoad | undefined;
-  /** See `Waiting`. */
-  readonly failOnStall?: boolean | undefined;
+export interface LockedWrite extends Request, WriteConditions {
+  readonly body: Buffer;
+  readonly load: DiskLoad | undefined;
 }
+
+/** Makes one attempt. Each has its own `body` and `answer`. */
+export type ProposeWrite<Write> = (body: Buffer, write: Write, answer: Request['answer']) => void;
 
 type Request = Waiting<ReplicaOutcome>;
 type KeyBounds = Pick<KeyRange, 'from' | 'to'>;
@@ -54,8 +55,9 @@ interface NameRange {
   readonly to: string | undefined;
 }
 
-interface Waiter extends Request, WriteOptions, QueueMember {
+interface Waiter extends Request, QueueMember {
   readonly arrival: number;
+  readonly load?: DiskLoad | undefined;
   /** The locks that it waits for now. */
   readonly locks: (table: ReadonlyTransactionTable) => readonly Lock[];
   readonly resume: () => void;
@@ -71,10 +73,6 @@ interface Waiter extends Request, WriteOptions, QueueMember {
   lock?: Lock | undefined;
   /** A prepare that was proposed keeps its claim until it is applied. */
   inFlight?: boolean;
-}
-
-interface ArrivedWrite extends Pick<Waiter, 'arrival' | 'answer'> {
-  readonly conditions: WriteConditions;
 }
 
 interface WaitLimits {
@@ -127,20 +125,20 @@ export class KeyLockQueue {
   }
 
   /** Proposes a write, and proposes it again for as long as it finds its keys locked. */
-  write(body: Buffer, conditions: WriteConditions, answer: Request['answer'], options?: WriteOptions): void {
-    const { state, leads, propose } = this.#options;
+  write<Write extends LockedWrite>(write: Write, propose: ProposeWrite<Write>): void {
+    const { state, leads } = this.#options;
     const arrival = (this.#arrivals += 1);
     // A write of a locked key stays out of the log, where it would also fail the writes that share its entry.
-    if ((this.#entries.length > 0 || (leads() && state.transactions().hasLocks)) && !settlesTransaction(body)) {
-      const waiter = this.#writer(body, { arrival, conditions, answer }, options);
+    if (this.#entries.length > 0 || (leads() && state.transactions().hasLocks)) {
+      const waiter = this.#writer(write, arrival, propose);
       const name = this.#blockedOn(waiter);
       if (name !== undefined) return this.#enqueue(waiter, name);
     }
     const settle = (outcome: ReplicaOutcome): void => {
-      if (isLocked(outcome)) this.#wait(this.#writer(body, { arrival, conditions, answer }, options));
-      else answer(outcome);
+      if (isLocked(outcome)) this.#wait(this.#writer(write, arrival, propose));
+      else write.answer(outcome);
     };
-    propose(body, conditions, settle);
+    propose(write.body, write, settle);
   }
 
   /** This and the next two methods call `resume` when the state may be read, or else respond to `request`. */
@@ -187,8 +185,9 @@ export class KeyLockQueue {
     this.#wait({ deadlineAt, answer, failOnStall, arrival, slots: 1, isPrepare: false, ...parts });
   }
 
-  #writer(body: Buffer, { arrival, conditions, answer }: ArrivedWrite, options: WriteOptions | undefined): Waiter {
-    const { clock, limits, propose } = this.#options;
+  #writer<Write extends LockedWrite>(write: Write, arrival: number, propose: ProposeWrite<Write>): Waiter {
+    const { clock, limits } = this.#options;
+    const { body, deadlineAt, answer, load, failOnStall } = write;
     const { command, dedup } = decodeCommand(body);
     const prepare = command.type === 'two_phase' && command.step === 'prepare' ? command : undefined;
     // A commit's transaction holds locks in higher partitions, so waiting here could deadlock.
@@ -196,11 +195,11 @@ export class KeyLockQueue {
     const names = anyCommand.keys(command).map(lockName).sort();
     const resume = (): void => {
       // The log may hold the body of an earlier attempt, and a proposal is stamped in place.
-      if (prepare === undefined) return propose(Buffer.from(body), conditions, settle);
+      if (prepare === undefined) return propose(Buffer.from(body), write, settle);
       // The coordinator gives up at the deadline, so a longer timeout would only keep the keys locked.
-      const leftMs = Math.max(0, Math.ceil(conditions.deadlineAt - clock.monotonicMs()));
+      const leftMs = Math.max(0, Math.ceil(deadlineAt - clock.monotonicMs()));
       const timeoutMs = Math.min(prepare.timeoutMs, leftMs + limits.tickMs);
-      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), conditions, settle);
+      propose(encodeCommand({ ...prepare, timeoutMs }, dedup), write, settle);
     };
     const settle = (outcome: ReplicaOutcome): void => {
       if (waiter.inFlight === true) this.#remove(waiter);
@@ -210,10 +209,10 @@ export class KeyLockQueue {
     };
     const waiter: Waiter = {
       arrival,
-      deadlineAt: conditions.deadlineAt,
+      deadlineAt,
       answer,
-      load: options?.load,
-      failOnStall: options?.failOnStall,
+      load,
+      failOnStall,
       names,
       slots: slotsFor(body),
       isPrepare: prepare !== undefined,

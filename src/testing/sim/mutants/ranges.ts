@@ -81,8 +81,8 @@ export const rangeMutants = {
     edits: [
       {
         file: 'cluster/replica/write/lock-queue',
-        find: 'Buffer.from(body), conditions, settle',
-        replace: 'Buffer.from(body), { ...conditions, guard: undefined }, settle',
+        find: 'Buffer.from(body), write, settle',
+        replace: 'Buffer.from(body), { ...write, guard: undefined }, settle',
       },
     ],
   },

@@ -12,6 +12,7 @@ import {
 } from '../../../cluster/map/records.ts';
 import { buildPartitionMap, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import { defaults, type BootstrapConfig } from '../../../config/config.ts';
+import { nodeAccount } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import { silentLogger } from '../../../base/logger.ts';
@@ -211,8 +212,8 @@ export class TrafficWorld {
     }));
     let outcome: string | undefined;
     const body = encodeCommand({ type: 'transaction', compare: [], then, otherwise: [] });
-    const conditions = { term: replica.term, deadlineAt: this.#scheduler.now() + giveUpAfterMs };
-    replica.propose(body, conditions, ({ type }) => (outcome = type));
+    const deadlineAt = this.#scheduler.now() + giveUpAfterMs;
+    replica.submit({ body }, { deadlineAt, account: nodeAccount, answer: ({ type }) => (outcome = type) });
     await this.#until(() => outcome !== undefined);
     if (outcome !== 'result') throw new Error(`the records were not written: ${outcome}`);
   }

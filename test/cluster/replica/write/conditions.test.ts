@@ -1,18 +1,28 @@
 /** The conditions of a write travel with it through every wait, and are checked in the step that appends it. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { WriteConditions } from '../../../../src/cluster/replica/write/conditions.ts';
+import { RangeGuards } from '../../../../src/cluster/replica/write/range-guards.ts';
+import { nodeAccount } from '../../../../src/cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { put } from '../../../core/kv/partition.ts';
 import { coldWorld, seen } from '../cold-world.ts';
 import { World, type Asked } from '../world.ts';
 
-/** Gives n1 a put of `a` in its current term. */
-function putUnder(world: World, conditions: Partial<WriteConditions> = {}): Asked {
+/** Gives n1 a put of `a`, in its current term by default. A `guard` replaces the checks of the write's ranges. */
+function putUnder(
+  world: World,
+  { term, guard, deadlineAt = world.now + 60_000 }: Partial<WriteConditions> = {},
+): Asked {
   const asked: Asked = { outcomes: [] };
-  const leader = world.node('n1');
-  const all = { term: leader.term, deadlineAt: world.now + 60_000, ...conditions };
-  leader.propose(encodeCommand(put('a', 'new')), all, (outcome) => asked.outcomes.push(outcome));
+  const admit = vi
+    .spyOn(RangeGuards.prototype, 'admit')
+    .mockImplementation((_ranges, _write, propose) => propose(guard!));
+  const request = { body: encodeCommand(put('a', 'new')), term, ...(guard && { ifUnchanged: { ranges: [] } }) };
+  world
+    .node('n1')
+    .submit(request, { deadlineAt, account: nodeAccount, answer: (outcome) => asked.outcomes.push(outcome) });
+  admit.mockRestore();
   return asked;
 }
 

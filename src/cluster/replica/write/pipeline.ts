@@ -1,0 +1,170 @@
+/**
+ * The way of a write from `Replica.submit` to the Raft log, with every place where it can wait on its leader.
+ *
+ * | Stage      | The write waits                             | For at most                      | And then    |
+ * |------------|---------------------------------------------|----------------------------------|-------------|
+ * | Ranges     | while its `ifUnchanged` is checked          | until its deadline               | is refused  |
+ * | Split      | if it would outrun the copy of a split      | half of its time, and 2 s        | goes on     |
+ * | Catch-up   | if it would outrun a lagging follower       | half of its time, and 2 s        | goes on     |
+ * | Fair share | behind other writes, while the node is full | until `lastStartOf` its deadline | is refused  |
+ * | Prefetch   | while another thread reads its keys         | half of its time                 | goes on     |
+ * | Key locks  | while a transaction has locked one of them  | until it could not end in time   | is refused  |
+ * | Append     | for the next turn, a cut or a split's end   | the pause that those set         | is appended |
+ *
+ * "Its time" is what is left when it reaches the stage. A refused write was not applied. The fair share also refuses
+ * earlier if the disk is slow or has stalled, and each stage's file has the details. The commands that a replica
+ * proposes by itself, such as sweeps, enter at the append.
+ *
+ * Safety: no stage is needed for correctness but the first and the last, which no write skips. Whatever was checked
+ * before a wait may be false after it, so the append checks the write's conditions again (`conditions.ts`).
+ */
+import { ignoresLoad, isSplitStep } from '../../../core/kv/command.ts';
+import type { Account } from '../../scheduler/account.ts';
+import type { AdmittedWrite, WriteQueue } from '../../scheduler/write-queue.ts';
+import type { CatchUp } from '../catch-up/catch-up.ts';
+import type { ReplicaOutcome } from '../options.ts';
+import type { Waiting } from '../pending.ts';
+import type { PrefetchGate } from '../prefetch-gate.ts';
+import type { KeyLockQueue, LockedWrite, ProposeWrite } from './lock-queue.ts';
+import type { Proposals } from './proposals.ts';
+import type { Guard, RangeCondition, RangeGuards } from './range-guards.ts';
+import type { SplitAccess } from './split-access.ts';
+
+/** The stages that a write may skip. `limits` are those on the pending requests and bytes, at the append. */
+type WriteStages = Readonly<Record<'split' | 'catchUp' | 'fairShare' | 'prefetch' | 'keyLocks' | 'limits', boolean>>;
+
+/** The stages that each class of write passes. Clients can keep a node full, which must not stop the rest. */
+const stagesByClass = {
+  client: { split: true, catchUp: true, fairShare: true, prefetch: true, keyLocks: true, limits: true },
+  /** A write of the metadata group. */
+  metadata: { split: false, catchUp: false, fairShare: false, prefetch: true, keyLocks: true, limits: true },
+  splitStep: { split: false, catchUp: false, fairShare: false, prefetch: true, keyLocks: true, limits: false },
+  /** A lease's renewal, or a step that ends a transaction. Neither names a key. */
+  urgent: { split: false, catchUp: false, fairShare: false, prefetch: false, keyLocks: false, limits: false },
+} satisfies Record<string, WriteStages>;
+
+export interface WriteRequest {
+  /** An encoded command. The log takes ownership of it. */
+  readonly body: Buffer;
+  /** The write is appended only in this term. Default: the replica's current one. */
+  readonly term?: number;
+  /** The write is appended only if these ranges hold. */
+  readonly ifUnchanged?: RangeCondition;
+  /** See `Waiting`. */
+  readonly failOnStall?: boolean | undefined;
+}
+
+export interface WriteCaller extends Pick<Waiting<ReplicaOutcome>, 'deadlineAt' | 'answer'> {
+  /** Its fair share counts against this account. */
+  readonly account: Account;
+}
+
+/** The one record that travels through all stages. */
+interface PipelinedWrite extends LockedWrite {
+  readonly account: Account;
+  readonly stages: WriteStages;
+  guard: Guard | undefined;
+  load: AdmittedWrite | undefined;
+  answer: WriteCaller['answer'];
+}
+
+export interface WritePipelineOptions {
+  readonly isMetadata: boolean;
+  /** False once the replica has lost its leadership or stopped. */
+  readonly leads: () => boolean;
+  readonly term: () => number;
+  readonly guards: Pick<RangeGuards, 'admit'>;
+  readonly split: Pick<SplitAccess, 'follower'>;
+  readonly catchUp: Pick<CatchUp, 'isMetering' | 'holds'>;
+  readonly writes: Pick<WriteQueue, 'add'>;
+  readonly gate: Pick<PrefetchGate, 'write'>;
+  readonly locks: Pick<KeyLockQueue, 'write'>;
+  readonly proposals: Pick<Proposals, 'admit'>;
+}
+
+const notLeader: ReplicaOutcome = { type: 'not_leader' };
+
+export class WritePipeline {
+  readonly #options: WritePipelineOptions;
+
+  constructor(options: WritePipelineOptions) {
+    this.#options = options;
+  }
+
+  submit({ body, term, ifUnchanged, failOnStall }: WriteRequest, { deadlineAt, account, answer }: WriteCaller): void {
+    const { leads, isMetadata, guards } = this.#options;
+    // A follower redirects instead of reporting its load.
+    if (!leads()) return answer(notLeader);
+    const write: PipelinedWrite = {
+      body,
+      term: term ?? this.#options.term(),
+      deadlineAt,
+      account,
+      failOnStall,
+      stages: stagesByClass[classOf(body, isMetadata)],
+      guard: undefined,
+      load: undefined,
+      answer,
+    };
+    if (ifUnchanged === undefined) return this.#paceForSplit(write);
+    guards.admit(ifUnchanged, write, (guard) => {
+      write.guard = guard;
+      this.#paceForSplit(write);
+    });
+  }
+
+  #paceForSplit(write: PipelinedWrite): void {
+    const { body, deadlineAt, stages } = write;
+    const copy = this.#options.split.follower;
+    // Later writes wait in the place of one that must not.
+    if (!stages.split) copy?.charge(body);
+    else if (copy?.holds({ body, deadlineAt, proceed: () => this.#paceForCatchUp(write) }) === true) return;
+    this.#paceForCatchUp(write);
+  }
+
+  #paceForCatchUp(write: PipelinedWrite): void {
+    const { catchUp } = this.#options;
+    const { body, deadlineAt, stages } = write;
+    const isMetered = stages.catchUp && catchUp.isMetering;
+    if (isMetered && catchUp.holds({ body, deadlineAt, proceed: () => this.#takeFairShare(write) })) return;
+    this.#takeFairShare(write);
+  }
+
+  #takeFairShare(write: PipelinedWrite): void {
+    const { leads, writes } = this.#options;
+    const { account, body, deadlineAt, stages, answer } = write;
+    if (!stages.fairShare) return this.#prefetch(write);
+    // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
+    if (!leads()) return answer(notLeader);
+    const start = (load: AdmittedWrite): void => {
+      write.load = load;
+      write.answer = (outcome) => {
+        load.end(outcome.type === 'result');
+        answer(outcome);
+      };
+      // The queue belongs to the node, and so outlives a replica that stops.
+      if (leads()) this.#prefetch(write);
+      else write.answer(notLeader);
+    };
+    writes.add({ account, body, deadlineAt, start, refuse: (detail) => answer({ type: 'overloaded', detail }) });
+  }
+
+  #prefetch(write: PipelinedWrite): void {
+    if (write.stages.prefetch) this.#options.gate.write(write, this.#waitForKeys);
+    else this.#waitForKeys(write);
+  }
+
+  readonly #waitForKeys = (write: PipelinedWrite): void => {
+    if (write.stages.keyLocks) this.#options.locks.write(write, this.#append);
+    else this.#append(write.body, write, write.answer);
+  };
+
+  readonly #append: ProposeWrite<PipelinedWrite> = (body, write, answer) => {
+    this.#options.proposals.admit(body, write, answer, write.stages.limits);
+  };
+}
+
+function classOf(body: Buffer, isMetadata: boolean): keyof typeof stagesByClass {
+  if (ignoresLoad(body)) return isSplitStep(body) ? 'splitStep' : 'urgent';
+  return isMetadata ? 'metadata' : 'client';
+}
