@@ -67,8 +67,8 @@ export interface ChangeOptions {
 /** Moves one replica between nodes. Without `from` it adds a replica, and without `to` it removes one. */
 const plannedMoveSchema = v.object({
   partition: field.partitionId,
-  from: field.lenient(field.nodeId),
-  to: field.lenient(field.nodeId),
+  from: field.orUndefined(field.nodeId),
+  to: field.orUndefined(field.nodeId),
   /** The size of the partition's keys and values, if known. */
   bytes: field.count,
 });
@@ -144,7 +144,7 @@ const operationSchema = v.object({
   /** When the move was decided, in ms since 1970. */
   sinceMs: field.count,
   /** Why the move is stalled, for the operator. */
-  blockedBy: field.lenient(v.string()),
+  blockedBy: field.orUndefined(v.string()),
 });
 export type OperationStatus = Infer<typeof operationSchema>;
 
@@ -188,7 +188,7 @@ const splitOperationSchema = v.object({
   progress: field.float,
   /** When the split was decided, in ms since 1970. */
   sinceMs: field.count,
-  blockedBy: field.lenient(v.string()),
+  blockedBy: field.orUndefined(v.string()),
   /** Writes to the moving keys are being slowed, so that the copy can catch up. */
   slowsWrites: field.mark,
 });
@@ -209,9 +209,9 @@ const partitioningStatusSchema = v.object({
   target: field.count,
   auto: v.boolean(),
   /** Why a split that is due has not begun. */
-  blockedBy: field.lenient(v.string()),
+  blockedBy: field.orUndefined(v.string()),
   /** Describes a split that is postponed on purpose. It is not a fault. */
-  notice: field.lenient(v.string()),
+  notice: field.orUndefined(v.string()),
   splits: v.array(splitOperationSchema),
   /** Those of the last hour. Undefined if there are none. */
   abandoned: field.lenient(v.array(abandonedSplitSchema)),
@@ -221,7 +221,7 @@ export type PartitioningStatus = Infer<typeof partitioningStatusSchema>;
 export const operationsSchema = v.object({
   operations: v.array(operationSchema),
   /** This field and the next are undefined if a peer's report of them is malformed. */
-  partitioning: field.lenient(partitioningStatusSchema),
+  partitioning: field.orUndefined(partitioningStatusSchema),
   waiting: field.lenient(v.array(waitingChangeSchema)),
 });
 export type Operations = Infer<typeof operationsSchema>;

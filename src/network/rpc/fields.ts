@@ -62,8 +62,13 @@ export function lenient<Of extends Schema>(schema: Of): v.OptionalSchema<Of, und
 }
 
 /** Like `v.optional`, for a type that has the property even if it is undefined. */
-export function orUndefined<Value>(schema: Schema<Value>): Schema<Value | undefined> {
+export function absentAsUndefined<Value>(schema: Schema<Value>): Schema<Value | undefined> {
   return v.optional(schema, () => undefined);
+}
+
+/** Like `lenient`, for a type that has the property even if it is undefined. */
+export function orUndefined<Value>(schema: Schema<Value>): Schema<Value | undefined> {
+  return v.fallback(v.optional(schema), () => undefined);
 }
 
 /** Null if the value is absent or malformed. */

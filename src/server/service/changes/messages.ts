@@ -47,10 +47,10 @@ const changeSchema = v.object({
   key: field.bytes,
   revision: field.count,
   partition: field.count,
-  size: field.orUndefined(field.count),
-  value: field.orUndefined(field.bytes),
-  contentType: field.orUndefined(v.string()),
-  tokenId: field.orUndefined(v.string()),
+  size: field.absentAsUndefined(field.count),
+  value: field.absentAsUndefined(field.bytes),
+  contentType: field.absentAsUndefined(v.string()),
+  tokenId: field.absentAsUndefined(v.string()),
   /** Set if only the log of this transaction's home can name the token. */
   transaction: v.optional(transactionIdSchema),
 });

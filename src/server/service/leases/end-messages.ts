@@ -16,7 +16,7 @@ const ownerBytesMax = 255;
 const inputSchema = v.object({
   ids: v.pipe(v.array(v.custom<LeaseId>(isLeaseId)), v.maxLength(operationsMax)),
   /** If set, the leases of other owners stay unchanged. */
-  owner: field.orUndefined(v.pipe(v.string(), v.maxBytes(ownerBytesMax))),
+  owner: field.absentAsUndefined(v.pipe(v.string(), v.maxBytes(ownerBytesMax))),
 });
 export type LeasesToEnd = Infer<typeof inputSchema>;
 
@@ -35,7 +35,7 @@ const resultSchema = v.object({
     return result?.type === 'leases' ? result.records : undefined;
   }),
   /** Undefined if all keys of the ended records are deleted. */
-  failure: v.optional(failureSchema),
+  failure: field.absentAsUndefined(failureSchema),
 });
 export type EndedLeases = Infer<typeof resultSchema>;
 
