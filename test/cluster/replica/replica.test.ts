@@ -4,6 +4,7 @@ import { defaults } from '../../../src/config/config.ts';
 import type { Message } from '../../../src/core/raft/types.ts';
 import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
+import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { batch, touch } from '../../core/kv/partition.ts';
 import { heartbeat } from '../../core/raft/member.ts';
 import { World } from './world.ts';
@@ -220,6 +221,22 @@ describe('a write', () => {
       expect(renewal.outcomes).toMatchObject([{ type: 'result' }]);
     },
   );
+
+  test("that is a split's own step is taken beyond the bound on waiting writes", async () => {
+    const world = await World.start(undefined, { pendingRequestsMax: 1 });
+    const leader = await world.elect('n1');
+    world.put('n1', 'a', '1');
+    expect(world.put('n1', 'a', '2').outcomes).toMatchObject([{ type: 'overloaded' }]);
+    const step = leader.split.proposeFirst(encodeCommand({ type: 'split', step: 'drop', keys: [] }), Infinity);
+    await world.settle();
+    expect(await step).toMatchObject({ type: 'result' });
+  });
+
+  test('is refused at once by a leader that has stopped', async () => {
+    const world = await World.start();
+    (await world.elect('n1')).stop();
+    expect(world.put('n1', 'a', '1').outcomes).toEqual([{ type: 'not_leader' }]);
+  });
 });
 
 describe('a read', () => {

@@ -3,6 +3,9 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { KvOutcome, KvRequest, RequestOptions } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { HostedReplicas } from '../../../src/cluster/host/hosted-replicas.ts';
+import { metadataPartition } from '../../../src/cluster/map/records.ts';
+import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
+import { WriteQueue } from '../../../src/cluster/scheduler/write-queue.ts';
 import { increment, put } from '../../core/kv/partition.ts';
 import { started, write } from './backup-world.ts';
 import { backendOf, deletePrefix, serviceWith } from './deposed-world.ts';
@@ -18,6 +21,18 @@ function startIncrement(nodes: Nodes, timeoutMs: number): Promise<KvOutcome> {
   const options = { route: 'forward', hops: 0, deadlineAt: nodes.now() + timeoutMs } as const;
   return started(nodes, 'n1', backendOf(nodes, 'n1').execute({ type: 'write', partition: p1, body }, options));
 }
+
+test('a write of the metadata group passes a write queue that refuses all others', async () => {
+  const nodes = await startWithKeys();
+  const add = vi.spyOn(WriteQueue.prototype, 'add').mockImplementation(({ refuse }) => refuse('the node is full'));
+  onTestFinished(() => add.mockRestore());
+  const outcomes = [metadataPartition, p1].map((partition) => {
+    const leader = ['n1', 'n2', 'n3'].map((name) => nodes.node(name).replica(partition)!).find(({ leads }) => leads)!;
+    const body = encodeCommand({ type: 'sweep', expire: [], forget: [] });
+    return new Promise((answer) => leader.submit({ body }, { deadlineAt: Infinity, account: nodeAccount, answer }));
+  });
+  expect((await nodes.done(Promise.all(outcomes))).outcome).toMatchObject([{ type: 'result' }, { type: 'overloaded' }]);
+});
 
 describe.each(Object.entries(holds))('in %s', (_place, hold) => {
   test('a delegated page is not appended after its term, although the same node leads again', async () => {
