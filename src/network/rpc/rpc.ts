@@ -3,7 +3,8 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Lane, Transport } from '../../core/ports/transport.ts';
 
 /**
- * `defineRpc` in `schema.ts` derives the decoders from schemas. Only a call on a hot path writes them by hand.
+ * `defineRpc` in `schema.ts` derives the decoders from schemas. The calls on hot paths and those of watches write
+ * them by hand.
  *
  * Encoders return plain values that MessagePack carries, and may be omitted for types that already are such values.
  * Decoders receive arbitrary values from a peer, and return undefined for a malformed one.

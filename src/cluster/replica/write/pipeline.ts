@@ -9,7 +9,7 @@
  * | Fair share | behind other writes, while the node is full | until `lastStartOf` its deadline | is refused  |
  * | Prefetch   | while another thread reads its keys         | half of its time                 | goes on     |
  * | Key locks  | while a transaction has locked one of them  | until it could not end in time   | is refused  |
- * | Append     | for the next turn, a cut or a split's end   | the pause that those set         | is appended |
+ * | Append     | for the next turn, a cut or a split's end   | the pause that those set         | is checked  |
  *
  * "Its time" is what is left when it reaches the stage. A refused write was not applied. The fair share also refuses
  * earlier if the disk is slow or has stalled, and each stage's file has the details. The commands that a replica

@@ -59,6 +59,7 @@ export class CommitClocks {
   /** Whether `transaction` is known to have committed after `other` began. It was then not acknowledged first. */
   hasCommittedAfterBegin(transaction: HeldTransaction, other: HeldTransaction): boolean {
     const known = this.#clocks.get(transaction)?.known;
+    // Zero means that nothing is known, and `begunBy` is zero after a forced recovery.
     return other.parts.some((part) => (known?.[this.#placeOf(part)] ?? 0) >= Math.max(1, part.begunBy));
   }
 
