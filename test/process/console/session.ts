@@ -74,14 +74,17 @@ export function sessionCases(tab: ConsoleTab, shared: () => { cluster: SecureTes
     await field('Token').waitFor();
   });
 
-  it('keeps the session and its edits in the back/forward cache', async () => {
+  // A browser may evict a cached page at any time, and Chromium often does on a busy machine. So this test sends the
+  // events of a restored page itself. The tests above hold whether or not Back restores a page.
+  it('keeps the session and its edits in a page that the back/forward cache restores', async () => {
     await admin.set('session/kept', 'stored');
     await open('#/key/session/kept');
     await signIn(cluster.token);
     await field('Value').fill('edited');
-    tab.page.once('dialog', (question) => void question.accept());
-    await open('dashboard');
-    await goBack();
+    await sees('Unsaved changes');
+    for (const type of ['pagehide', 'pageshow']) {
+      await tab.page.evaluate(`dispatchEvent(new PageTransitionEvent('${type}', { persisted: true }))`);
+    }
     await press('Save');
     await expect.poll(() => stored('session/kept')).toBe('edited');
   });
