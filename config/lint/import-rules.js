@@ -265,6 +265,7 @@ const modules = {
       'server/metrics/ports',
       'cluster/admin',
       'cluster/features',
+      'cluster/replica/outcomes',
       'cluster/routing/requests',
       'core/kv/changes',
       'core/kv/commands',

@@ -1,10 +1,10 @@
 /** Stories for the seeded bugs in elections, replication, reads and durability. */
 import { expect } from 'vitest';
+import type { ReplicaOutcome } from '../../src/cluster/replica/outcomes.ts';
 import { defaults } from '../../src/config/config.ts';
 import { encodeConfiguration } from '../../src/core/raft/configuration.ts';
 import { EntryKind } from '../../src/core/raft/types.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';
-import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
 import { openMemoryStorage } from '../../src/testing/sim/memory-storage.ts';
 import {
   appendEntries,

@@ -1,7 +1,7 @@
 /** Stories for the seeded bugs in retries, expiry, conditions, scans and digests. */
+import type { ReplicaOutcome } from '../../src/cluster/replica/outcomes.ts';
 import { sessionName, sessionRequestName } from '../../src/core/kv/sessions.ts';
 import { unconditional } from '../../src/core/kv/types.ts';
-import type { ReplicaOutcome } from '../../src/cluster/replica/options.ts';
 import type { Replica } from '../../src/cluster/replica/replica.ts';
 import { DigestJobs } from '../../src/cluster/scrub/digest-jobs.ts';
 import { defaults } from '../../src/config/config.ts';
@@ -47,7 +47,7 @@ function outcomeOf({ outcomes }: Asked): ReplicaOutcome {
 
 function wordOf(asked: Asked): string {
   const outcome = outcomeOf(asked);
-  if (outcome.type !== 'result') return outcome.type;
+  if (outcome.type !== 'done') return outcome.type;
   return outcome.replayed ? `${outcome.result.type} again` : outcome.result.type;
 }
 

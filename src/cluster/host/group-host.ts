@@ -146,7 +146,6 @@ export class GroupHost {
     this.replicas = new HostedReplicas({
       nodeId,
       writes: this.scheduler.writes,
-      diskWaitMs: () => options.admission.waitMs,
       leaving: peers.leaving,
       willHost: (partition) => this.lifecycle.willHost(partition),
       isHalted,
@@ -242,6 +241,7 @@ export class GroupHost {
           onOutrun: (partition, follower, lagBytes) => this.#catchUps.outrun(partition, follower, lagBytes),
         },
         writes: this.scheduler.writes,
+        diskWaitMs: () => options.admission.waitMs,
         rangeSlots: this.scheduler.ranges,
         takeTurn: this.scheduler.requests.takeTurn,
         quotas: options.quotas,

@@ -1,8 +1,9 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../base/assert.ts';
 import { IntMap } from '../../base/lists.ts';
+import type { Moved, Overloaded, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
 import type { IssuedId } from '../replica/write/transaction-ids.ts';
-import type { KvOutcome, LeaderRequest, Moved, Restoring, StaleValue } from '../routing/requests.ts';
+import type { LeaderRequest, StaleValue } from '../routing/requests.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import { ownsKey } from '../../core/kv/range-record.ts';
@@ -12,32 +13,22 @@ import { isRestoring } from '../../core/kv/restore-record.ts';
 import type { RaftStatus, Term } from '../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../replica/change-log.ts';
-import type { LogEnd, ReplicaOutcome, ReplicaQueues, TransferState } from '../replica/options.ts';
+import type { LogEnd, ReplicaQueues, TransferState } from '../replica/options.ts';
 import type { WaitingRead } from '../replica/pending.ts';
 import type { Observation } from '../replica/read/atomic-reads.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Subscription } from '../replica/subscriptions.ts';
 import type { ReplicaStatus } from '../admin/status-types.ts';
-import type {
-  LeaderState,
-  LocalOutcome,
-  RoutedReplicas,
-  StampedRead,
-  StampedReplicas,
-} from '../routing/local-replicas.ts';
+import type { LeaderState, RoutedReplicas, StampedRead, StampedReplicas } from '../routing/local-replicas.ts';
 import type { ReadRequest } from '../routing/shared-read-messages.ts';
 import type { LocalLeaderships, LocalTransfer } from '../admin/transfer-types.ts';
 import { nodeAccount, type Account } from '../scheduler/account.ts';
 import type { WriteQueue } from '../scheduler/write-queue.ts';
 import { PartitionCounters } from './partition-counters.ts';
 
-type Overloaded = Extract<KvOutcome, { type: 'overloaded' }>;
-
 export interface HostedReplicasOptions {
   readonly nodeId: NodeId;
   readonly writes: Pick<WriteQueue, 'refusal'>;
-  /** The disk time that the writes in flight need. */
-  readonly diskWaitMs: () => number;
   /** Peers that have announced their shutdown. */
   readonly leaving: ReadonlySet<NodeId>;
   /** Whether a node that has not started its groups yet will host the partition. */
@@ -86,11 +77,11 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     try {
       const found = replica?.staleRead(key);
       if (replica === undefined || found === undefined) return undefined;
-      if (!ownsKey(replica.range(), key)) return movedFrom(replica);
-      if (isRestoring(replica.restoreRecord())) return { type: 'restoring', partition };
+      if (!ownsKey(replica.range(), key)) return replica.outcomes.moved();
+      if (isRestoring(replica.restoreRecord())) return replica.outcomes.restoring();
       this.counters.of(partition).reads += 1;
       const { term, ...value } = found;
-      const origin = this.#origin(replica, term);
+      const origin = replica.outcomes.origin(term);
       return { type: 'stale_value', origin, ...value, ...(replica.isCatchingUp && { catchingUp: true }) };
     } catch (error) {
       this.#options.onFailure(error);
@@ -115,7 +106,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     const replica = this.readable(partition);
     try {
       const found = replica?.appliedRead(key, lease);
-      return replica && found && { ...found, origin: this.#origin(replica, found.term) };
+      return replica && found && { ...found, origin: replica.outcomes.origin(found.term) };
     } catch (error) {
       this.#options.onFailure(error);
       return undefined;
@@ -180,7 +171,7 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     request: LeaderRequest,
     deadlineAt: number,
     account?: Account,
-  ): Promise<LocalOutcome> {
+  ): Promise<ReplicaOutcome> {
     return new Promise((resolve) => this.perform(partition, request, deadlineAt, resolve, account));
   }
 
@@ -188,37 +179,42 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     partition: PartitionId,
     request: LeaderRequest,
     deadlineAt: number,
-    respond: (outcome: LocalOutcome) => void,
+    respond: (outcome: ReplicaOutcome) => void,
     account = nodeAccount,
   ): void {
     const replica = this.#replicas.get(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
-    const settle = (outcome: ReplicaOutcome): void => respond(this.#local(replica, outcome));
     this.#count(replica, request);
-    if (request.type === 'write') return replica.submit(request, { deadlineAt, account, answer: settle });
-    replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), undefined);
+    if (request.type !== 'write') return replica.readWithStamp(waitingRead(request, deadlineAt, respond, account));
+    const answer = (outcome: ReplicaOutcome): void => {
+      // On arrival, a batch was counted as one write.
+      if (outcome.type === 'done' && outcome.result.type === 'batch')
+        this.counters.of(partition).writes += outcome.result.results.length - 1;
+      respond(outcome);
+    };
+    replica.submit(request, { deadlineAt, account, answer });
   }
 
   read(
     partition: PartitionId,
     request: ReadRequest,
     { deadlineAt, stamp, account }: StampedRead,
-    respond: (outcome: LocalOutcome) => void,
+    respond: (outcome: ReplicaOutcome) => void,
   ): void {
     const replica = this.readable(partition);
     if (replica === undefined) return respond({ type: 'not_leader', partition, hint: undefined });
     const settle = (outcome: ReplicaOutcome): void => {
       // Watches ask with one of these fields, and then wait for their node's replica to reach the position.
       if (outcome.type === 'point' && stamp !== undefined && ('reportsLocks' in request || 'keys' in request))
-        replica.notices.reported(stamp.nodeId, outcome.index);
-      respond(this.#local(replica, outcome));
+        replica.notices.reported(stamp.nodeId, outcome.point.index);
+      respond(outcome);
     };
     this.#count(replica, request);
     try {
       replica.readWithStamp(waitingRead(request, deadlineAt, settle, account), stamp);
     } catch (error) {
       this.#options.onFailure(error);
-      settle({ type: 'not_leader' });
+      respond(replica.outcomes.notLeader());
     }
   }
 
@@ -228,8 +224,10 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
 
   /** The rejection that a write would certainly get here, known before its body is read. Undefined on a follower. */
   refusal(partition: PartitionId, account: Account): Overloaded | undefined {
-    const reason = this.#replicas.get(partition)?.leads === true ? this.#options.writes.refusal(account) : undefined;
-    return reason === undefined ? undefined : this.#overloaded(partition, reason);
+    const replica = this.#replicas.get(partition);
+    if (replica?.leads !== true) return undefined;
+    const reason = this.#options.writes.refusal(account);
+    return reason === undefined ? undefined : replica.outcomes.overloaded(reason);
   }
 
   transferLeadership(partition: PartitionId, to: NodeId): LocalTransfer {
@@ -302,64 +300,6 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
     else counters.reads += 1;
   }
 
-  #local(replica: Replica, outcome: ReplicaOutcome): LocalOutcome {
-    const { partition } = replica;
-    const { type } = outcome;
-    switch (type) {
-      case 'value':
-        return { type, origin: this.#origin(replica, outcome.term), record: outcome.record, logTime: outcome.logTime };
-      case 'values':
-        return { type, origin: this.#origin(replica, outcome.term), page: outcome.page, logTime: outcome.logTime };
-      case 'point': {
-        const { term, incarnation, index, locked, verdict, lineage } = outcome;
-        const origin = this.#origin(replica, term);
-        return {
-          type,
-          origin,
-          point: { incarnation, index },
-          ...(locked && { locked }),
-          ...(verdict && { verdict }),
-          ...(lineage && { lineage }),
-        };
-      }
-      case 'result': {
-        const { result, term, logTime, replayed, collected } = outcome;
-        // The range changed before the command was applied, so it had no effect.
-        if (result.type === 'wrong_epoch') return movedFrom(replica);
-        if (result.type === 'restoring') return { type: 'restoring', partition };
-        // On arrival, a batch was counted as one write.
-        if (result.type === 'batch') this.counters.of(partition).writes += result.results.length - 1;
-        const done = { type: 'done', origin: this.#origin(replica, term), result, logTime, replayed } as const;
-        return collected === undefined ? done : { collected, ...done };
-      }
-      case 'not_leader':
-        // A stopped replica still names the leader that it knew last, which may be itself.
-        return { type: 'not_leader', partition, hint: replica.isStopped ? undefined : replica.leader() };
-      case 'moved':
-        return movedFrom(replica);
-      case 'restoring':
-        return { type, partition };
-      case 'conflict':
-        return { ...outcome, partition };
-      case 'overloaded':
-        return this.#overloaded(partition, outcome.detail);
-      case 'disk_full':
-      case 'unknown':
-      case 'in_progress':
-        return { type, partition, detail: outcome.detail };
-      default:
-        return unreachable(outcome);
-    }
-  }
-
-  #overloaded(partition: PartitionId, detail: string): Overloaded {
-    return { type: 'overloaded', partition, detail, retryAfterMs: Math.ceil(this.#options.diskWaitMs()) };
-  }
-
-  #origin(replica: Replica, term: number) {
-    return { partition: replica.partition, term: term as LeaderHint['term'], nodeId: this.#options.nodeId };
-  }
-
   #isRestoring(replica: Replica): boolean {
     try {
       return this.readable(replica.partition) !== undefined && isRestoring(replica.restoreRecord());
@@ -405,13 +345,6 @@ export class HostedReplicas implements RoutedReplicas, StampedReplicas, LocalLea
       }),
     };
   }
-}
-
-function movedFrom(replica: Replica): Moved {
-  const { partition } = replica;
-  const { revisionBase, children } = replica.range();
-  const detail = `partition ${partition} is taking part in a split; retry`;
-  return { type: 'no_leader', partition, detail, moved: { revisionBase, children } };
 }
 
 function waitingRead(

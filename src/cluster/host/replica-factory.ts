@@ -20,6 +20,7 @@ type SharedOptions = Pick<
   | 'lowDisks'
   | 'catchUps'
   | 'writes'
+  | 'diskWaitMs'
   | 'rangeSlots'
   | 'takeTurn'
   | 'quotas'
@@ -88,6 +89,7 @@ export class ReplicaFactory {
       // Metadata writes are small, and adding or removing a node may be the cure for a full disk.
       lowDisks: isMetadata ? noLowDisks : lowDisks,
       writes: shared.writes,
+      diskWaitMs: shared.diskWaitMs,
       rangeSlots: shared.rangeSlots,
       takeTurn: shared.takeTurn,
       quotas: shared.quotas,

@@ -17,7 +17,8 @@ import { LogCompactor } from './log-compactor.ts';
 import { LogSizes } from './log-sizes.ts';
 import { MemberHosts } from './member-hosts.ts';
 import { MessageStamps } from './message-stamps.ts';
-import type { ReplicaOptions, ReplicaOutcome, StaleRead } from './options.ts';
+import type { ReplicaOptions, StaleRead } from './options.ts';
+import { Outcomes, type ReplicaOutcome } from './outcomes.ts';
 import { PrefetchGate } from './prefetch-gate.ts';
 import { readApplied, type AppliedRead } from './read/applied-read.ts';
 import { CommitLag } from './read/commit-lag.ts';
@@ -42,6 +43,7 @@ export interface Components {
   readonly raft: Raft;
   readonly hosts: MemberHosts;
   readonly leadership: ReplicaLeadership;
+  readonly outcomes: Outcomes;
   readonly logClock: LogClock;
   readonly compactor: LogCompactor;
   readonly catchUp: CatchUp;
@@ -72,7 +74,7 @@ export interface Components {
 }
 
 /** `wake` requests a turn for the replica. */
-export function createComponents(options: ReplicaOptions, wake: () => void): Components {
+export function createComponents(options: ReplicaOptions, wake: () => void, isStopped: () => boolean): Components {
   const { partition, epoch, self, members, storage, clock, random, limits } = options;
   const { campaignsFirst, lowDisks, observer, pinnedIndex, onFailure, stamps: termStamps } = options;
   const { replicaId, nodeId } = self;
@@ -100,8 +102,22 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const catchUp = new CatchUp({ partition, raft, log: sizes, hosts, lowDisks, clock, limits, ports: options.catchUps });
   const compactor = new LogCompactor({ partition, log: sizes, catchUp, raft, storage, pinnedIndex, limits, range });
 
+  const outcomes = new Outcomes({
+    partition,
+    nodeId,
+    term: () => leadership.term,
+    leader: () => (isStopped() ? undefined : leadership.leader()),
+    range,
+    diskWaitMs: options.diskWaitMs,
+  });
+
   // Writes.
-  const idempotency = new IdempotentRequests({ state: reader, kept: (): number => applier.state.remembered, limits });
+  const idempotency = new IdempotentRequests({
+    state: reader,
+    kept: (): number => applier.state.remembered,
+    limits,
+    outcomes,
+  });
   const quotas: OwnerQuotas = new OwnerQuotas({
     partition,
     storage,
@@ -114,6 +130,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     leases: () => leases.usage,
   });
   const proposals = new Proposals({
+    outcomes,
     epoch,
     raft,
     leadership,
@@ -129,6 +146,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const now = (): number => logClock.now();
   const locks = new KeyLockQueue({
+    outcomes,
     state: reader,
     clock,
     now,
@@ -229,6 +247,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });
   const largeValues = new LargeValues(reader, options.takeTurn);
   const responder = new ReadResponder({
+    outcomes,
     largeValues,
     partition,
     state: reader,
@@ -248,6 +267,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     onFailure,
   });
   const reads = new LinearizableReads({
+    outcomes,
     self: nodeId,
     raft,
     limits,
@@ -261,6 +281,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
   });
   const { prefetcher } = storage;
   const gate = new PrefetchGate({
+    outcomes,
     partition,
     prefetcher,
     clock,
@@ -269,10 +290,18 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     onFailure,
   });
   const pipeline = new WritePipeline({
+    outcomes,
     isMetadata: options.isMetadata === true,
     leads: () => reads.isServing,
     term: () => leadership.term,
-    guards: new RangeGuards({ raft, checks: responder.checks, clock, leads: () => reads.isServing, onFailure }),
+    guards: new RangeGuards({
+      outcomes,
+      raft,
+      checks: responder.checks,
+      clock,
+      leads: () => reads.isServing,
+      onFailure,
+    }),
     split,
     catchUp,
     writes: options.writes,
@@ -308,6 +337,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void): Com
     raft,
     hosts,
     leadership,
+    outcomes,
     logClock,
     compactor,
     catchUp,

@@ -12,12 +12,13 @@ import { keyReads, type KeyRead } from '../../core/kv/key-reads.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Prefetcher } from '../../core/ports/storage.ts';
 import { EntryKind, type Entry } from '../../core/raft/types.ts';
-import type { ReplicaOutcome } from './options.ts';
+import type { Outcomes, ReplicaOutcome } from './outcomes.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import { slotsFor } from './write/key-queues.ts';
 
 export interface PrefetchGateOptions {
+  readonly outcomes: Outcomes;
   readonly partition: PartitionId;
   readonly prefetcher: Prefetcher;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
@@ -38,8 +39,6 @@ interface HeldWrite extends Held {
 
 /** As in the lock queue, so the held bodies total at most 64 MiB. */
 export const writeSlotsMax = 2048;
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-const overloaded: ReplicaOutcome = { type: 'overloaded', detail: "too many reads are waiting for this node's disk" };
 
 export class PrefetchGate {
   readonly #options: PrefetchGateOptions;
@@ -62,16 +61,16 @@ export class PrefetchGate {
 
   /** A read waits only for its own keys. It fails rather than block the event loop if the disk cannot keep up. */
   read(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
-    const { partition, prefetcher, clock, leads, reads } = this.#options;
+    const { partition, prefetcher, clock, leads, reads, outcomes } = this.#options;
     if (!prefetcher.isActive || !leads()) return reads.add(read, stamp);
     const release = (): void => {
       if (this.#reads.delete(held)) this.#release(held);
     };
     const outcome = prefetcher.prefetch(partition, readsOfQuery(read.query), release);
     if (outcome === 'needless') return reads.add(read, stamp);
-    if (outcome === 'full') return read.answer(overloaded);
+    if (outcome === 'full') return read.answer(outcomes.overloaded("too many reads are waiting for this node's disk"));
     const cancelTimer = clock.after(Math.max(0, Math.ceil(read.deadlineAt - clock.monotonicMs())), () => {
-      if (this.#reads.delete(held)) read.answer(notLeader);
+      if (this.#reads.delete(held)) read.answer(outcomes.notLeader());
     });
     const admit = (): void => reads.add(read, stamp);
     const held: Held = { deadlineAt: read.deadlineAt, answer: read.answer, admit, cancelTimer };
@@ -136,7 +135,7 @@ export class PrefetchGate {
     this.#writeSlots = 0;
     for (const { cancelTimer, answer } of held) {
       cancelTimer();
-      answer(notLeader);
+      answer(this.#options.outcomes.notLeader());
     }
   }
 
@@ -157,14 +156,14 @@ export class PrefetchGate {
 
   /** Runs outside the drive loop, so it reports a corrupt record itself. */
   #release({ deadlineAt, answer, admit, cancelTimer }: Held): void {
-    const { clock, onFailure } = this.#options;
+    const { clock, outcomes, onFailure } = this.#options;
     cancelTimer();
-    if (clock.monotonicMs() >= deadlineAt) return answer(notLeader);
+    if (clock.monotonicMs() >= deadlineAt) return answer(outcomes.notLeader());
     try {
       admit();
     } catch (error) {
       onFailure(error);
-      answer(notLeader);
+      answer(outcomes.notLeader());
     }
   }
 }

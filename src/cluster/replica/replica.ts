@@ -24,11 +24,12 @@ import type { ChangeLog } from './change-log.ts';
 import { type Components, createComponents } from './components.ts';
 import type { LogClock } from './expiry/log-clock.ts';
 import type { ReplicaLeadership } from './leadership.ts';
+import type { ReplicaOutcome } from './outcomes.ts';
 import type { AppliedRead } from './read/applied-read.ts';
 import { observe, type Observation } from './read/atomic-reads.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { LogByteLimits } from './log-compactor.ts';
-import type { Driven, LogEnd, ReplicaOptions, ReplicaOutcome, ReplicaQueues, StaleRead } from './options.ts';
+import type { Driven, LogEnd, ReplicaOptions, ReplicaQueues, StaleRead } from './options.ts';
 import type { ReadQuery, WaitingRead } from './pending.ts';
 import type { WriteCaller, WriteRequest } from './write/pipeline.ts';
 import type { SplitAccess } from './write/split-access.ts';
@@ -41,6 +42,7 @@ export class Replica implements Driven {
   readonly partition: PartitionId;
   readonly replicaId: ReplicaId;
   readonly leadership: Pick<ReplicaLeadership, 'transfer' | 'transferStanding' | 'successor' | 'wasAskedToTransfer'>;
+  readonly outcomes: Components['outcomes'];
   /** The changes made by applied entries, for watchers. */
   readonly changes: ChangeLog;
   readonly subscriptions: Pick<Components['subscriptions'], 'add'>;
@@ -58,7 +60,12 @@ export class Replica implements Driven {
     this.partition = partition;
     this.replicaId = self.replicaId;
     this.#options = options;
-    this.#parts = createComponents(options, () => this.#wake());
+    this.#parts = createComponents(
+      options,
+      () => this.#wake(),
+      () => this.isStopped,
+    );
+    this.outcomes = this.#parts.outcomes;
     this.leadership = this.#parts.leadership;
     this.changes = this.#parts.changes;
     this.subscriptions = this.#parts.subscriptions;
@@ -93,7 +100,7 @@ export class Replica implements Driven {
   }
 
   /** Like `read`, but runs at once if `stamp` confirms this leader. It then throws a StorageCorruption. */
-  readWithStamp(read: WaitingRead<ReplicaOutcome>, stamp: PeerStamp | undefined): void {
+  readWithStamp(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
     this.#parts.gate.read(read, stamp);
   }
 

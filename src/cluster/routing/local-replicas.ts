@@ -1,9 +1,10 @@
 /** The replicas of this node, as the router sees them. */
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
+import type { Moved, Origin, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { AppliedRead } from '../replica/read/applied-read.ts';
 import type { Account } from '../scheduler/account.ts';
-import type { KvOutcome, LeaderRequest, Moved, Origin, Restoring, StaleValue } from './requests.ts';
+import type { LeaderRequest, StaleValue } from './requests.ts';
 import type { ReadRequest } from './shared-read-messages.ts';
 
 export interface LocalReplicas {
@@ -11,7 +12,12 @@ export interface LocalReplicas {
   /** The leader known to the local replica. Undefined if it knows none, or if there is no local replica. */
   leader(partition: PartitionId): LeaderHint | undefined;
   /** Runs the request on the local replica and responds by `deadlineAt`. The replica takes over a write's body. */
-  execute(partition: PartitionId, request: LeaderRequest, deadlineAt: number, account?: Account): Promise<LocalOutcome>;
+  execute(
+    partition: PartitionId,
+    request: LeaderRequest,
+    deadlineAt: number,
+    account?: Account,
+  ): Promise<ReplicaOutcome>;
   /** Reads the local replica's state. Undefined if there is no local replica, or if it has never had any state. */
   staleRead(partition: PartitionId, key: Uint8Array): StaleValue | Restoring | Moved | undefined;
   /** Whether the local replica has a state, but is catching up with its leader. */
@@ -26,7 +32,7 @@ export interface RoutedReplicas extends LocalReplicas {
     partition: PartitionId,
     request: LeaderRequest,
     deadlineAt: number,
-    answer: (outcome: LocalOutcome) => void,
+    answer: (outcome: ReplicaOutcome) => void,
     account?: Account,
   ): void;
 }
@@ -45,14 +51,8 @@ export interface StampedReplicas extends LocalReplicas {
     partition: PartitionId,
     request: ReadRequest,
     options: StampedRead,
-    answer: (outcome: LocalOutcome) => void,
+    answer: (outcome: ReplicaOutcome) => void,
   ): void;
 }
 
 export type LeaderState = AppliedRead & { readonly origin: Origin };
-
-/** The outcome of a request at a local replica. `not_leader` carries the leader that the replica knows, if any. */
-export type LocalOutcome =
-  | Exclude<KvOutcome, { type: 'not_leader' | 'no_leader' | 'stale_value' | 'too_stale' }>
-  | Moved
-  | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint | undefined };

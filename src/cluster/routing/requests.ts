@@ -1,15 +1,13 @@
 /** The requests that the router delivers to a partition, and their outcomes. */
-import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
-import type { RangeRefusal, UnchangedQuery, RangeStatus } from '../../core/kv/range-comparisons.ts';
-import type { CommandResult, KeyRange, RangePage, ValueRecord } from '../../core/kv/types.ts';
-import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Term } from '../../core/raft/types.ts';
+import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
+import type { KeyRange, ValueRecord } from '../../core/kv/types.ts';
+import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
+import type { Moved, Origin, ReplicaOutcome } from '../replica/outcomes.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
-import type { ChangePoint } from '../replica/change-log.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
 import type { PointQuery, Tentative } from '../replica/pending.ts';
-import type { Collected, CollectQuery } from '../replica/read/atomic-reads.ts';
+import type { CollectQuery } from '../replica/read/atomic-reads.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 import type { Account } from '../scheduler/account.ts';
 
@@ -74,109 +72,24 @@ export interface RequestOptions {
   readonly stamp?: PeerStamp | undefined;
 }
 
-/** The replica that served a request. */
-export interface Origin {
-  readonly partition: PartitionId;
-  readonly term: Term;
-  /** The leader, except for stale reads. */
-  readonly nodeId: NodeId;
-}
-
 export function isSameLeadership(one: Origin, other: Origin): boolean {
   return one.partition === other.partition && one.term === other.term && one.nodeId === other.nodeId;
 }
 
-/** The outcome of a request. A write was certainly not applied unless it is `done`, `unknown` or `in_progress`. */
+/** The outcome of a routed request: that of a replica, or one that only the router can give. */
 export type KvOutcome =
-  | {
-      readonly type: 'value';
-      readonly origin: Origin;
-      readonly record: ValueRecord | undefined;
-      /** The log time of the response, in ms. It converts the record's `expiresAt` to wall time. */
-      readonly logTime: number;
-    }
+  | Exclude<ReplicaOutcome, { type: 'not_leader' }>
   | StaleValue
   /** No reachable replica is fresh enough. */
   | { readonly type: 'too_stale'; readonly partition: PartitionId; readonly detail: string }
-  | {
-      readonly type: 'values';
-      readonly origin: Origin;
-      readonly page: RangePage;
-      readonly logTime: number;
-    }
-  | {
-      readonly type: 'point';
-      readonly origin: Origin;
-      readonly point: ChangePoint;
-      /** See `PointQuery.reportsLocks`. */
-      readonly locked?: readonly KeyBounds[];
-      /** The result of an `unchanged` read as of `point`. */
-      readonly verdict?: RangeStatus;
-      /** The partition's splits up to `point`. */
-      readonly lineage?: Lineage;
-    }
-  | {
-      readonly type: 'done';
-      readonly origin: Origin;
-      readonly result: Exclude<CommandResult, { type: 'wrong_epoch' }>;
-      readonly logTime: number;
-      /** The request is a retry, and this is the stored result of the first attempt. */
-      readonly replayed: boolean;
-      /** Only for a `collect`. */
-      readonly collected?: Collected;
-    }
+  /** A redirect. */
   | { readonly type: 'not_leader'; readonly partition: PartitionId; readonly hint: LeaderHint; readonly http: string }
   | { readonly type: 'no_leader'; readonly partition: PartitionId; readonly detail: string; readonly moved?: undefined }
-  | Moved
-  | {
-      readonly type: 'overloaded';
-      readonly partition: PartitionId;
-      readonly detail: string;
-      /** How long the work already admitted will keep the node busy. */
-      readonly retryAfterMs: number;
-      /** Set if the connection to the leader is overloaded, not the leader itself. Peers ignore it. */
-      readonly congested?: true;
-    }
-  /** A replica of the partition has too little disk space for a write that adds data. */
-  | { readonly type: 'disk_full'; readonly partition: PartitionId; readonly detail: string }
   | { readonly type: 'partition_stopped'; readonly partition: PartitionId; readonly detail: string }
-  | Restoring
-  /** A transaction has locked `key`, and the request cannot get it in time. */
-  | {
-      readonly type: 'conflict';
-      readonly partition: PartitionId;
-      readonly key?: Uint8Array;
-      /** The request did not wait, because of `failOnStall`. */
-      readonly stalled?: true;
-      /** The write did not wait for a key, but was refused because of its `ifUnchanged`. */
-      readonly ranges?: RangeRefusal;
-    }
-  | { readonly type: 'shutting_down' }
-  /** The write may be applied once, now or later, or never. */
-  | { readonly type: 'unknown'; readonly partition: PartitionId; readonly detail: string }
-  /** Like `unknown`, for a retry whose first attempt is still in flight. */
-  | { readonly type: 'in_progress'; readonly partition: PartitionId; readonly detail: string };
-
-/**
- * The partition does not own what the request names, because of a split. The router returns it only once this node's map
- * knows that split, so the caller can plan again at once. A caller that does not reports a retryable error.
- */
-export interface Moved {
-  readonly type: 'no_leader';
-  readonly partition: PartitionId;
-  readonly detail: string;
-  /** Without children, the partition is itself a child that is not open yet. */
-  readonly moved: Lineage;
-}
+  | { readonly type: 'shutting_down' };
 
 export function isMoved(outcome: { readonly type: string; readonly moved?: Lineage | undefined }): outcome is Moved {
   return outcome.moved !== undefined;
-}
-
-/** The partition is closed to clients until a restore has finished or is aborted. */
-export interface Restoring {
-  readonly type: 'restoring';
-  readonly partition: PartitionId;
 }
 
 /** The result of a stale read, from a replica that need not be the leader. */

@@ -16,6 +16,7 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import { rootOf, type PartitionMap } from '../map/partition-map.ts';
 import type { Lineage } from '../replica/lineage.ts';
+import type { Moved, ReplicaOutcome } from '../replica/outcomes.ts';
 import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type LeaderSources } from './best-leader.ts';
 import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
@@ -40,13 +41,12 @@ import { failoverOf, outcomeOfBoth } from './repeated-writes.ts';
 import { StaleReads } from './stale-reads.ts';
 import { DeferredResponses } from './deferred-responses.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
-import type { LocalOutcome, RoutedReplicas, StampedReplicas } from './local-replicas.ts';
+import type { RoutedReplicas, StampedReplicas } from './local-replicas.ts';
 import {
   isMoved,
   type KvOutcome,
   type KvRequest,
   type LeaderRequest,
-  type Moved,
   type OutcomeCallbacks,
   type RequestOptions,
 } from './requests.ts';
@@ -125,7 +125,7 @@ export class Router {
       this.#route(state, 'again').then(settle, onError);
       return;
     }
-    const onOutcome = (outcome: LocalOutcome): void => {
+    const onOutcome = (outcome: ReplicaOutcome): void => {
       const next = this.#onLocalOutcome(state, hint, outcome);
       if (typeof next === 'string') this.#route(state, next).then(settle, onError);
       else this.#deferred.add(settle, next);
@@ -216,7 +216,7 @@ export class Router {
     return this.#onLocalOutcome(state, hint, outcome);
   }
 
-  #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: LocalOutcome): KvOutcome | Next {
+  #onLocalOutcome(state: RoutingState, hint: LeaderHint, outcome: ReplicaOutcome): KvOutcome | Next {
     if (isMoved(outcome)) return this.#onMoved(state, outcome);
     if (outcome.type === 'unknown' && state.request.type !== 'write') return 'wait';
     if (outcome.type !== 'not_leader') return outcome;

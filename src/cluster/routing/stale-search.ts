@@ -1,6 +1,7 @@
 /** Judges the responses that one stale read gets from the replicas of a partition. */
 import type { PartitionId } from '../../core/ports/ids.ts';
-import type { KvOutcome, KvRequest, Moved, Restoring, StaleValue } from './requests.ts';
+import type { Moved, Restoring } from '../replica/outcomes.ts';
+import type { KvOutcome, KvRequest, StaleValue } from './requests.ts';
 
 export type StaleRequest = Extract<KvRequest, { type: 'stale' }>;
 

@@ -104,7 +104,7 @@ async function maybeNarrow(parent: Parent, copy: Copy, { workMs, pauseMs }: Hand
     // No load may follow an entry that is still in flight. The next attempt's `begin` comes after it in the log.
     if (outcome.type === 'unknown')
       throw new AttemptFailed('the entry that narrows the partition was not committed in time');
-    return outcome.type === 'result' && outcome.result.type === 'split' && outcome.result.accepted;
+    return outcome.type === 'done' && outcome.result.type === 'split' && outcome.result.accepted;
   } finally {
     pause?.end();
     undefer();

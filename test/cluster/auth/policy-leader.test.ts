@@ -8,7 +8,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { emptyPolicy, type Policy } from '../../../src/cluster/map/policy.ts';
 import { metadataPartition, type NodeRecord } from '../../../src/cluster/map/records.ts';
-import type { LocalOutcome } from '../../../src/cluster/routing/local-replicas.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
@@ -63,11 +63,11 @@ class World {
     return confirmation;
   }
 
-  async #read(): Promise<LocalOutcome> {
+  async #read(): Promise<ReplicaOutcome> {
     await Promise.resolve();
     if (!this.hasQuorum) return { type: 'not_leader', partition: metadataPartition, hint: undefined };
     for (const record of this.unapplied.splice(0)) this.#map.merge(ofNodes([record, 9]));
-    return { type: 'value', origin: { term: 1 }, record: undefined } as LocalOutcome;
+    return { type: 'value', origin: { term: 1 }, record: undefined } as ReplicaOutcome;
   }
 }
 

@@ -7,6 +7,7 @@ import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
+import { fixedOutcomes } from '../replica/fixed-outcomes.ts';
 import { World } from '../replica/world.ts';
 import { put } from '../../core/kv/partition.ts';
 
@@ -19,7 +20,6 @@ function node() {
   const hosted = new HostedReplicas({
     nodeId,
     writes,
-    diskWaitMs: () => 119.2,
     leaving: new Set(),
     willHost: () => false,
     isHalted: () => false,
@@ -31,7 +31,7 @@ function node() {
     [led, true],
     [followed, false],
   ] as const) {
-    hosted.add({ partition, leads } as unknown as Replica);
+    hosted.add({ partition, leads, outcomes: fixedOutcomes } as unknown as Replica);
   }
   let asked = led;
   const backend = new NodeKvBackend({
@@ -87,7 +87,7 @@ test('a read with a stamp runs outside the drive loop, so it reports corruption 
   const readWithStamp = (): never => {
     throw corruption;
   };
-  hosted.add({ partition: led, removed: false, leader: () => undefined, readWithStamp } as unknown as Replica);
+  hosted.add({ partition: led, removed: false, outcomes: fixedOutcomes, readWithStamp } as unknown as Replica);
   const [request, stamp] = [{ type: 'read', key: Buffer.from('k') } as const, { nodeId, termStamp: 1 }];
   for (isHalted of [false, true])
     hosted.read(led, request, { deadlineAt: 0, stamp }, ({ type }) => outcomes.push(type));

@@ -3,6 +3,7 @@
  * that wait for admission. It runs on n1, which leads everything. The initial members are n1, n2 and n3.
  */
 import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
@@ -14,7 +15,7 @@ import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/rec
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
-import type { LocalOutcome, LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { LeaderRequest } from '../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
@@ -205,7 +206,7 @@ export class MetadataWorld {
     },
   };
 
-  #execute(partition: PartitionId, request: LeaderRequest): LocalOutcome {
+  #execute(partition: PartitionId, request: LeaderRequest): ReplicaOutcome {
     if (partition === id(0) && request.type === 'read') this.onConfirm();
     if (request.type === 'write') this.onWrite();
     if (partition === id(0) && this.leader.nodeId !== 'n1') {

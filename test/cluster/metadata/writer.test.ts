@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
-import type { LocalOutcome } from '../../../src/cluster/routing/local-replicas.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { hint } from '../routing/router-world.ts';
 import { MetadataWorld } from './metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from './samples.ts';
@@ -67,7 +67,7 @@ test('an empty list of changes succeeds without a request', async () => {
   expect(await write(world)).toBe('written');
 });
 
-const outcomes: readonly LocalOutcome[] = [
+const outcomes: readonly ReplicaOutcome[] = [
   { type: 'not_leader', partition: id(0), hint: hint('n2', 2) },
   { type: 'overloaded', partition: id(0), detail: '', retryAfterMs: 0 },
   { type: 'unknown', partition: id(0), detail: '' },

@@ -30,7 +30,7 @@ export async function readAtDeposedLeader(): Promise<string[]> {
   const write = world.put('n2', 'a', 'new');
   await followerDisk.finish('a');
   await world.settle();
-  if (seen(write)[0] !== 'result') throw new Error('the write was not acknowledged');
+  if (seen(write)[0] !== 'done') throw new Error('the write was not acknowledged');
   world.replicas.set('n1' as NodeId, deposed);
   const read = world.get('n1', 'a');
   await disk.finish('a');

@@ -18,12 +18,12 @@ test.each([n1, n2, n3])('with low space on %s, only writes that need space are r
   const world = await ledByN1();
   const before = world.put('n1', 'a', 'one');
   await world.settle();
-  expect(before.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(before.outcomes).toMatchObject([{ type: 'done' }]);
   const { lastIndex } = world.node('n1').status();
 
   world.lowDisks.set(low, 'too little');
-  expect(world.put('n1', 'a', 'two').outcomes).toEqual(refused);
-  expect(world.propose('n1', put('b', 'x'), { dedup: named('once') }).outcomes).toEqual(refused);
+  expect(world.put('n1', 'a', 'two').outcomes).toMatchObject(refused);
+  expect(world.propose('n1', put('b', 'x'), { dedup: named('once') }).outcomes).toMatchObject(refused);
   await world.settle();
   expect(world.node('n1').status().lastIndex).toBe(lastIndex);
   const read = world.get('n1', 'a');
@@ -32,13 +32,13 @@ test.each([n1, n2, n3])('with low space on %s, only writes that need space are r
   const repeatable = world.propose('n1', del('none'), { dedup: named('again') });
   await world.settle();
   expect(read.outcomes).toMatchObject([{ type: 'value', record: { value: Buffer.from('one') } }]);
-  expect(deleted.outcomes).toMatchObject([{ type: 'result', result: { type: 'deleted' } }]);
-  expect(repeatable.outcomes).toMatchObject([{ type: 'result', result: { type: 'not_found' } }]);
+  expect(deleted.outcomes).toMatchObject([{ type: 'done', result: { type: 'deleted' } }]);
+  expect(repeatable.outcomes).toMatchObject([{ type: 'done', result: { type: 'not_found' } }]);
 
   world.lowDisks.clear();
   const after = world.put('n1', 'a', 'three');
   await world.settle();
-  expect(after.outcomes).toMatchObject([{ type: 'result', result: { type: 'put', created: true } }]);
+  expect(after.outcomes).toMatchObject([{ type: 'done', result: { type: 'put', created: true } }]);
 });
 
 test('writes in flight when space becomes low still complete', async () => {
@@ -49,13 +49,13 @@ test('writes in flight when space becomes low still complete', async () => {
   world.lowDisks.set(n2, 'too little');
   world.stalled.clear();
   await world.settle();
-  expect(asked.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(asked.outcomes).toMatchObject([{ type: 'done' }]);
 });
 
 test('a follower responds not_leader regardless of its disk', async () => {
   const world = await ledByN1();
   world.lowDisks.set(n2, 'too little');
-  expect(world.put('n2', 'a', 'x').outcomes).toEqual([{ type: 'not_leader' }]);
+  expect(world.put('n2', 'a', 'x').outcomes).toMatchObject([{ type: 'not_leader' }]);
 });
 
 test('a low non-voter blocks nothing, and a removed voter counts until its removal commits', async () => {
@@ -65,19 +65,19 @@ test('a low non-voter blocks nothing, and a removed voter counts until its remov
   await world.settle();
   const written = world.put('n1', 'a', 'x');
   await world.settle();
-  expect(written.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(written.outcomes).toMatchObject([{ type: 'done' }]);
 
   world.lowDisks.clear();
   world.lowDisks.set(n3, 'too little');
   world.stalled.add(n2).add(n3);
   world.node('n1').changeConfiguration({ type: 'changeVoters', voters: [1, 2] as ReplicaId[] });
   await world.settle();
-  expect(world.put('n1', 'a', 'y').outcomes).toEqual(refused);
+  expect(world.put('n1', 'a', 'y').outcomes).toMatchObject(refused);
   world.stalled.clear();
   await world.settle();
   const rid = world.put('n1', 'a', 'y');
   await world.settle();
-  expect(rid.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(rid.outcomes).toMatchObject([{ type: 'done' }]);
 });
 
 test.each([

@@ -37,7 +37,7 @@ describe('when the process of the leader is gone', () => {
     expect([...asked]).toEqual([n3]);
     const put = world.put('n3', 'a', '1');
     await world.settle();
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 2 })]);
+    expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 2 } }]);
   });
 
   test('the next voter campaigns a moment later if the first cannot win', async () => {

@@ -18,10 +18,10 @@ describe('a leadership transfer', () => {
     expect(world.leaders.get(n3)).toEqual({ nodeId: n3, term: 2 });
     for (const { outcomes } of [before, meanwhile]) expect(outcomes).toHaveLength(1);
     // Refused means: certainly not applied.
-    expect(meanwhile.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(meanwhile.outcomes).toMatchObject([{ type: 'not_leader' }]);
     const get = world.get('n3', 'b');
     await world.settle();
-    expect(get.outcomes).toMatchObject([{ type: 'value', term: 2, record: undefined }]);
+    expect(get.outcomes).toMatchObject([{ type: 'value', origin: { term: 2 }, record: undefined }]);
   });
 
   test('completes once all earlier writes are committed', async () => {
@@ -31,7 +31,7 @@ describe('a leadership transfer', () => {
     world.node('n1').drive();
     world.node('n1').leadership.transfer(n2);
     await world.settle();
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
+    expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 1 } }]);
     const get = world.get('n2', 'a');
     await world.settle();
     expect(get.outcomes).toEqual([expect.objectContaining({ type: 'value', record: expect.anything() as unknown })]);
@@ -110,11 +110,11 @@ describe('a leadership transfer', () => {
     await world.ticks(2);
     const refused = world.put('n1', 'a', '1');
     await world.settle();
-    expect(refused.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(refused.outcomes).toMatchObject([{ type: 'not_leader' }]);
     await world.ticks(12);
     const put = world.put('n1', 'a', '1');
     await world.settle();
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
+    expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 1 } }]);
   });
 });
 
@@ -179,12 +179,12 @@ describe('a leader that stalled for an election timeout', () => {
     await world.settle();
     expect(world.node('n1').status().role).toBe('follower');
     expect(world.leaders.get(n1)).toBeUndefined();
-    expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
-    expect(world.put('n1', 'b', '1').outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(get.outcomes).toMatchObject([{ type: 'not_leader' }]);
+    expect(world.put('n1', 'b', '1').outcomes).toMatchObject([{ type: 'not_leader' }]);
     expect(put.outcomes).toEqual([]);
     world.stalled.clear();
     await world.ticks(40);
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result' })]);
+    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'done' })]);
   });
 
   test('keeps leading as the only voter, and gives the holders of leases time to renew them', async () => {
@@ -197,7 +197,7 @@ describe('a leader that stalled for an election timeout', () => {
     const range = world.range('n1');
     leader.stalled();
     await world.ticks(10);
-    expect(range.outcomes).toMatchObject([{ type: 'values', term }]);
+    expect(range.outcomes).toMatchObject([{ type: 'values', origin: { term } }]);
     expect(world.leasesDue).toBe(0);
     await world.ticks(12);
     expect(world.leasesDue).toBeGreaterThan(0);
@@ -214,6 +214,6 @@ describe('a leader that stalled for an election timeout', () => {
     world.node('n1').stalled();
     world.cut.clear();
     await world.settle();
-    expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(get.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 });

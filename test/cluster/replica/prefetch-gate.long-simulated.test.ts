@@ -23,14 +23,14 @@ const prepare = (...then: Operation[]): Command => {
 const stored = (world: World, key: string, node = 'n1'): string =>
   Buffer.from(world.storage(node).state(partition).get(Buffer.from(key))?.value ?? '-').toString();
 const revisionOf = ({ outcomes: [one] }: Asked): number =>
-  one?.type === 'result' && 'revision' in one.result ? one.result.revision : NaN;
+  one?.type === 'done' && 'revision' in one.result ? one.result.revision : NaN;
 
 /** Commits a write of `a` while a get still waits for its prefetch. A key that was just read needs none. */
 async function commitPast(world: World, disk: ColdDisk, command: Command): Promise<Asked> {
   stored(world, 'a');
   const asked = world.propose('n1', command);
   await world.settle();
-  expect([seen(asked), disk.started]).toEqual([['result'], ['a']]);
+  expect([seen(asked), disk.started]).toEqual([['done'], ['a']]);
   return asked;
 }
 
@@ -89,7 +89,7 @@ describe('a get', () => {
     for (let count = 0; count < queuedKeysMax + 6; count += 1) world.get('n1', 'cold');
     const asked = [...['cached', 'absent', 'cold'].map((key) => world.get('n1', key)), world.put('n1', 'new', '')];
     await world.settle();
-    expect(asked.flatMap(seen)).toEqual(['value', '-', 'overloaded', 'result']);
+    expect(asked.flatMap(seen)).toEqual(['value', '-', 'overloaded', 'done']);
   });
 });
 
@@ -117,7 +117,7 @@ describe('a write', () => {
     expect(seen(write)).toEqual([]);
     await disk.finish('a');
     await world.settle();
-    expect(seen(write)).toEqual(['result']);
+    expect(seen(write)).toEqual(['done']);
   });
 
   it('never overtakes an earlier one, unless it names no key', async () => {
@@ -128,7 +128,7 @@ describe('a write', () => {
     const abort = world.propose('n1', { type: 'two_phase', step: 'abort', id });
     await disk.finish('b');
     await world.settle();
-    expect([first, second, abort].map(seen)).toEqual([[], [], ['result']]);
+    expect([first, second, abort].map(seen)).toEqual([[], [], ['done']]);
     await disk.finish('a');
     await world.settle();
     expect(stored(world, 'b')).toBe('second');
@@ -171,10 +171,10 @@ describe('a write', () => {
     const { world, disk } = await coldWorld();
     const writes = [world.put('n1', 'a', 'first', 10_000), world.put('n1', 'a', 'second', 200)];
     await world.ticks(2);
-    expect(writes.flatMap(seen)).toEqual(['result', 'result']);
+    expect(writes.flatMap(seen)).toEqual(['done', 'done']);
     await disk.finish('a');
     await world.settle();
-    expect([...writes.flatMap(seen), stored(world, 'a')]).toEqual(['result', 'result', 'second']);
+    expect([...writes.flatMap(seen), stored(world, 'a')]).toEqual(['done', 'done', 'second']);
   });
 
   it('is not proposed after its deadline', async () => {
@@ -226,7 +226,7 @@ it('an atomic read prefetches its keys, and does not observe them locally', asyn
   expect(seen(read)).toEqual([]);
   await disk.finish('b');
   await world.settle();
-  expect(seen(read)).toEqual(['result']);
+  expect(seen(read)).toEqual(['done']);
 });
 
 it('a home does not compare cold keys to issue a transaction id', async () => {

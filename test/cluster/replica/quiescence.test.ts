@@ -38,7 +38,7 @@ test('a read is served at once, after a round that a quorum has confirmed', asyn
   await world.ticks(50);
   const get = world.get('n1', 'a');
   await world.settle();
-  expect(get.outcomes).toEqual([expect.objectContaining({ type: 'value', term: 1 })]);
+  expect(get.outcomes).toMatchObject([{ type: 'value', origin: { term: 1 } }]);
   expect(sent.length).toBeGreaterThanOrEqual(2);
 });
 
@@ -47,7 +47,7 @@ test('a write is acknowledged at once', async () => {
   await world.ticks(50);
   const put = world.put('n1', 'a', 'two');
   await world.settle();
-  expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
+  expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 1 } }]);
 });
 
 test('a quiesced leader that was replaced while isolated serves no read', async () => {
@@ -60,7 +60,7 @@ test('a quiesced leader that was replaced while isolated serves no read', async 
   expect(get.outcomes).toEqual([]);
   // A pending read needs ticks, which enforce its deadline.
   await world.ticks(7);
-  expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
+  expect(get.outcomes).toMatchObject([{ type: 'not_leader' }]);
 });
 
 test('a follower that loses the connection to its leader restarts its timer and elects another', async () => {

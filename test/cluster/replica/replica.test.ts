@@ -1,8 +1,8 @@
 /** One replica as its callers see it: which requests get which response, and when. */
 import { describe, expect, test, vi } from 'vitest';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { Message } from '../../../src/core/raft/types.ts';
-import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { batch, touch } from '../../core/kv/partition.ts';
@@ -24,8 +24,8 @@ describe('a write', () => {
     await world.settle();
     expect(put.outcomes).toEqual([
       {
-        type: 'result',
-        term: 1,
+        type: 'done',
+        origin: { partition: 1, term: 1, nodeId: 'n1' },
         result: { type: 'put', revision: 2, incarnation: 1, created: true, expiresAt: 0 },
         replayed: false,
         logTime: expect.any(Number) as number,
@@ -80,8 +80,8 @@ describe('a write', () => {
   test('on a follower is refused at once', async () => {
     const world = await World.start();
     await world.elect('n1');
-    expect(world.put('n2', 'a', 'one').outcomes).toEqual([{ type: 'not_leader' }]);
-    expect(world.get('n2', 'a').outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(world.put('n2', 'a', 'one').outcomes).toMatchObject([{ type: 'not_leader' }]);
+    expect(world.get('n2', 'a').outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 
   test('that no majority confirmed by its deadline is unknown, and may be applied later', async () => {
@@ -114,7 +114,7 @@ describe('a write', () => {
     expect(lost.outcomes).toEqual([]);
     world.cut.clear();
     await world.ticks(6);
-    expect(lost.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(lost.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 
   test("does not get the result of another leader's write at its index", async () => {
@@ -127,7 +127,7 @@ describe('a write', () => {
     world.put('n2', 'a', 'won');
     world.cut.clear();
     await world.ticks(6);
-    expect(lost.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(lost.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 
   test('is unknown if its leader truncates it and later uses its index again, before that is committed', async () => {
@@ -162,7 +162,7 @@ describe('a write', () => {
     expect(put.outcomes).toEqual([]);
     world.cut.clear();
     await world.ticks(6);
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
+    expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 1 } }]);
   });
 
   test('is not committed by the acknowledgement of a member that has restarted since, even in the same turn', async () => {
@@ -183,7 +183,7 @@ describe('a write', () => {
     expect(put.outcomes).toEqual([]);
     world.isLost = () => false;
     await world.ticks(6);
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result', term: 1 })]);
+    expect(put.outcomes).toMatchObject([{ type: 'done', origin: { term: 1 } }]);
   });
 
   test('beyond the bound on waiting writes is refused as overload', async () => {
@@ -218,7 +218,7 @@ describe('a write', () => {
       const renewal = world.propose('n1', { type: 'lease', step: 'renew', ids, owner: undefined });
       world.stalled.delete(n1);
       await world.settle();
-      expect(renewal.outcomes).toMatchObject([{ type: 'result' }]);
+      expect(renewal.outcomes).toMatchObject([{ type: 'done' }]);
     },
   );
 
@@ -229,13 +229,13 @@ describe('a write', () => {
     expect(world.put('n1', 'a', '2').outcomes).toMatchObject([{ type: 'overloaded' }]);
     const step = leader.split.proposeFirst(encodeCommand({ type: 'split', step: 'drop', keys: [] }), Infinity);
     await world.settle();
-    expect(await step).toMatchObject({ type: 'result' });
+    expect(await step).toMatchObject({ type: 'done' });
   });
 
   test('is refused at once by a leader that has stopped', async () => {
     const world = await World.start();
     (await world.elect('n1')).stop();
-    expect(world.put('n1', 'a', '1').outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(world.put('n1', 'a', '1').outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 });
 
@@ -248,7 +248,7 @@ describe('a read', () => {
     await world.settle();
     expect(get.outcomes).toEqual([]);
     await world.ticks(40);
-    expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(get.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 
   test('that meets its deadline is refused, not unknown', async () => {
@@ -257,7 +257,7 @@ describe('a read', () => {
     world.cut.add(n2).add(n3);
     const get = world.get('n1', 'a', 100);
     await world.ticks(3);
-    expect(get.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(get.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 
   test('reads of one turn share a round', async () => {
@@ -295,7 +295,7 @@ describe('a read', () => {
     world.cut.clear();
     const stale = world.get('n1', 'a');
     await world.ticks(6);
-    expect(stale.outcomes).toEqual([{ type: 'not_leader' }]);
+    expect(stale.outcomes).toMatchObject([{ type: 'not_leader' }]);
   });
 });
 
@@ -350,8 +350,8 @@ test('when the node stops, a write in flight is unknown and all other requests a
   const read = world.get('n1', 'a');
   world.node('n1').stop();
   expect(begun.outcomes).toEqual([expect.objectContaining({ type: 'unknown' })]);
-  expect(queued.outcomes).toEqual([{ type: 'not_leader' }]);
-  expect(read.outcomes).toEqual([{ type: 'not_leader' }]);
+  expect(queued.outcomes).toMatchObject([{ type: 'not_leader' }]);
+  expect(read.outcomes).toMatchObject([{ type: 'not_leader' }]);
 });
 
 test('heartbeats carry log time, which a follower adopts', async () => {
@@ -408,7 +408,7 @@ describe('when the state is written slowly', () => {
     }
     // The next heartbeat tells all followers that the last one is committed.
     await world.ticks(10);
-    expect(puts.map(({ outcomes }) => outcomes[0]?.type)).toEqual(puts.map(() => 'result'));
+    expect(puts.map(({ outcomes }) => outcomes[0]?.type)).toEqual(puts.map(() => 'done'));
     const { commitIndex, appliedIndex } = world.node('n3').status();
     expect(commitIndex).toBe(world.node('n1').status().commitIndex);
     expect(appliedIndex).toBeLessThan(commitIndex / 2);
@@ -434,7 +434,7 @@ describe('when the state is written slowly', () => {
     expect(world.storage(n1).stagedBytes()).toBeLessThan(pendingBytesMax + 4000);
     world.stateStalled.clear();
     await world.ticks(15);
-    expect(touches.map(({ outcomes }) => outcomes[0]?.type)).toEqual(keys.map(() => 'result'));
+    expect(touches.map(({ outcomes }) => outcomes[0]?.type)).toEqual(keys.map(() => 'done'));
     expect(world.node(n1).machineState()).toMatchObject({ expiring: keys.length });
     expect(world.node(n1).status().appliedIndex).toBe(world.node('n2').status().appliedIndex);
   });
@@ -451,7 +451,7 @@ describe('when the state is written slowly', () => {
     ];
     await world.settle();
     expect(world.storage('n1').stagedBytes()).toBeGreaterThan(pendingBytesMax);
-    expect(taken.map(({ outcomes }) => outcomes[0]?.type)).toEqual(['result', 'result', 'result']);
+    expect(taken.map(({ outcomes }) => outcomes[0]?.type)).toEqual(['done', 'done', 'done']);
     const get = world.get('n1', 'c');
     const refused = world.put('n1', 'd', '');
     await world.settle();

@@ -19,7 +19,7 @@ export async function staleUnderUnknowingLeader(
     (from === 'n1' && 'leaderCommit' in message && message.leaderCommit > commitIndex);
   const { outcomes } = world.put('n1', 'a', 'two');
   await world.settle();
-  if (outcomes[0]?.type !== 'result') throw new Error(`not committed: ${JSON.stringify(outcomes)}`);
+  if (outcomes[0]?.type !== 'done') throw new Error(`not committed: ${JSON.stringify(outcomes)}`);
   world.cut.add('n1' as NodeId);
   await world.elect('n2');
   if (world.node('n2').status().commitIndex !== commitIndex) throw new Error('n2 knows what n1 has committed');

@@ -1,4 +1,5 @@
 /** Three replicas of one partition over memory storage; the test decides what is delivered and what becomes durable. */
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { put } from '../../core/kv/partition.ts';
 import { defaults, type SnapshotConfig } from '../../../src/config/config.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
@@ -8,7 +9,7 @@ import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import type { Message, ReplicaId } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId, ReplicaDescriptor } from '../../../src/core/ports/ids.ts';
-import type { ReplicaOutcome, SnapshotDue } from '../../../src/cluster/replica/options.ts';
+import type { SnapshotDue } from '../../../src/cluster/replica/options.ts';
 import type { ReadQuery } from '../../../src/cluster/replica/pending.ts';
 import type { TermStampService } from '../../../src/cluster/stamps/term-stamps.ts';
 import { bootstrapConfiguration } from '../../../src/cluster/replica/initial-configuration.ts';
@@ -143,6 +144,7 @@ export class World {
     this.#rangeSlots.set(nodeId, rangeSlots);
     const replica = new Replica({
       writes: { add: ({ start }) => start({ suspend: ignore, resume: ignore, end: ignore }) },
+      diskWaitMs: () => 0,
       rangeSlots,
       takeTurn: (cost, request) => this.takeTurn(cost, request),
       partition,

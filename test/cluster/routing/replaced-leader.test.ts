@@ -1,6 +1,6 @@
 /** A request whose leader stays silent, while the forwarding node learns of the next leader. */
 import { describe, expect, test } from 'vitest';
-import type { LocalOutcome } from '../../../src/cluster/routing/local-replicas.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import type { KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { named, put } from '../../core/kv/partition.ts';
@@ -15,7 +15,7 @@ const keyed: KvRequest = { type: 'write', key: read.key, body: encodeCommand(put
 const overloaded = { type: 'overloaded', partition, detail: 'too much', retryAfterMs: 0 } as const;
 
 /** n2 gets the request, and n3 replaces it. n2 then responds with `late`, or the connection is lost. */
-function frozenLeader(late?: LocalOutcome, successor = 'n3'): World {
+function frozenLeader(late?: ReplicaOutcome, successor = 'n3'): World {
   const world = new World();
   world.elect('n2', 3);
   const resumed = new Promise<void>((resolve) => world.clock.after(resumedAtMs, resolve));
@@ -52,11 +52,11 @@ describe('a write with an idempotency key', () => {
     expect(await frozenLeader().run('n1', keyed)).toEqual({ outcome: success('n3', 4, keyed), tookMs: electedAtMs });
   });
 
-  test.each<[string, LocalOutcome]>([
+  test.each<[string, ReplicaOutcome]>([
     ['is refused', overloaded],
     [
       'finds its retry slot expired',
-      { ...success('n3', 4, keyed), result: { type: 'session_expired' } } as LocalOutcome,
+      { ...success('n3', 4, keyed), result: { type: 'session_expired' } } as ReplicaOutcome,
     ],
   ])('is unknown if its repetition %s, because the first attempt may have been applied', async (_, outcome) => {
     const world = frozenLeader();
@@ -70,7 +70,7 @@ describe('a write with an idempotency key', () => {
     expect((await world.run('n1', keyed, { timeoutMs: 1000 })).outcome.type).toBe('unknown');
   });
 
-  test.each<[string, LocalOutcome, object]>([
+  test.each<[string, ReplicaOutcome, object]>([
     ['its result', success('n2', 3, keyed), success('n2', 3, keyed)],
     ['that it had no effect', { type: 'not_leader', partition, hint: hint('n3', 4) }, overloaded],
   ])('whose repetition is refused is settled when the old leader reports %s', async (_, late, expected) => {

@@ -1,10 +1,11 @@
 /** A few nodes with a router each, over a scripted network and scripted replicas. */
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { put } from '../../core/kv/partition.ts';
 import { decode, encode } from '@msgpack/msgpack';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { buildPartitionMap, createPartitionMap, type PartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { Router, type RouterLimits } from '../../../src/cluster/routing/router.ts';
-import type { LocalOutcome, RoutedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { RoutedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { KvOutcome, KvRequest, RequestOptions, StaleValue } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Term } from '../../../src/core/raft/types.ts';
@@ -57,7 +58,7 @@ export class FakeReplica implements RoutedReplicas {
   stale: StaleValue | undefined;
   executed: KvRequest[] = [];
   readonly #nodeId: NodeId;
-  answer: ((request: KvRequest) => LocalOutcome | Promise<LocalOutcome>) | undefined;
+  answer: ((request: KvRequest) => ReplicaOutcome | Promise<ReplicaOutcome>) | undefined;
 
   constructor(nodeId: NodeId) {
     this.#nodeId = nodeId;
@@ -79,15 +80,15 @@ export class FakeReplica implements RoutedReplicas {
     return this.knows;
   }
 
-  perform(id: PartitionId, request: KvRequest, _deadlineAt: number, answer: (outcome: LocalOutcome) => void): void {
+  perform(id: PartitionId, request: KvRequest, _deadlineAt: number, answer: (outcome: ReplicaOutcome) => void): void {
     void this.execute(id, request).then(answer);
   }
 
-  read(id: PartitionId, request: KvRequest, _options: unknown, answer: (outcome: LocalOutcome) => void): void {
+  read(id: PartitionId, request: KvRequest, _options: unknown, answer: (outcome: ReplicaOutcome) => void): void {
     void this.execute(id, request).then(answer);
   }
 
-  async execute(id: PartitionId, request: KvRequest): Promise<LocalOutcome> {
+  async execute(id: PartitionId, request: KvRequest): Promise<ReplicaOutcome> {
     this.executed.push(request);
     if (this.answer !== undefined) return this.answer(request);
     if (this.knows?.nodeId !== this.#nodeId) return { type: 'not_leader', partition: id, hint: this.knows };

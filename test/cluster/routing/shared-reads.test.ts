@@ -3,9 +3,10 @@ import { encode } from '@msgpack/msgpack';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import type { PeerStamp } from '../../../src/cluster/stamps/confirmers.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
-import type { LocalOutcome, StampedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
+import type { StampedReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import { readManyRpc, type ReadRequest } from '../../../src/cluster/routing/shared-read-messages.ts';
 import { SharedReads } from '../../../src/cluster/routing/shared-reads.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
@@ -81,7 +82,7 @@ class World {
     return shared;
   }
 
-  #outcome(name: string, partition: PartitionId): LocalOutcome {
+  #outcome(name: string, partition: PartitionId): ReplicaOutcome {
     if (this.deposed.has(partition)) return { type: 'not_leader', partition, hint: undefined };
     const record = { value: Buffer.alloc(this.valueBytes), contentType: '', revision: 7, incarnation: 1, expiresAt: 0 };
     const page = { values: [{ key: Buffer.from('k'), record }], moreAfter: undefined };

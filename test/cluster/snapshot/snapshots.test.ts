@@ -83,7 +83,7 @@ describe('a follower that lacks compacted entries', () => {
     world.cut.add(n2);
     const put = world.put('n1', 'after', 'x');
     await world.settle();
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result' })]);
+    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'done' })]);
     await world.ticks(aWhile);
     expect(follower.machineState()).toEqual(leader.machineState());
   });
@@ -276,7 +276,7 @@ describe('a client of a replica that installs a snapshot', () => {
     const put = world.put('n1', 'k49', 'new');
     await world.settle();
     expect(get.outcomes).toEqual([expect.objectContaining({ type: 'value' })]);
-    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'result' })]);
+    expect(put.outcomes).toEqual([expect.objectContaining({ type: 'done' })]);
   });
 });
 

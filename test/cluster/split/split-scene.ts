@@ -3,12 +3,11 @@ import type { GroupView } from '../../../src/cluster/admin/group-members.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { SplitRecord } from '../../../src/cluster/map/split-records.ts';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
-import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
-import type { LocalOutcome } from '../../../src/cluster/routing/local-replicas.ts';
 import type { LeaderRequest } from '../../../src/cluster/routing/requests.ts';
 import type { RowStorage } from '../../../src/cluster/split/rows.ts';
 import { SplitHost } from '../../../src/cluster/split/split-host.ts';
@@ -17,7 +16,6 @@ import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
 import type { SplitCommand } from '../../../src/core/kv/commands/split.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import type { Term } from '../../../src/core/raft/types.ts';
 import { put } from '../../core/kv/partition.ts';
 import { upper } from '../../core/kv/split-partition.ts';
 import { bootstrap } from '../bootstrap/initial-members.ts';
@@ -118,7 +116,7 @@ export class SplitScene {
     return new Promise((resolve) => {
       leader.submit(
         { body: encodeCommand(put(key, value)) },
-        { ...caller, answer: (outcome) => resolve(outcome.type === 'result' && outcome.result.type === 'put') },
+        { ...caller, answer: (outcome) => resolve(outcome.type === 'done' && outcome.result.type === 'put') },
       );
     });
   }
@@ -143,17 +141,13 @@ export class SplitScene {
     return result;
   }
 
-  #execute(partition: PartitionId, request: LeaderRequest): Promise<LocalOutcome> {
+  #execute(partition: PartitionId, request: LeaderRequest): Promise<ReplicaOutcome> {
     if (request.type !== 'write') throw new Error(`unexpected ${request.type}`);
     const command = decodeCommand(request.body).command as SplitCommand;
     const replica = this.#worldOf(partition).node('n1');
-    const proposed = new Promise<LocalOutcome>((resolve) => {
-      const answer = (outcome: ReplicaOutcome): void => {
-        if (outcome.type !== 'result') return resolve({ type: 'not_leader', partition, hint: undefined });
-        resolve({ ...outcome, type: 'done', origin: { partition, nodeId: n1, term: outcome.term as Term } });
-      };
-      replica.submit({ body: request.body }, { ...caller, answer });
-    });
+    const proposed = new Promise<ReplicaOutcome>((answer) =>
+      replica.submit({ body: request.body }, { ...caller, answer }),
+    );
     return this.#report(command.step === 'load' ? `load ${command.loads}` : command.step, proposed);
   }
 

@@ -18,13 +18,8 @@ import type {
 } from '../../../src/cluster/admin/status-types.ts';
 import type { StopOutcome } from '../../../src/cluster/admin/stop-guard.ts';
 import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.ts';
-import type {
-  OutcomeCallbacks,
-  KvOutcome,
-  KvRequest,
-  Origin,
-  RequestOptions,
-} from '../../../src/cluster/routing/requests.ts';
+import type { Origin } from '../../../src/cluster/replica/outcomes.ts';
+import type { OutcomeCallbacks, KvOutcome, KvRequest, RequestOptions } from '../../../src/cluster/routing/requests.ts';
 import { evaluate } from '../../../src/cluster/replica/read/atomic-reads.ts';
 import type { Admin } from '../../../src/server/service/admin.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';

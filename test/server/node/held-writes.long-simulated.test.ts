@@ -31,7 +31,7 @@ test('a write of the metadata group passes a write queue that refuses all others
     const body = encodeCommand({ type: 'sweep', expire: [], forget: [] });
     return new Promise((answer) => leader.submit({ body }, { deadlineAt: Infinity, account: nodeAccount, answer }));
   });
-  expect((await nodes.done(Promise.all(outcomes))).outcome).toMatchObject([{ type: 'result' }, { type: 'overloaded' }]);
+  expect((await nodes.done(Promise.all(outcomes))).outcome).toMatchObject([{ type: 'done' }, { type: 'overloaded' }]);
 });
 
 describe.each(Object.entries(holds))('in %s', (_place, hold) => {

@@ -1,8 +1,8 @@
 /** A group recovered from one of three replicas keeps its log and state under a new id, and ignores the old ids. */
 import { expect, test } from 'vitest';
+import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
-import type { ReplicaOutcome } from '../../../src/cluster/replica/options.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { openMemoryStorage } from '../../../src/testing/sim/memory-storage.ts';
 import { World } from '../../cluster/replica/world.ts';
@@ -58,7 +58,7 @@ test('it elects itself, keeps its whole log, and never reuses a version', async 
   expect(gets.map(({ outcomes }) => valueOf(outcomes[0]))).toEqual(['acknowledged', 'only here']);
   // The no-op, two writes, the configuration, another no-op.
   const result = { type: 'put', revision: 2 ** 44 + 6, incarnation: 2, created: true, expiresAt: 0 };
-  expect(put.outcomes).toMatchObject([{ type: 'result', result }]);
+  expect(put.outcomes).toMatchObject([{ type: 'done', result }]);
 });
 
 test('an old member that requests votes is told of its removal and has no effect', async () => {
@@ -106,5 +106,5 @@ test('it grows by adding replicas, and every later leader keeps the generation',
   const put = world.put('n2', 'c', 'new');
   await world.settle();
   expect(get.outcomes.map(valueOf)).toEqual(['acknowledged']);
-  expect(put.outcomes).toMatchObject([{ type: 'result', result: { type: 'put', incarnation: 2 } }]);
+  expect(put.outcomes).toMatchObject([{ type: 'done', result: { type: 'put', incarnation: 2 } }]);
 });

@@ -1,6 +1,7 @@
 /** The ports of a service on virtual time, with partitions that respond as a test tells them to. */
 import type { PartitionDescriptor } from '../../../src/cluster/map/descriptors.ts';
-import type { KvOutcome, KvRequest, Origin } from '../../../src/cluster/routing/requests.ts';
+import type { Origin } from '../../../src/cluster/replica/outcomes.ts';
+import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';

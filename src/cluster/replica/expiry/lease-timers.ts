@@ -10,7 +10,8 @@ import { encodeCommand } from '../../../core/kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
 import { isExpired, type StateWrite } from '../../../core/kv/types.ts';
 import type { LeaseRows, LeaseTableName, RowPage, Storage } from '../../../core/ports/storage.ts';
-import type { ReplicaOptions, ReplicaOutcome } from '../options.ts';
+import type { ReplicaOptions } from '../options.ts';
+import type { ReplicaOutcome } from '../outcomes.ts';
 import { isAttached, KeyPage, type LeaseTables } from '../read/lease-reads.ts';
 
 export interface LeaseTimersOptions

@@ -16,11 +16,11 @@ import type { SweepCommand } from '../../../core/kv/commands/sweep.ts';
 import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { ExpiringKey, MachineState, RememberedAt, StateReader, StateWrite } from '../../../core/kv/types.ts';
-import type { ReplicaOutcome } from '../options.ts';
 import type { LimitsConfig, StateConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage, TimePosition, TimeRange } from '../../../core/ports/storage.ts';
+import { isCommitted, type ReplicaOutcome } from '../outcomes.ts';
 
 export type SweepLimits = Pick<
   StateConfig,
@@ -184,9 +184,9 @@ export class Sweeper {
       const now = clock.monotonicMs();
       this.#restsUntil = now + (now - startedAt) * (100 / sweepPercent - 1);
       // After any other outcome, the next scan finds the remaining items again.
-      if (outcome.type !== 'result') return;
+      if (!isCommitted(outcome)) return;
       // A key that was locked in the meantime is still there, and must be found again.
-      if (outcome.result.type === 'swept' && outcome.result.expired === unlocked.length)
+      if (outcome.type === 'done' && outcome.result.type === 'swept' && outcome.result.expired === unlocked.length)
         this.#expiringKeys.swept(due.map(positionOfKey));
       this.#idempotencyRecords.swept(old);
     });

@@ -13,7 +13,7 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type CommandResult, type StateReader, type Trial } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import { removeExpired } from './expired-keys.ts';
 import type { RangeReadsOptions } from './range-reads.ts';
@@ -41,7 +41,7 @@ export interface Collected extends Observation {
 
 export interface AtomicReadOptions extends Pick<
   RangeReadsOptions,
-  'state' | 'now' | 'term' | 'point' | 'range' | 'locks' | 'propose'
+  'state' | 'now' | 'outcomes' | 'point' | 'range' | 'locks' | 'propose'
 > {
   readonly changes: Pick<ChangeLog, 'read'>;
 }
@@ -57,15 +57,14 @@ export function collect(
   read: Waiting<ReplicaOutcome>,
   lockWaits = 0,
 ): void {
-  const { state, now, term, locks, propose, point } = options;
-  if (!servesCommand(options.range(), query.share)) return read.answer({ type: 'moved' });
-  if (isRestoring(state.restoreRecord())) return read.answer({ type: 'restoring' });
+  const { state, now, outcomes, locks, point } = options;
+  if (!servesCommand(options.range(), query.share)) return read.answer(outcomes.moved());
+  if (isRestoring(state.restoreRecord())) return read.answer(outcomes.restoring());
   const logTime = now();
-  const done = (result: CommandResult) => ({ type: 'result', term: term(), result, replayed: false, logTime }) as const;
   const keys = anyCommand.keys(query.share);
   const locked = keys.find((key) => state.transactions().isLocked(key));
   if (locked !== undefined) {
-    if (lockWaits === lockWaitsMax) return read.answer(done({ type: 'locked' }));
+    if (lockWaits === lockWaitsMax) return read.answer(outcomes.done({ type: 'locked' }, logTime));
     return locks.whenUnlocked(locked, read, () => collect(options, query, read, lockWaits + 1));
   }
   const expired = keys.flatMap((key) => {
@@ -73,16 +72,17 @@ export function collect(
     return header !== undefined && isExpired(header, logTime) ? { key, ...header } : [];
   });
   if (expired.length > 0) {
-    return removeExpired(propose, expired, read.deadlineAt, (failure) => {
+    return removeExpired(options, expired, read.deadlineAt, (failure) => {
       if (failure === undefined) collect(options, query, read, lockWaits);
       else read.answer(failure);
     });
   }
   const result = evaluate(state, query, logTime);
-  if (result.type !== 'prepared') return read.answer(done(result));
+  if (result.type !== 'prepared') return read.answer(outcomes.done(result, logTime));
   const current = observe(state, point(), keys);
   const isUnchanged = query.previous !== undefined && !hasChanged(options, keys, { previous: query.previous, current });
-  read.answer({ collected: { isUnchanged, ...current }, ...done(result) });
+  const collected = { isUnchanged, ...current };
+  read.answer({ collected, type: 'done', origin: outcomes.origin(), result, logTime, replayed: false });
 }
 
 /** `state` is applied up to `point`. It may be outdated, and its keys may be locked or expired. */

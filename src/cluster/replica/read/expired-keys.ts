@@ -1,20 +1,20 @@
 /** Removes the expired keys that a read has met, so that the read may report them as absent. */
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { Version } from '../../../core/kv/types.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import { isCommitted, type Outcomes, type ReplicaOutcome } from '../outcomes.ts';
 
 export type Propose = (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;
 
 export function removeExpired(
-  propose: Propose,
+  { propose, outcomes }: { readonly propose: Propose; readonly outcomes: Outcomes },
   keys: readonly (Version & { readonly key: Uint8Array })[],
   deadlineAt: number,
   done: (failure?: ReplicaOutcome) => void,
 ): void {
   const expire = keys.map(({ key, revision, incarnation }) => ({ key, version: { revision, incarnation } }));
   propose(encodeCommand({ type: 'sweep', expire, forget: [] }), deadlineAt, (outcome) => {
-    if (outcome.type === 'result') return done();
+    if (isCommitted(outcome)) return done();
     // The read itself had no effect, so it may be retried on any node.
-    done(outcome.type === 'overloaded' ? outcome : { type: 'not_leader' });
+    done(outcome.type === 'overloaded' ? outcome : outcomes.notLeader());
   });
 }

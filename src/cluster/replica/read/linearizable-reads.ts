@@ -19,12 +19,14 @@
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
 import { type Confirmer, Confirmers, type PeerStamp } from '../../stamps/confirmers.ts';
-import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { ReplicaLimits } from '../options.ts';
 import type { TermStampService } from '../../stamps/term-stamps.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 
 export interface LinearizableReadsOptions {
+  readonly outcomes: Outcomes;
   readonly self: NodeId;
   readonly raft: Pick<Raft, 'readIndex' | 'readIndexWith' | 'committedBound'>;
   readonly limits: Pick<ReplicaLimits, 'pendingRequestsMax'>;
@@ -37,8 +39,6 @@ export interface LinearizableReadsOptions {
   /** The read may be served now. */
   readonly onDue: (read: WaitingRead<ReplicaOutcome>) => void;
 }
-
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class LinearizableReads {
   readonly #options: LinearizableReadsOptions;
@@ -69,15 +69,14 @@ export class LinearizableReads {
 
   /** The read gets exactly one response, within about a tick of its deadline. */
   add(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
-    if (!this.#options.leads()) return read.answer(notLeader);
+    if (!this.#options.leads()) return read.answer(this.#options.outcomes.notLeader());
     if (stamp !== undefined && this.#isConfirmedBy(stamp)) return this.#options.onDue(read);
     if (this.#maybeServeTentatively(read)) return;
     const { pendingRequestsMax } = this.#options.limits;
     if (this.size >= pendingRequestsMax) {
-      return read.answer({
-        type: 'overloaded',
-        detail: `${pendingRequestsMax} reads are already waiting for this partition`,
-      });
+      return read.answer(
+        this.#options.outcomes.overloaded(`${pendingRequestsMax} reads are already waiting for this partition`),
+      );
     }
     // If the carried stamp is newer than the known one, run a round. A quiesced group would otherwise never learn the
     // new stamp. The round wakes it, and its heartbeats then reach every follower.
@@ -112,7 +111,10 @@ export class LinearizableReads {
     if ((raft.committedBound() ?? Infinity) > appliedIndex()) return false;
     const readIn = term();
     // Safety: an outcome names the term in which the read ended, and a write in a later term must not confirm it.
-    onDue({ ...read, answer: (outcome) => read.answer(term() === readIn ? outcome : notLeader) });
+    onDue({
+      ...read,
+      answer: (outcome) => read.answer(term() === readIn ? outcome : this.#options.outcomes.notLeader()),
+    });
     return true;
   }
 
@@ -146,7 +148,7 @@ export class LinearizableReads {
   ): void {
     const { leads, appliedIndex, onDue } = this.#options;
     this.#awaitingStamp -= 1;
-    if (this.#stopped) return read.answer(notLeader);
+    if (this.#stopped) return read.answer(this.#options.outcomes.notLeader());
     if (isSame && leads() && index <= appliedIndex()) return onDue(read);
     // The shortcut did not succeed, so fall back to a round of this group.
     this.#addToGroup(read);
@@ -185,15 +187,15 @@ export class LinearizableReads {
 
   /** A read has no effect, so one that timed out may be retried on any node. */
   expire(nowMs: number): void {
-    for (const read of this.#pending.expire(nowMs)) read.answer(notLeader);
+    for (const read of this.#pending.expire(nowMs)) read.answer(this.#options.outcomes.notLeader());
   }
 
   stop(): void {
     this.#stopped = true;
-    for (const read of this.#pending.drain()) read.answer(notLeader);
+    for (const read of this.#pending.drain()) read.answer(this.#options.outcomes.notLeader());
   }
 
   #refuse(context: number): void {
-    for (const read of this.#pending.refuse(context)) read.answer(notLeader);
+    for (const read of this.#pending.refuse(context)) read.answer(this.#options.outcomes.notLeader());
   }
 }

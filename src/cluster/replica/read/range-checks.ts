@@ -18,11 +18,13 @@ import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { StateReader } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
 import { coversRange, type WholeRange } from '../lineage.ts';
-import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { ReplicaLimits } from '../options.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import { ChangedKeys, sliceBytes } from './changed-keys.ts';
 
 export interface RangeChecksOptions {
+  readonly outcomes: Outcomes;
   readonly state: Pick<StateReader, 'transactions' | 'restoreRecord'>;
   readonly changes: Pick<ChangeLog, 'readKeys'>;
   readonly clock: Clock;
@@ -32,7 +34,6 @@ export interface RangeChecksOptions {
   /** The applied position. */
   readonly point: () => ChangePoint;
   readonly range: () => RangeRecord;
-  readonly term: () => number;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
   readonly onFailure: (error: unknown) => void;
@@ -48,8 +49,6 @@ interface NameRange {
 /** The most log that one check reads, times the limit factor. Its transaction keeps keys locked meanwhile. */
 export const checkedBytesMax = 4 * 1024 * 1024;
 
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-
 export class RangeChecks {
   readonly #options: RangeChecksOptions;
   readonly #changed: ChangedKeys;
@@ -63,7 +62,7 @@ export class RangeChecks {
     void this.#check(query, read.deadlineAt)
       .catch((error: unknown) => {
         this.#options.onFailure(error);
-        return notLeader;
+        return this.#options.outcomes.notLeader();
       })
       .then(read.answer);
   }
@@ -73,12 +72,17 @@ export class RangeChecks {
    * In the opposite order, a transaction that finished in between would be in neither.
    */
   async #check(query: UnchangedQuery & WholeRange, deadlineAt: number): Promise<ReplicaOutcome> {
-    const { state, now, point, term } = this.#options;
+    const { state, now, point, outcomes } = this.#options;
     const { ranges, own } = query;
-    if (!coversRange(this.#options.range(), query)) return { type: 'moved' };
-    if (isRestoring(state.restoreRecord())) return { type: 'restoring' };
+    if (!coversRange(this.#options.range(), query)) return outcomes.moved();
+    if (isRestoring(state.restoreRecord())) return outcomes.restoring();
     const applied = point();
-    const respond = (verdict: RangeStatus): ReplicaOutcome => ({ type: 'point', term: term(), ...applied, verdict });
+    const respond = (verdict: RangeStatus): ReplicaOutcome => ({
+      type: 'point',
+      origin: outcomes.origin(),
+      point: applied,
+      verdict,
+    });
     if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
       return respond('too_old');
     }
@@ -89,7 +93,7 @@ export class RangeChecks {
     const locks = this.#checkLocks(names, own);
     if (locks === 'locked') return respond(locks);
     const history = await this.#checkLog(names, applied, deadlineAt);
-    if (history === undefined) return notLeader;
+    if (history === undefined) return outcomes.notLeader();
     return respond(history === 'unchanged' ? locks : history);
   }
 

@@ -12,7 +12,8 @@ import { lockName } from '../../../core/kv/transaction-table.ts';
 import type { KeyRange, RangePage, StateReader } from '../../../core/kv/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import { coversRange } from '../lineage.ts';
-import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { ReplicaLimits } from '../options.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { WaitingRead } from '../pending.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
@@ -28,6 +29,7 @@ type RangeQuery = Exclude<Read['query'], { readonly type: 'key' | 'point' | 'unc
 type PageQuery = Extract<RangeQuery, { type: 'range' }>;
 
 export interface RangeReadsOptions {
+  readonly outcomes: Outcomes;
   readonly partition: PartitionId;
   readonly state: StateReader;
   readonly storage: Pick<Storage, 'values' | 'leaseIndex'>;
@@ -63,13 +65,7 @@ type BlockedRead =
 
 const leaseScanKeys = 128;
 
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-const moved: ReplicaOutcome = { type: 'moved' };
-const restoring: ReplicaOutcome = { type: 'restoring' };
-const tooSlow: ReplicaOutcome = {
-  type: 'overloaded',
-  detail: "the partition's leader is too slow to read the range within the timeout; retry, or raise the timeout",
-};
+const tooSlow = "the partition's leader is too slow to read the range within the timeout; retry, or raise the timeout";
 
 export class RangeReads {
   readonly #options: RangeReadsOptions;
@@ -82,13 +78,13 @@ export class RangeReads {
   }
 
   answer(query: RangeQuery, request: Read): void {
-    const { clock, limits, onFailure } = this.#options;
+    const { clock, limits } = this.#options;
     const leftMs = request.deadlineAt - clock.monotonicMs();
     // A node that is too slow for a read also runs its timers late.
     const marginMs = Math.min(Math.max(2 * limits.tickMs, leftMs / 10), leftMs / 4);
     const read = { giveUpAt: request.deadlineAt - marginMs, keys: keysOf(query), ...request };
     const reading = query.type === 'range' ? this.#readRange(query, read) : this.#readLeases(query, read);
-    void reading.catch((error: unknown) => failedBy(error, onFailure)).then(request.answer);
+    void reading.catch((error: unknown) => this.#failedBy(error)).then(request.answer);
   }
 
   /**
@@ -123,10 +119,10 @@ export class RangeReads {
    * checks the partition's range, which a split may have narrowed while the read waited.
    */
   async #readPage(query: PageQuery, beganAt: number, { giveUpAt }: TimedRead): Promise<ReplicaOutcome | BlockedRead> {
-    const { partition, storage, clock, limits, term } = this.#options;
+    const { partition, storage, clock, limits, outcomes } = this.#options;
     const whole = query.range;
     const owned = this.#options.range();
-    if (!coversRange(owned, query)) return moved;
+    if (!coversRange(owned, query)) return outcomes.moved();
     const lockedAt = this.#firstLock(whole, this.#options.locks.scanStalledMs());
     const range = lockedAt === undefined ? whole : before(whole, lockedAt);
     if (this.#firstLock(range, -Infinity) !== undefined) return { type: 'locked', range, isStalled: false };
@@ -154,7 +150,12 @@ export class RangeReads {
       else return { type: 'locked', range: through(whole, lockedAt), isStalled: true };
     }
     if (range.countOnly === true) page = { ...page, values: [], counted: (found.counted ?? 0) + values.length };
-    return { type: 'values', term: term(), page: point === undefined ? page : { ...page, point }, logTime };
+    return {
+      type: 'values',
+      origin: outcomes.origin(),
+      page: point === undefined ? page : { ...page, point },
+      logTime,
+    };
   }
 
   /** The first key, in the direction of reading, that has been locked for at least `ageMs`. */
@@ -190,7 +191,7 @@ export class RangeReads {
     // Another read's failure, such as its timeout, is not this one's.
     if (this.#checkpoint !== undefined) return this.#checkpoint.then(() => undefined);
     const checkpoint = new Promise<ReplicaOutcome | undefined>((resolve) => {
-      removeExpired(this.#options.propose, [], deadlineAt, resolve);
+      removeExpired(this.#options, [], deadlineAt, resolve);
     }).finally(() => (this.#checkpoint = undefined));
     this.#checkpoint = checkpoint;
     return checkpoint;
@@ -198,21 +199,21 @@ export class RangeReads {
 
   /** Safety: a replica that was deposed or removed meanwhile may have lost the state that it read, and missed rows. */
   async #readLeases(request: Extract<RangeQuery, { type: 'leases' }>, read: TimedRead): Promise<ReplicaOutcome> {
-    const { state, now, term, range, leads } = this.#options;
+    const { state, now, term, range, leads, outcomes } = this.#options;
     const { query } = request;
     // A cleanup finds the children in the records of its leases.
     const isOfWholeRange = query.type === 'list' || (query.type === 'keys' && !query.includeObsolete);
     const isServed = (): boolean => (isOfWholeRange ? coversRange(range(), request) : range().isOpen);
     const readIn = term();
     const work = async (): Promise<ReplicaOutcome> => {
-      if (!isServed()) return moved;
+      if (!isServed()) return outcomes.moved();
       const logTime = now();
       const result = await readLeases(this.#options, query, logTime);
-      if (term() !== readIn || !leads()) return notLeader;
-      return isServed() ? { type: 'result', term: readIn, result, replayed: false, logTime } : moved;
+      if (term() !== readIn || !leads()) return outcomes.notLeader();
+      return isServed() ? outcomes.done(result, logTime) : outcomes.moved();
     };
     if (query.type !== 'records') return this.#inSlot(read, work);
-    return isRestoring(state.restoreRecord()) ? restoring : work();
+    return isRestoring(state.restoreRecord()) ? outcomes.restoring() : work();
   }
 
   /** Starts `work` in this turn if a slot is free. Safety: a replica that stopped meanwhile may have lost its state. */
@@ -220,15 +221,15 @@ export class RangeReads {
     read: TimedRead,
     work: () => Promise<Found>,
   ): Promise<Found | ReplicaOutcome> {
-    const { state, slots, leads } = this.#options;
+    const { state, slots, leads, outcomes } = this.#options;
     const wanted = { account: read.account ?? nodeAccount, keys: read.keys, giveUpAt: read.giveUpAt };
     const slot = slots.maybeTake(wanted) ?? (await this.#waitForSlot(wanted));
-    if (typeof slot === 'string') return { type: 'overloaded', detail: slot };
+    if (typeof slot === 'string') return outcomes.overloaded(slot);
     const run = async (): Promise<Found | ReplicaOutcome> => {
       let found: Found | undefined;
       try {
-        if (!leads()) return notLeader;
-        return isRestoring(state.restoreRecord()) ? restoring : (found = await work());
+        if (!leads()) return outcomes.notLeader();
+        return isRestoring(state.restoreRecord()) ? outcomes.restoring() : (found = await work());
       } finally {
         slot.release(found === undefined ? 0 : keysVisited(found, read.keys));
       }
@@ -247,16 +248,24 @@ export class RangeReads {
 
   /** Work that is late continues and keeps its slot, but the read no longer waits for it. */
   #inTime<Found>(work: Promise<Found>, { giveUpAt }: TimedRead): Promise<Found | ReplicaOutcome> {
-    const { clock, leads, onFailure } = this.#options;
+    const { clock, leads, outcomes } = this.#options;
     return new Promise((resolve) => {
       const delayMs = Math.max(0, Math.floor(giveUpAt - clock.monotonicMs()));
-      const cancelTimer = clock.after(delayMs, () => resolve(leads() ? tooSlow : notLeader));
+      const cancelTimer = clock.after(delayMs, () =>
+        resolve(leads() ? outcomes.overloaded(tooSlow) : outcomes.notLeader()),
+      );
       const end = (found: Found | ReplicaOutcome): void => {
         cancelTimer();
         resolve(found);
       };
-      work.then(end, (error: unknown) => end(failedBy(error, onFailure)));
+      work.then(end, (error: unknown) => end(this.#failedBy(error)));
     });
+  }
+
+  /** Any error but corruption means that storage has failed or closed, which stops the node. */
+  #failedBy(error: unknown): ReplicaOutcome {
+    if (error instanceof Error && error.name === 'StorageCorruption') this.#options.onFailure(error);
+    return this.#options.outcomes.notLeader();
   }
 }
 
@@ -271,12 +280,6 @@ function keysVisited(found: ReplicaOutcome | BlockedRead, keysMax: number): numb
   if (found.type !== 'values') return keysMax;
   const { values, counted = values.length, moreAfter } = found.page;
   return moreAfter === undefined ? counted : keysMax;
-}
-
-/** Any error but corruption means that storage has failed or closed, which stops the node. */
-function failedBy(error: unknown, onFailure: RangeReadsOptions['onFailure']): ReplicaOutcome {
-  if (error instanceof Error && error.name === 'StorageCorruption') onFailure(error);
-  return notLeader;
 }
 
 /** The part of a range up to and including `last`, in the direction of reading. */

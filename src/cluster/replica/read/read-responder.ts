@@ -12,7 +12,7 @@ import { ownsKey } from '../../../core/kv/range-record.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { isExpired } from '../../../core/kv/types.ts';
 import { lineageOf } from '../lineage.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { ReplicaOutcome } from '../outcomes.ts';
 import type { PointQuery, WaitingRead } from '../pending.ts';
 import { collect, type AtomicReadOptions } from './atomic-reads.ts';
 import { removeExpired } from './expired-keys.ts';
@@ -24,10 +24,6 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 export type ReadResponderOptions = RangeReadsOptions &
   RangeChecksOptions &
   AtomicReadOptions & { readonly largeValues: LargeValues };
-
-const restoring: ReplicaOutcome = { type: 'restoring' };
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-const moved: ReplicaOutcome = { type: 'moved' };
 
 export class ReadResponder {
   readonly checks: RangeChecks;
@@ -56,26 +52,27 @@ export class ReadResponder {
 
   /** Safety: the read was confirmed, so any later state of a leader that still serves is recent enough. */
   #inTurn(keys: readonly Uint8Array[], read: WaitingRead<ReplicaOutcome>, serve: () => void): void {
-    const { largeValues, leads, onFailure } = this.#options;
+    const { largeValues, leads, outcomes, onFailure } = this.#options;
     const turn = largeValues.takeTurn(keys, read);
     if (turn === undefined) return serve();
     turn
       .then((detail) => {
-        if (!leads()) read.answer(notLeader);
+        if (!leads()) read.answer(outcomes.notLeader());
         else if (detail === undefined) serve();
-        else read.answer({ type: 'overloaded', detail });
+        else read.answer(outcomes.overloaded(detail));
       })
       .catch((error: unknown) => {
         onFailure(error);
-        read.answer(notLeader);
+        read.answer(outcomes.notLeader());
       });
   }
 
   #answerPoint({ ignoresIntents, reportsLocks, keys }: PointQuery, read: WaitingRead<ReplicaOutcome>): void {
-    const { state, term, point, range, locks } = this.#options;
-    if (!range().isOpen) return read.answer(moved);
-    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
-    const position = () => ({ type: 'point', term: term(), ...point(), ...lineageOf(range()) }) as const;
+    const { state, outcomes, point, range, locks } = this.#options;
+    if (!range().isOpen) return read.answer(outcomes.moved());
+    if (isRestoring(state.restoreRecord())) return read.answer(outcomes.restoring());
+    const position = () =>
+      ({ type: 'point', origin: outcomes.origin(), point: point(), ...lineageOf(range()) }) as const;
     if (ignoresIntents === true) return read.answer(position());
     const table = state.transactions();
     if (reportsLocks === true && table.hasLocks) return read.answer({ ...position(), locked: lockedRanges(table) });
@@ -87,17 +84,17 @@ export class ReadResponder {
    * committed after the read began, so the state is recent enough.
    */
   #answerKey(key: Uint8Array, read: Pick<WaitingRead<ReplicaOutcome>, 'deadlineAt' | 'answer'>): void {
-    const { state, now, term, range, locks, largeValues } = this.#options;
-    if (!ownsKey(range(), key)) return read.answer(moved);
-    if (isRestoring(state.restoreRecord())) return read.answer(restoring);
+    const { state, now, outcomes, range, locks, largeValues } = this.#options;
+    if (!ownsKey(range(), key)) return read.answer(outcomes.moved());
+    if (isRestoring(state.restoreRecord())) return read.answer(outcomes.restoring());
     if (state.transactions().isLocked(key)) return locks.whenUnlocked(key, read, () => this.#answerKey(key, read));
     const logTime = now();
     const record = state.get(key);
     largeValues.noteRead(record);
     if (record === undefined || !isExpired(record, logTime)) {
-      return read.answer({ type: 'value', term: term(), record, logTime });
+      return read.answer({ type: 'value', origin: outcomes.origin(), record, logTime });
     }
-    removeExpired(this.#options.propose, [{ key, ...record }], read.deadlineAt, (failure) => {
+    removeExpired(this.#options, [{ key, ...record }], read.deadlineAt, (failure) => {
       if (failure === undefined) this.#answerKey(key, read);
       else read.answer(failure);
     });

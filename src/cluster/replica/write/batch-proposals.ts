@@ -6,7 +6,7 @@
  * revision, so it never holds two writes of one key: they would get the same ETag.
  */
 import { batchCommands, batchableKey } from '../../../core/kv/write-batching.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { ReplicaOutcome } from '../outcomes.ts';
 import type { WriteConditions } from './conditions.ts';
 
 export interface Proposed {
@@ -72,10 +72,10 @@ function toBatch(group: readonly Proposed[]): Proposed {
     requests: group.length,
     conditions: (group[0] as Proposed).conditions,
     answer: (outcome) => {
-      const results = outcome.type === 'result' && outcome.result.type === 'batch' ? outcome.result.results : undefined;
+      const results = outcome.type === 'done' && outcome.result.type === 'batch' ? outcome.result.results : undefined;
       for (const [position, { answer }] of group.entries()) {
         const result = results?.[position];
-        answer(result === undefined || outcome.type !== 'result' ? outcome : { ...outcome, result });
+        answer(result === undefined || outcome.type !== 'done' ? outcome : { ...outcome, result });
       }
     },
   };

@@ -8,8 +8,8 @@
  * The range of the partition, key locks and restores are not among them. An entry that is just ahead in the log can change
  * those, so the state machine checks them when it applies the write (`core/kv/machine.ts`).
  */
-import type { ReplicaOutcome } from '../options.ts';
-import { rangesUncertain, type Guard } from './range-guards.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
+import type { Guard } from './range-guards.ts';
 
 export interface WriteConditions {
   /** The term in which the replica took the write, unless its sender has named one. */
@@ -28,8 +28,6 @@ export interface AppendState {
   readonly logTime: number;
 }
 
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-
 /**
  * The response to a write that must not be appended now, or undefined. After `not_leader`, the router starts again with
  * all checks if time is left, and otherwise reports that the write was not applied.
@@ -40,7 +38,8 @@ const notLeader: ReplicaOutcome = { type: 'not_leader' };
 export function refusalAtAppend(
   { term, deadlineAt, guard }: WriteConditions,
   state: AppendState,
+  outcomes: Outcomes,
 ): ReplicaOutcome | undefined {
-  if (term !== state.term || deadlineAt < state.expiredBefore) return notLeader;
-  return guard?.(state.logTime) === false ? rangesUncertain : undefined;
+  if (term !== state.term || deadlineAt < state.expiredBefore) return outcomes.notLeader();
+  return guard?.(state.logTime) === false ? outcomes.rangesRefused('uncertain') : undefined;
 }

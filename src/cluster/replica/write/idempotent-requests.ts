@@ -12,10 +12,11 @@ import { decodeCommand, requestNames, requestOf } from '../../../core/kv/command
 import { earlierResult, isReplay } from '../../../core/kv/idempotency.ts';
 import { recordNameOf } from '../../../core/kv/sessions.ts';
 import type { CommandResult, Dedup, OperationResult, RequestName, StateReader } from '../../../core/kv/types.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 
 export interface IdempotentRequestsOptions {
+  readonly outcomes: Outcomes;
   readonly state: Pick<StateReader, 'remembered' | 'sessionHorizon'>;
   /** The number of stored idempotency records. */
   readonly kept: () => number;
@@ -57,7 +58,7 @@ export class IdempotentRequests {
       deadlineAt: waiting.deadlineAt - 2 * this.#options.limits.tickMs,
       answer: (outcome) => {
         leave();
-        waiting.answer(outcome.type === 'unknown' ? { type: 'in_progress', detail: outcome.detail } : outcome);
+        waiting.answer(outcome.type === 'unknown' ? { ...outcome, type: 'in_progress' } : outcome);
       },
     };
   }
@@ -68,26 +69,23 @@ export class IdempotentRequests {
    *
    * Safety: a recorded result comes from a committed entry and never changes, so returning it needs no quorum.
    */
-  refuse(
-    body: Buffer,
-    refusal: WriteRefusal,
-    now: { readonly term: number; readonly logTime: number },
-  ): ReplicaOutcome {
+  refuse(body: Buffer, refusal: WriteRefusal, logTime: number): ReplicaOutcome {
+    const { outcomes } = this.#options;
     const names = requestNames(body);
     if (names.length === 0) return refusal;
     const decoded = decodeCommand(body);
     const { command } = decoded;
     const result = this.#recordedResult(requestOf(decoded));
-    if (result !== undefined) return { type: 'result', result, replayed: isReplay(result), ...now };
+    if (result !== undefined) return outcomes.done(result, logTime, isReplay(result));
     const results = command.type === 'batch' ? command.items.map((item) => this.#recordedResult(item.dedup)) : [];
     const recorded = results.filter((one) => one !== undefined) as OperationResult[];
     if (recorded.length > 0) {
       return recorded.length === results.length
-        ? { type: 'result', result: { type: 'batch', results: recorded }, replayed: false, ...now }
-        : { type: 'unknown', detail: `an earlier attempt applied part of this batch; retry later: ${refusal.detail}` };
+        ? outcomes.done({ type: 'batch', results: recorded }, logTime)
+        : outcomes.unknown(`an earlier attempt applied part of this batch; retry later: ${refusal.detail}`);
     }
     const inFlight = names.some((name) => this.#inFlight.has(text(name)));
-    return inFlight ? { type: 'in_progress', detail: refusal.detail } : refusal;
+    return inFlight ? { type: 'in_progress', partition: refusal.partition, detail: refusal.detail } : refusal;
   }
 
   #recordedResult(dedup: Dedup | undefined): CommandResult | undefined {

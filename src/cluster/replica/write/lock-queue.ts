@@ -15,12 +15,14 @@ import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName, type ReadonlyTransactionTable } from '../../../core/kv/transaction-table.ts';
 import type { KeyRange, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { ReplicaLimits, ReplicaOutcome } from '../options.ts';
+import type { ReplicaLimits } from '../options.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { WriteConditions } from './conditions.ts';
 import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
 
 export interface KeyLockQueueOptions {
+  readonly outcomes: Outcomes;
   readonly state: Pick<StateReader, 'transactions'>;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
   /** Log time in ms. */
@@ -99,8 +101,6 @@ const stuckSlotsMax = 256;
 /** The share of its time that a write keeps in reserve in a moving queue, for steps that are slower than usual. */
 const reserveShare = 0.35;
 
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-
 export class KeyLockQueue {
   readonly #options: KeyLockQueueOptions;
   /** In order of arrival. */
@@ -176,7 +176,7 @@ export class KeyLockQueue {
     this.#claimedNames.clear();
     this.#claimedRanges = [];
     this.#stuckSlots = 0;
-    for (const entry of waiting) this.#reject(entry, notLeader);
+    for (const entry of waiting) this.#reject(entry, this.#options.outcomes.notLeader());
   }
 
   #read(request: Request, parts: Pick<Waiter, 'locks' | 'resume' | 'range' | 'hidesKey'>): void {
@@ -248,7 +248,7 @@ export class KeyLockQueue {
 
   #insert(waiter: Waiter, name: string): void {
     const { clock, limits, leads } = this.#options;
-    if (!leads()) return waiter.answer(notLeader);
+    if (!leads()) return waiter.answer(this.#options.outcomes.notLeader());
     const entry = {
       waiter,
       queue: this.#queues.join(name, waiter),
@@ -362,6 +362,7 @@ export class KeyLockQueue {
   #conflict(waiter: Waiter, name: string): ReplicaOutcome {
     return {
       type: 'conflict',
+      partition: this.#options.outcomes.partition,
       ...(waiter.hidesKey !== true && { key: Buffer.from(waiter.lock?.[0] ?? name, 'latin1') }),
       ...(this.#failsOnStall(waiter) && { stalled: true }),
     };
@@ -388,7 +389,7 @@ function workMs({ isPrepare, names }: Waiter, holdMs: number): number {
 }
 
 function isLocked(outcome: ReplicaOutcome): boolean {
-  return outcome.type === 'result' && outcome.result.type === 'locked';
+  return outcome.type === 'done' && outcome.result.type === 'locked';
 }
 
 function isHeld(table: ReadonlyTransactionTable, [name, holder]: Lock): boolean {

@@ -22,7 +22,7 @@ import { ignoresLoad, isSplitStep } from '../../../core/kv/command.ts';
 import type { Account } from '../../scheduler/account.ts';
 import type { AdmittedWrite, WriteQueue } from '../../scheduler/write-queue.ts';
 import type { CatchUp } from '../catch-up/catch-up.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import { isCommitted, type Outcomes, type ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { PrefetchGate } from '../prefetch-gate.ts';
 import type { KeyLockQueue, LockedWrite, ProposeWrite } from './lock-queue.ts';
@@ -69,6 +69,7 @@ interface PipelinedWrite extends LockedWrite {
 }
 
 export interface WritePipelineOptions {
+  readonly outcomes: Outcomes;
   readonly isMetadata: boolean;
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
@@ -82,8 +83,6 @@ export interface WritePipelineOptions {
   readonly proposals: Pick<Proposals, 'admit'>;
 }
 
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
-
 export class WritePipeline {
   readonly #options: WritePipelineOptions;
 
@@ -92,9 +91,9 @@ export class WritePipeline {
   }
 
   submit({ body, term, ifUnchanged, failOnStall }: WriteRequest, { deadlineAt, account, answer }: WriteCaller): void {
-    const { leads, isMetadata, guards } = this.#options;
+    const { leads, isMetadata, guards, outcomes } = this.#options;
     // A follower redirects instead of reporting its load.
-    if (!leads()) return answer(notLeader);
+    if (!leads()) return answer(outcomes.notLeader());
     const write: PipelinedWrite = {
       body,
       term: term ?? this.#options.term(),
@@ -131,22 +130,22 @@ export class WritePipeline {
   }
 
   #takeFairShare(write: PipelinedWrite): void {
-    const { leads, writes } = this.#options;
+    const { leads, writes, outcomes } = this.#options;
     const { account, body, deadlineAt, stages, answer } = write;
     if (!stages.fairShare) return this.#prefetch(write);
     // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
-    if (!leads()) return answer(notLeader);
+    if (!leads()) return answer(outcomes.notLeader());
     const start = (load: AdmittedWrite): void => {
       write.load = load;
       write.answer = (outcome) => {
-        load.end(outcome.type === 'result');
+        load.end(isCommitted(outcome));
         answer(outcome);
       };
       // The queue belongs to the node, and so outlives a replica that stops.
       if (leads()) this.#prefetch(write);
-      else write.answer(notLeader);
+      else write.answer(outcomes.notLeader());
     };
-    writes.add({ account, body, deadlineAt, start, refuse: (detail) => answer({ type: 'overloaded', detail }) });
+    writes.add({ account, body, deadlineAt, start, refuse: (detail) => answer(outcomes.overloaded(detail)) });
   }
 
   #prefetch(write: PipelinedWrite): void {

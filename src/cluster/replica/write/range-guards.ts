@@ -20,7 +20,7 @@ import type { Raft } from '../../../core/raft/raft.ts';
 import { EntryKind, type Entry, type LogIndex } from '../../../core/raft/types.ts';
 import type { ChangePoint } from '../change-log.ts';
 import type { WholeRange } from '../lineage.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import { checkedBytesMax, contains, nameRangeOf, type RangeChecks } from '../read/range-checks.ts';
 
@@ -31,6 +31,7 @@ export type RangeCondition = Pick<UnchangedQuery, 'ranges'> & WholeRange;
 export type Guard = (logTime: number) => boolean;
 
 export interface RangeGuardsOptions {
+  readonly outcomes: Outcomes;
   readonly raft: Pick<Raft, 'entries' | 'firstIndex' | 'lastIndex' | 'incarnation'>;
   readonly checks: Pick<RangeChecks, 'answer'>;
   readonly clock: Pick<Clock, 'after'>;
@@ -41,10 +42,6 @@ export interface RangeGuardsOptions {
 
 /** A guard cannot yield to the event loop, so it gives up after comparing this many keys with a range. */
 export const guardComparisonsMax = 32_768;
-
-export const rangesUncertain: ReplicaOutcome = { type: 'conflict', ranges: 'uncertain' };
-const rangesChanged: ReplicaOutcome = { type: 'conflict', ranges: 'changed' };
-const notLeader: ReplicaOutcome = { type: 'not_leader' };
 
 export class RangeGuards {
   readonly #options: RangeGuardsOptions;
@@ -57,19 +54,19 @@ export class RangeGuards {
 
   /** Runs the first check. Then either calls `propose` with the second, or responds to the write. */
   admit(condition: RangeCondition, write: Waiting<ReplicaOutcome>, propose: (guard: Guard) => void): void {
-    const { checks, leads, onFailure } = this.#options;
-    if (!leads()) return write.answer(notLeader);
+    const { checks, leads, outcomes, onFailure } = this.#options;
+    if (!leads()) return write.answer(outcomes.notLeader());
     const answer = (checked: ReplicaOutcome): void => {
-      if (!leads() || checked.type === 'not_leader') return write.answer(notLeader);
-      if (checked.type !== 'point') return write.answer(rangesUncertain);
-      if (checked.verdict === 'changed') return write.answer(rangesChanged);
-      if (checked.verdict !== 'unchanged') return write.answer(rangesUncertain);
+      if (!leads() || checked.type === 'not_leader') return write.answer(outcomes.notLeader());
+      if (checked.type !== 'point') return write.answer(outcomes.rangesRefused('uncertain'));
+      if (checked.verdict === 'changed') return write.answer(outcomes.rangesRefused('changed'));
+      if (checked.verdict !== 'unchanged') return write.answer(outcomes.rangesRefused('uncertain'));
       try {
-        propose(this.#guard(checked, condition));
+        propose(this.#guard(checked.point, condition));
       } catch (error) {
         // This runs outside the drive loop, so it reports a corrupt record itself.
         onFailure(error);
-        write.answer(notLeader);
+        write.answer(outcomes.notLeader());
       }
     };
     checks.answer({ type: 'unchanged', ...condition }, { deadlineAt: write.deadlineAt, answer });

@@ -5,7 +5,7 @@ import { formatTransactionId } from '../../../core/kv/intents.ts';
 import { containsKey, type HashRange } from '../../../core/kv/range-record.ts';
 import type { MachineState, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { LeaseTimers } from '../expiry/lease-timers.ts';
-import type { ReplicaOutcome } from '../options.ts';
+import type { ReplicaOutcome } from '../outcomes.ts';
 import type { Proposals } from './proposals.ts';
 import type { GatedWrite } from './write-meter.ts';
 

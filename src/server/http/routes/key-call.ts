@@ -1,7 +1,7 @@
 /** The code that all single-key requests share. */
 import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
-import type { Origin } from '../../../cluster/routing/requests.ts';
+import type { Origin } from '../../../cluster/replica/outcomes.ts';
 import type { Version } from '../../../core/kv/types.ts';
 import type { KeyUse } from '../../service/diagnosis/request-usage.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';

@@ -1,7 +1,8 @@
 /** GET and HEAD of one key. */
 import { formatETag } from '../../../api/etag.ts';
 import { asBuffer } from '../../../base/bytes.ts';
-import type { KvOutcome, Origin } from '../../../cluster/routing/requests.ts';
+import type { Origin } from '../../../cluster/replica/outcomes.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { conditionsHold } from '../../../core/kv/conditions.ts';
 import type { ValueRecord } from '../../../core/kv/types.ts';
 import { octetStream } from '../parse/content-type.ts';

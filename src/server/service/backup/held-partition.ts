@@ -70,18 +70,18 @@ export class HeldPartition {
         this.resumeWrites();
         if (now.type !== 'point') return resolve(failed(now.type === 'restoring' ? now.type : 'not_leader'));
         const held = this.#state;
-        if (now.incarnation !== held?.point.incarnation || now.index !== held.point.index)
+        if (now.point.incarnation !== held?.point.incarnation || now.point.index !== held.point.index)
           return resolve(failed('changed'));
         const { writes, state } = held.finish(shares.filter((share) => share.partition === partition));
         const { keys, bytes, expiring } = state;
         const log = this.#replica.changes;
         this.#sources = { held, amendments: writes, hasExpiring: expiring > 0, log };
-        const mark = { index: now.index, fingerprint: log.fingerprintAt(held.point) ?? 0, logTime: held.logTime };
+        const mark = { index: now.point.index, fingerprint: log.fingerprintAt(held.point) ?? 0, logTime: held.logTime };
         const children = held.range.children.map((child) => child.partition as PartitionId);
         const cut = {
           partition,
-          generation: now.incarnation,
-          index: held.range.revisionBase + now.index,
+          generation: now.point.incarnation,
+          index: held.range.revisionBase + now.point.index,
           keys,
           bytes,
           mark,

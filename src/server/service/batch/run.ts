@@ -11,7 +11,8 @@
  * A partition that has been split refuses a step and gets no later one. Its remaining operations are then grouped again.
  */
 import { assert } from '../../../base/assert.ts';
-import { isMoved, type KvOutcome, type KvRequest, type Moved } from '../../../cluster/routing/requests.ts';
+import type { Moved } from '../../../cluster/replica/outcomes.ts';
+import { isMoved, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { OperationResult } from '../../../core/kv/types.ts';

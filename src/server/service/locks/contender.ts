@@ -1,6 +1,7 @@
 /** The reads and writes of one contender for a lock. The caller has authorized them. */
 import { assert } from '../../../base/assert.ts';
-import { isSameLeadership, type KvOutcome, type KvRequest, type Origin } from '../../../cluster/routing/requests.ts';
+import type { Origin } from '../../../cluster/replica/outcomes.ts';
+import { isSameLeadership, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import type { PutOperation } from '../../../core/kv/commands/put.ts';

@@ -1,6 +1,6 @@
 /** Reads a lock's queue from the state of a leader on this node, which needs neither a round trip nor a watch. */
 import { asBuffer } from '../../../base/bytes.ts';
-import type { Origin } from '../../../cluster/routing/requests.ts';
+import type { Origin } from '../../../cluster/replica/outcomes.ts';
 import type { ServicePorts } from '../backend.ts';
 import { wholeRangeOf } from '../layout.ts';
 import { prefixBounds } from '../scan/merge.ts';

@@ -12,7 +12,7 @@ export const backupMutants = {
           '$&.then(async (hold) => { const confirm = await this.#ask(node, confirmRpc, { cut, shares: [] }, timeoutMs); ' +
           "return confirm.type === 'refused' ? confirm : hold; })",
       },
-      { file: 'server/service/backup/held-partition', find: '|| now.index !== held.point.index', replace: '' },
+      { file: 'server/service/backup/held-partition', find: '|| now.point.index !== held.point.index', replace: '' },
     ],
   },
   'cut-unconfirmed': {
@@ -22,7 +22,7 @@ export const backupMutants = {
         file: 'server/service/backup/held-partition',
         find: "this.#replica.read({ type: 'point', ignoresIntents: true }, deadlineAt,",
         replace:
-          "((answer) => answer({ type: 'point', ...this.#state?.point, index: this.#replica.machineState().appliedIndex }))(",
+          "((answer) => answer({ type: 'point', point: { ...this.#state?.point, index: this.#replica.machineState().appliedIndex } }))(",
       },
       {
         file: 'server/service/backup/coordinator',

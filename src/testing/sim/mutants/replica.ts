@@ -79,8 +79,7 @@ export const replicaMutants = {
           const current = command.type === 'put' ? this.#options.reader.header(command.key) : undefined;
           if (command.type === 'put' && !conditionsHold(command.conditions, current)) {
             const result = { type: 'condition_failed', current };
-            const { term } = leadership;
-            return answer({ type: 'result', term, result, replayed: false, logTime: this.#options.logClock.now() });
+            return answer(outcomes.done(result, this.#options.logClock.now()));
           }
           $&`,
       },

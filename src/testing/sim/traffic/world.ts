@@ -215,7 +215,7 @@ export class TrafficWorld {
     const deadlineAt = this.#scheduler.now() + giveUpAfterMs;
     replica.submit({ body }, { deadlineAt, account: nodeAccount, answer: ({ type }) => (outcome = type) });
     await this.#until(() => outcome !== undefined);
-    if (outcome !== 'result') throw new Error(`the records were not written: ${outcome}`);
+    if (outcome !== 'done') throw new Error(`the records were not written: ${outcome}`);
   }
 
   async #compose(nodeId: NodeId, number: number): Promise<ComposedNode> {

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { Sweeper } from '../../../../src/cluster/replica/expiry/sweeper.ts';
-import type { ReplicaOutcome } from '../../../../src/cluster/replica/options.ts';
+import type { ReplicaOutcome } from '../../../../src/cluster/replica/outcomes.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { decodeCommand } from '../../../../src/core/kv/command.ts';
 import type { SweepCommand } from '../../../../src/core/kv/commands/sweep.ts';
@@ -56,7 +56,7 @@ class Leader {
     const removed = areLocked ? [] : (this.#proposal?.keys ?? []);
     for (const name of removed) this.expiries.delete(name);
     const result = { type: 'swept', expired: removed.length, forgotten: 0 };
-    this.#proposal?.answer({ type: 'result', result } as ReplicaOutcome);
+    this.#proposal?.answer({ type: 'done', result } as ReplicaOutcome);
   }
 }
 

@@ -136,7 +136,7 @@ test('many keys that expire together are removed in batches, with writes in betw
   for (let round = 0; round < 14; round += 1) {
     const write = world.put('n1', 'other', String(round));
     await world.ticks(1);
-    expect(write.outcomes).toMatchObject([{ type: 'result' }]);
+    expect(write.outcomes).toMatchObject([{ type: 'done' }]);
     left.push(keysOn(world, 'n1').expiring);
   }
   expect(left.at(-1)).toBe(0);

@@ -10,6 +10,7 @@ import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../../src/core/raft/types.ts';
 import { prefixBounds } from '../../../../src/server/service/scan/merge.ts';
 import { Partition } from '../../../core/kv/partition.ts';
+import { fixedOutcomes } from '../fixed-outcomes.ts';
 
 export class CheckedPartition {
   readonly partition = new Partition();
@@ -47,6 +48,7 @@ export class CheckedPartition {
       return () => undefined;
     };
     this.#checks = new RangeChecks({
+      outcomes: fixedOutcomes,
       state: { transactions: () => this.partition.transactions, restoreRecord: () => this.partition.restoreRecord },
       changes,
       limits: { limitFactor: 1 },
@@ -54,7 +56,6 @@ export class CheckedPartition {
       now: () => this.logTime,
       point,
       range,
-      term: () => 1,
       leads: () => this.leads,
       onFailure: (error) => this.failures.push(error),
     });

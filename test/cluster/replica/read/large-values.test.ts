@@ -54,7 +54,7 @@ test('a collection does not read a replica that has stopped while it waited for 
   world.node('n1').stop();
   turns[1]?.give();
   await world.settle();
-  expect(outcomes).toEqual([{ type: 'not_leader' }]);
+  expect(outcomes).toMatchObject([{ type: 'not_leader' }]);
 });
 
 test('a stale read waits too', async () => {

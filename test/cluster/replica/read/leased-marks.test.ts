@@ -32,7 +32,7 @@ test.each<[string, (lease: LeaseId) => Command]>([
   await expect.poll(() => resume).toBeDefined();
   const changed = world.propose('n1', change(lease));
   await world.settle();
-  expect(changed.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(changed.outcomes).toMatchObject([{ type: 'done' }]);
   resume?.();
 
   await expect.poll(() => outcomes[0]?.type).toBe('values');

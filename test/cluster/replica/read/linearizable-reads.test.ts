@@ -1,10 +1,11 @@
 /** A read skips its group's ReadIndex round only if every condition of the shared confirmation holds. */
 import { describe, expect, test } from 'vitest';
-import type { ReplicaOutcome } from '../../../../src/cluster/replica/options.ts';
+import type { ReplicaOutcome } from '../../../../src/cluster/replica/outcomes.ts';
 import type { WaitingRead } from '../../../../src/cluster/replica/pending.ts';
 import { LinearizableReads } from '../../../../src/cluster/replica/read/linearizable-reads.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { at, replica } from '../../../core/raft/member.ts';
+import { fixedOutcomes } from '../fixed-outcomes.ts';
 
 /** The leader on n1. It has heard stamp 20 from n2 and stamp 30 from n3. */
 class Leader {
@@ -20,6 +21,7 @@ class Leader {
   readonly served: WaitingRead<ReplicaOutcome>[] = [];
   respond: (isSame: boolean) => void = () => undefined;
   readonly reads = new LinearizableReads({
+    outcomes: fixedOutcomes,
     self: 'n1' as NodeId,
     raft: {
       committedBound: () => (this.committedBound === undefined ? undefined : at(this.committedBound)),
@@ -144,14 +146,14 @@ describe('a tentative read', () => {
   });
 
   test.each([
-    [2, 'result'],
+    [2, 'done'],
     [4, 'not_leader'],
   ])('that begins in term 2 and ends in term %i has the outcome %s', (term, expected) => {
     const leader = new Leader();
     readTentatively(leader);
     leader.term = term;
     leader.served[0]?.answer({
-      type: 'result',
+      type: 'done',
       term,
       result: { type: 'leases', records: [] },
       replayed: false,

@@ -121,7 +121,7 @@ test('a sender that does not know of a split gets no verdict, because it would n
   const mark = leader.mark('r/');
   const child = { partition: 2, ...upper, index: 1, revision: 1, start: { incarnation: 1, index: 1 } };
   leader.partition.rangeRecord = { ...neverSplit, children: [child] };
-  expect(await leader.check([mark])).toBe('moved');
+  expect(await leader.check([mark])).toBe('no_leader');
 });
 
 describe('unknown history fails:', () => {

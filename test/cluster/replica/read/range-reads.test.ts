@@ -250,7 +250,7 @@ describe('a page', () => {
     const { world, release, waiting } = await waitingForSlot();
     await narrow(world);
     release();
-    expect(shown(await settled(world, waiting))).toBe('moved');
+    expect(shown(await settled(world, waiting))).toBe('no_leader');
   });
 
   test('omits the rows that the partition keeps for its child', async () => {
@@ -275,7 +275,7 @@ describe('a page', () => {
     const world = await ledByN1();
     world.propose('n1', { type: 'split', step: 'reset', attempt: 1, range: upper });
     await world.settle();
-    expect(await rangeOf(world)).toBe('moved');
+    expect(await rangeOf(world)).toBe('no_leader');
   });
 
   test('is requested from storage in the turn that checks the locks', async () => {
@@ -320,7 +320,7 @@ describe('a replica whose state may have been replaced', () => {
     await world.settle();
     await narrow(world);
     release();
-    expect(shown(await settled(world, asked))).toBe('moved');
+    expect(shown(await settled(world, asked))).toBe('no_leader');
   });
 
   async function transfer(world: World, { from, to }: { readonly from: string; readonly to: string }): Promise<void> {
@@ -337,7 +337,7 @@ describe('a replica whose state may have been replaced', () => {
     ['a change of term', (world) => transfer(world, { from: 'n1', to: 'n2' }), 'not_leader'],
     ['the term of another leader', leaveAndReturn, 'not_leader'],
     ['its own end', (world) => world.node('n1').stop(), 'not_leader'],
-    ['a split', narrow, 'moved'],
+    ['a split', narrow, 'no_leader'],
   ])('does not return a list of leases that it read across %s', async (_, change, expected) => {
     const world = await ledByN1();
     const release = hold(world, 'leaseIndex', []);

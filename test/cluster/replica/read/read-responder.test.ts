@@ -30,7 +30,7 @@ test('a get does not report an expired key as absent if its removal is not commi
   world.isLost = ({ message }) => message.type === 'AppendEntriesRequest';
   const { outcomes } = world.get('n1', 'a', 100);
   await world.ticks(4);
-  expect(outcomes).toEqual([{ type: 'not_leader' }]);
+  expect(outcomes).toMatchObject([{ type: 'not_leader' }]);
 });
 
 describe('a log position', () => {
@@ -40,7 +40,7 @@ describe('a log position', () => {
     await world.settle();
     expect(outcomes).toEqual([]);
     await finish();
-    expect(outcomes).toMatchObject([{ type: 'point', index: world.node('n1').status().lastIndex }]);
+    expect(outcomes).toMatchObject([{ type: 'point', point: { index: world.node('n1').status().lastIndex } }]);
   });
 
   test('waits for the locks of every transaction', async () => {

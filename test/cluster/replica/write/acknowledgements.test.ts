@@ -19,7 +19,7 @@ test('the leader records an acknowledgement that arrives after the commit withou
   world.stalled.add('n3' as NodeId);
   const written = world.put('n1', 'a', 'second');
   await world.settle();
-  expect(written.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(written.outcomes).toMatchObject([{ type: 'done' }]);
   world.stalled.clear();
   await world.settle();
   const { lastIndex, progress } = world.node('n1').status();
@@ -47,7 +47,7 @@ test('the leader waits for its own disk where the others were quicker', async ()
   expect(written.outcomes).toEqual([]);
   world.stalled.delete('n1' as NodeId);
   await world.settle();
-  expect(written.outcomes).toMatchObject([{ type: 'result' }]);
+  expect(written.outcomes).toMatchObject([{ type: 'done' }]);
 });
 
 /** The acknowledgements of n2, whose disk stalls with a write in flight. */

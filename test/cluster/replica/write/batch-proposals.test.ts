@@ -88,7 +88,7 @@ test('each write in a shared entry gets its own result', async () => {
     world.put('n1', 'there', 'z'),
   ];
   await world.settle();
-  const results = asked.map(({ outcomes }) => outcomes.map((outcome) => outcome.type === 'result' && outcome.result));
+  const results = asked.map(({ outcomes }) => outcomes.map((outcome) => outcome.type === 'done' && outcome.result));
   expect(results).toEqual([
     [expect.objectContaining({ type: 'put', created: true, revision: 3 })],
     [expect.objectContaining({ type: 'put', created: false, revision: 3 })],
@@ -119,5 +119,5 @@ test("the writes in a shared entry that another leader's replaced were certainly
   expect(lost.flatMap(({ outcomes }) => outcomes)).toEqual([]);
   world.cut.clear();
   await world.ticks(6);
-  expect(lost.map(({ outcomes }) => outcomes)).toEqual([[{ type: 'not_leader' }], [{ type: 'not_leader' }]]);
+  expect(lost.map(({ outcomes }) => outcomes)).toMatchObject([[{ type: 'not_leader' }], [{ type: 'not_leader' }]]);
 });

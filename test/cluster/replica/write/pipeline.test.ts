@@ -1,11 +1,12 @@
 /** Which stages each class of write passes, in which order, and what a wait in one of them does to the rest. */
 import { expect, test } from 'vitest';
-import type { ReplicaOutcome } from '../../../../src/cluster/replica/options.ts';
+import type { ReplicaOutcome } from '../../../../src/cluster/replica/outcomes.ts';
 import { WritePipeline, type WriteRequest } from '../../../../src/cluster/replica/write/pipeline.ts';
 import { nodeAccount } from '../../../../src/cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
 import { anyCommand, type Command } from '../../../../src/core/kv/commands/table.ts';
 import { put } from '../../../core/kv/partition.ts';
+import { fixedOutcomes } from '../fixed-outcomes.ts';
 
 const allStages = ['ranges', 'split', 'catchUp', 'fairShare', 'prefetch', 'keyLocks', 'limits', 'append'];
 const guard = (): boolean => true;
@@ -26,6 +27,7 @@ function pipelineOf({ isMetadata = false, holding = '' } = {}) {
   };
   const load = { suspend: () => undefined, resume: () => undefined, end: () => (state.loads -= 1) };
   const pipeline = new WritePipeline({
+    outcomes: fixedOutcomes,
     isMetadata,
     leads: () => state.leads,
     term: () => state.term,
@@ -51,7 +53,7 @@ function pipelineOf({ isMetadata = false, holding = '' } = {}) {
       admit: (_body, conditions, answer, isLimited) => {
         passed.push(...(isLimited ? ['limits'] : []), 'append');
         appended.push(conditions);
-        answer({ type: 'result' } as ReplicaOutcome);
+        answer({ type: 'done' } as ReplicaOutcome);
       },
     },
   });
@@ -73,7 +75,7 @@ const urgent: Record<string, Command> = {
 test("a client's write passes every stage", () => {
   const { submit, passed, outcomes } = pipelineOf();
   submit(put('a', 'v'));
-  expect([passed, outcomes]).toEqual([allStages, ['result']]);
+  expect([passed, outcomes]).toEqual([allStages, ['done']]);
 });
 
 test('a write without ranges has none checked', () => {
@@ -113,7 +115,7 @@ test.each(allStages.slice(0, -2))('a write that waits at %s reaches the append w
   expect(passed.at(-1)).toBe(holding);
   state.term = 7;
   state.release();
-  expect([passed, outcomes, state.loads]).toEqual([allStages, ['result'], 0]);
+  expect([passed, outcomes, state.loads]).toEqual([allStages, ['done'], 0]);
   expect(appended).toMatchObject([{ term: 5, deadlineAt: 1000, guard }]);
 });
 

@@ -7,6 +7,7 @@ import type { Command, Operation } from '../../../../src/core/kv/commands/table.
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../../src/core/raft/types.ts';
 import { prefixBounds } from '../../../../src/server/service/scan/merge.ts';
 import { batch, del, get, increment, put, touch } from '../../../core/kv/partition.ts';
+import { fixedOutcomes } from '../fixed-outcomes.ts';
 
 const id = { home: 2, revision: 1 };
 const key = Buffer.from('r/key');
@@ -23,8 +24,11 @@ function guarded(commands: readonly Command[], { logTime = 1000, copies = 1, has
   const point = { incarnation: 1, index: 0 };
   const failures: unknown[] = [];
   const guards = new RangeGuards({
+    outcomes: fixedOutcomes,
     raft,
-    checks: { answer: (_, read) => read.answer({ type: 'point', term: 1, verdict: 'unchanged', ...point }) },
+    checks: {
+      answer: (_, read) => read.answer({ type: 'point', origin: fixedOutcomes.origin(), verdict: 'unchanged', point }),
+    },
     clock: { after: (_, run) => (run(), () => undefined) },
     leads: () => true,
     onFailure: (error) => failures.push(error),
@@ -82,8 +86,12 @@ test.each(['changed', 'locked', 'contended', 'too_old'] as const)(
   'a write whose first check finds `%s` is not proposed',
   (verdict) => {
     const guards = new RangeGuards({
+      outcomes: fixedOutcomes,
       raft: guarded([]).raft,
-      checks: { answer: (_, read) => read.answer({ type: 'point', term: 1, verdict, incarnation: 1, index: 0 }) },
+      checks: {
+        answer: (_, read) =>
+          read.answer({ type: 'point', origin: fixedOutcomes.origin(), verdict, point: { incarnation: 1, index: 0 } }),
+      },
       clock: { after: () => () => undefined },
       leads: () => true,
       onFailure: () => undefined,

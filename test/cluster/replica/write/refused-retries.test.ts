@@ -25,7 +25,7 @@ test('the retry of an applied write gets its result, without a log entry', async
   await world.settle();
   fillDisk();
   expect(world.propose('n1', put('a', 'x'), { dedup }).outcomes).toMatchObject([
-    { type: 'result', replayed: true, result: { type: 'put', created: true } },
+    { type: 'done', replayed: true, result: { type: 'put', created: true } },
   ]);
   const reused = { ...dedup, digest: Buffer.alloc(dedup.digest.length, 0xee) };
   expect(world.propose('n1', put('a', 'y'), { dedup: reused }).outcomes).toMatchObject([
@@ -42,7 +42,7 @@ test('the retry of a transaction across partitions gets its result at the first 
   const options = { id: { home: 1, revision: 0 }, timeoutMs: 1000, readBytesMax: 100, waits: true, failsEarly: true };
   const prepare = (request: Dedup): Command => ({ type: 'two_phase', step: 'prepare', share, request, ...options });
   expect(world.propose('n1', prepare(dedup)).outcomes).toMatchObject([
-    { type: 'result', replayed: true, result: { type: 'transaction', succeeded: true } },
+    { type: 'done', replayed: true, result: { type: 'transaction', succeeded: true } },
   ]);
   expect(world.propose('n1', prepare(named('new'))).outcomes).toMatchObject([{ type: 'disk_full' }]);
 });

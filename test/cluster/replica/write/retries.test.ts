@@ -1,8 +1,8 @@
 /** Retries with idempotency keys: during and after the original request, and when the table of records is full. */
 import { describe, expect, test } from 'vitest';
+import type { ReplicaOutcome } from '../../../../src/cluster/replica/outcomes.ts';
 import { sessionName, sessionRequestName, sessionUseMsMax } from '../../../../src/core/kv/sessions.ts';
 import type { CommandResult } from '../../../../src/core/kv/types.ts';
-import type { ReplicaOutcome } from '../../../../src/cluster/replica/options.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { named, put } from '../../../core/kv/partition.ts';
 import { World } from '../world.ts';
@@ -17,8 +17,7 @@ async function ledByN1(limits: Parameters<typeof World.start>[1] = {}): Promise<
 }
 
 function resultOf([outcome, ...more]: readonly ReplicaOutcome[]): { result: CommandResult; replayed: boolean } {
-  if (outcome?.type !== 'result' || more.length > 0)
-    throw new Error(`no result: ${JSON.stringify([outcome, ...more])}`);
+  if (outcome?.type !== 'done' || more.length > 0) throw new Error(`no result: ${JSON.stringify([outcome, ...more])}`);
   return { result: outcome.result, replayed: outcome.replayed };
 }
 

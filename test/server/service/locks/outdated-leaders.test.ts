@@ -1,6 +1,6 @@
 /** A lock is granted from a leader's own state only if that leadership has also served the request. */
 import { describe, expect, test } from 'vitest';
-import type { Origin } from '../../../../src/cluster/routing/requests.ts';
+import type { Origin } from '../../../../src/cluster/replica/outcomes.ts';
 import type { ServicePorts } from '../../../../src/server/service/backend.ts';
 import { ContenderSteps } from '../../../../src/server/service/locks/contender.ts';
 import { started } from '../../node/backup-world.ts';
