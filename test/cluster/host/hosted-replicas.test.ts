@@ -1,7 +1,6 @@
 /** Which writes a node refuses: before the body is read only if that is certain, and always after their term. */
 import { expect, test } from 'vitest';
-import type { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { NodeKvBackend, type NodeKvBackendOptions } from '../../../src/server/node/kv-backend.ts';
+import { connectBackend } from '../../../src/server/node/wiring/backend.ts';
 import { HostedReplicas, type HostedReplicasOptions } from '../../../src/cluster/host/hosted-replicas.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
@@ -34,12 +33,13 @@ function node() {
     hosted.add({ partition, leads, outcomes: fixedOutcomes } as unknown as Replica);
   }
   let asked = led;
-  const backend = new NodeKvBackend({
-    admission,
-    refusal: (partition: PartitionId) => hosted.refusal(partition, nodeAccount),
-    map: { partitionOf: () => ({ id: asked }) } as unknown as LiveMap,
+  const subsystems = {
+    parts: { admission },
+    host: { replicas: hosted },
+    map: { partitionOf: () => ({ id: asked }) },
     watches: { stop: () => undefined },
-  } as unknown as NodeKvBackendOptions);
+  };
+  const backend = connectBackend(subsystems as never, undefined as never);
   const refusal = (partition: PartitionId) => {
     asked = partition;
     return backend.refusal(Buffer.from('key'), nodeAccount);
