@@ -1,5 +1,6 @@
 /** One valid message of each form, for the calls to a given node that `peer-samples.ts` lacks. */
 import { statusRpc } from '../../../src/cluster/admin/status.ts';
+import { KeyRanges } from '../../../src/core/kv/key-ranges.ts';
 import { samplesOf, type Sample } from './sample.ts';
 import { served } from './served-calls.ts';
 
@@ -10,6 +11,21 @@ const levels = { supported: 7, promised: 6, active: 5 };
 const id = { partition, from: 1, to: 2, term: 3, index: 4 };
 const slice = { from: key, bytesMax: 5 };
 const machineState = { appliedIndex: 4, appliedTerm: 3, logTime: 5, keys: 6, bytes: 7, expiring: 8, remembered: 9 };
+const ranges = new KeyRanges([{ from: key, to: undefined }]);
+const child = { partition: 2, from: 3, to: 4, index: 5, revision: 6, start: { incarnation: 7, index: 8 } };
+const changes = {
+  type: 'changes',
+  through: { incarnation: 1, index: 9 },
+  entries: [
+    { index: 5, changes: [{ type: 'delete', key, incarnation: 1, revision: 5 }], transaction: { type: 'local' } },
+    { index: 6, changes: [], transaction: { type: 'participant', id: '2-3', begunBy: 4 } },
+    { index: 7, changes: [], transaction: { type: 'home', id: '1-6', begunBy: 6, participants: 2 } },
+  ],
+  lineage: { revisionBase: 1, children: [child] },
+  locked: ranges,
+  lockedSince: 8,
+  finishedThrough: 3,
+};
 const penalty = { nodeId: 'n2', cause: 'slow', remainingMs: 5 };
 const caller = { tokenId: 't', address: '10.0.0.1', client: 'c' };
 const measures = { calls: 1, read: 2, written: 3, cost: 4.5, refusals: 6, watches: 7 };
@@ -153,4 +169,8 @@ export const nodeSamples: readonly Sample[] = [
   ]),
   samplesOf(served('diagnosis.writers'), [{ hash: 1, revision: 2 }], [caller, null]),
   samplesOf(served('changes.spans'), null, [{ partition, generation: 2, firstIndex: 3, appliedIndex: 4 }]),
+  samplesOf(served('watch.results'), { nonce: 'n', results: [{ id: 1, found: changes }] }),
+  samplesOf(served('watch.streams'), null, 3, null),
+  samplesOf(served('history.lease'), { leases: [[partition, 4]], ranges }),
+  samplesOf(served('history.lease'), { leases: [[partition, 4]], ranges: undefined }),
 ].flat();
