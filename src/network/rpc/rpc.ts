@@ -3,8 +3,8 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Lane, Transport } from '../../core/ports/transport.ts';
 
 /**
- * `defineRpc` in `schema.ts` derives the decoders from schemas. The calls on hot paths and those of watches write
- * them by hand.
+ * `defineRpc` in `schema.ts` derives the decoders from schemas. Only `forward` and `read.many` write them by hand,
+ * for speed.
  *
  * Encoders return plain values that MessagePack carries, and may be omitted for types that already are such values.
  * Decoders receive arbitrary values from a peer, and return undefined for a malformed one.
@@ -47,12 +47,4 @@ export function tryCall<Request, Response>(
   timeoutMs: number,
 ): Promise<Response | undefined> {
   return call(transport, to, rpc, request, timeoutMs).catch(() => undefined);
-}
-
-/** Like `defineNotification`, with a hand-written decoder. */
-export function notification<Request>(
-  name: string,
-  decodeRequest: (payload: unknown) => Request | undefined,
-): Rpc<Request, null> {
-  return { name, decodeRequest, decodeResponse: () => null, malformedReply: null };
 }

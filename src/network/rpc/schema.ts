@@ -6,7 +6,8 @@
  * drops the fields that it does not list, so a newer peer may add some.
  */
 import * as v from 'valibot';
-import { notification, type Rpc } from './rpc.ts';
+import { none } from './fields.ts';
+import type { Rpc } from './rpc.ts';
 
 /** Checks any value from a peer, and yields a `Message`. */
 export type Schema<Message = unknown> = v.GenericSchema<unknown, Message>;
@@ -14,7 +15,8 @@ export type Schema<Message = unknown> = v.GenericSchema<unknown, Message>;
 /** The message that a schema yields. */
 export type Infer<Of extends Schema> = DeepReadonly<v.InferOutput<Of>>;
 
-type Leaf = string | number | boolean | Uint8Array | ReadonlyMap<unknown, unknown>;
+/** A value with `encode`, such as `KeyRanges`, is an instance of a class, whose private fields a mapped type drops. */
+type Leaf = string | number | boolean | Uint8Array | ReadonlyMap<unknown, unknown> | { encode(): unknown };
 
 type DeepReadonly<Value> = Value extends Leaf
   ? Value
@@ -42,8 +44,12 @@ export function defineRpc<Request extends Schema, Response extends Schema>(
 }
 
 /** Declares a call whose response carries nothing. A malformed request is ignored. */
-export function defineNotification<Request extends Schema>(name: string, request: Request): Rpc<Infer<Request>, null> {
-  return notification(name, (payload) => decode(request, payload) as Infer<Request> | undefined);
+export function defineNotification<Request extends Schema>(
+  name: string,
+  request: Request,
+  encodeRequest?: (request: Infer<NoInfer<Request>>) => unknown,
+): Rpc<Infer<Request>, null> {
+  return defineRpc({ name, request, response: none, malformedReply: null, ...(encodeRequest && { encodeRequest }) });
 }
 
 /** Otherwise Valibot would describe every wrong item of a long list. */

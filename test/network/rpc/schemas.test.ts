@@ -11,7 +11,7 @@ import { samples as sharedSamples } from './peer-samples.ts';
 import { served, servedCalls } from './served-calls.ts';
 
 /** These have codecs, and tests, of their own. */
-const handWritten = /^(forward|read\.many|changes|watch\.\w+|history\.lease)( |$)/;
+const handWritten = /^(forward|read\.many)( |$)/;
 const samples = [...sharedSamples, ...nodeSamples, ...leaderSamples].filter(({ name }) => !handWritten.test(name));
 
 const overWire = (message: unknown): unknown => decode(Buffer.from(encodePayload(message)));

@@ -1,54 +1,48 @@
 /** The peer call that reads a partition's changes. Both directions are validated on arrival. */
+import * as v from 'valibot';
 import { decodeLineage } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
 import type { Version } from '../../../core/kv/types.ts';
-import type {
-  ChangePoint,
-  ChangesOutcome,
-  EntryChanges,
-  EntryTransaction,
-} from '../../../cluster/replica/change-log.ts';
-import type { PartitionId } from '../../../core/ports/ids.ts';
-import { decodeAll, isCount, isFields, type Fields } from '../../../base/shapes.ts';
-import { isBytes, isPartitionId } from '../../../network/rpc/shapes.ts';
-import type { Rpc } from '../../../network/rpc/rpc.ts';
+import type { ChangesOutcome, EntryChanges, EntryTransaction } from '../../../cluster/replica/change-log.ts';
+import { decodeAll, isCount, type Fields } from '../../../base/shapes.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { decode, defineRpc, type Infer } from '../../../network/rpc/schema.ts';
+import { isBytes } from '../../../network/rpc/shapes.ts';
 
-export interface ChangesRequest {
-  readonly partition: PartitionId;
-  readonly after: ChangePoint;
-  readonly bytesMax: number;
-  /** How long the receiver may wait if there is no change yet. */
-  readonly waitMs: number;
-  /** Default: all keys. */
-  readonly ranges?: KeyRanges;
-}
+export const keyRangesSchema = field.decodedBy((encoded) => KeyRanges.decode(encoded));
+
+const requestSchema = v.pipe(
+  v.object({
+    partition: field.partitionId,
+    incarnation: field.count,
+    index: field.count,
+    bytesMax: field.count,
+    /** How long the receiver may wait if there is no change yet. */
+    waitMs: field.count,
+    /** Default: all keys. */
+    ranges: v.optional(keyRangesSchema),
+  }),
+  v.transform(({ incarnation, index, ...rest }) => ({ after: { incarnation, index }, ...rest })),
+);
+export type ChangesRequest = Infer<typeof requestSchema>;
 
 /** `not_here`: the node has no replica that can serve the read. */
 export type ChangesResponse = ChangesOutcome | { readonly type: 'not_here' };
+export const changesSchema = field.decodedBy(decodeChanges);
 
-export const changesRpc: Rpc<ChangesRequest, ChangesResponse> = {
+export const changesRpc = defineRpc({
   name: 'changes',
+  request: requestSchema,
+  response: changesSchema,
   encodeRequest: encodeChangesRequest,
-  decodeRequest: decodeChangesRequest,
   encodeResponse: encodeChanges,
-  decodeResponse: decodeChanges,
-  shutdownReply: () => ({ type: 'not_here' }),
-};
+  shutdownReply: () => ({ type: 'not_here' }) as const,
+});
 
 export function encodeChangesRequest({ partition, after, bytesMax, waitMs, ranges }: ChangesRequest): Fields {
   return { partition, ...after, bytesMax, waitMs, ...(ranges && { ranges: ranges.encode() }) };
-}
-
-export function decodeChangesRequest(payload: unknown): ChangesRequest | undefined {
-  if (!isFields(payload)) return undefined;
-  const { partition, incarnation, index, bytesMax, waitMs } = payload;
-  if (!isPartitionId(partition) || !isCount(bytesMax) || !isCount(waitMs)) return undefined;
-  if (!isCount(incarnation) || !isCount(index)) return undefined;
-  const ranges = KeyRanges.decode(payload['ranges']);
-  if (ranges === undefined && payload['ranges'] !== undefined) return undefined;
-  return { partition, after: { incarnation, index }, bytesMax, waitMs, ...(ranges && { ranges }) };
 }
 
 /**
@@ -90,16 +84,6 @@ function encodeTransaction(transaction: EntryTransaction): readonly unknown[] {
   return transaction.type === 'home' ? [id, begunBy, transaction.participants] : [id, begunBy];
 }
 
-function decodeTransaction(encoded: unknown): readonly [index: number, EntryTransaction] | undefined {
-  if (!Array.isArray(encoded)) return undefined;
-  const [index, id, begunBy, participants] = encoded as unknown[];
-  if (!isCount(index)) return undefined;
-  if (id === undefined) return [index, { type: 'local' }];
-  if (typeof id !== 'string' || !isCount(begunBy) || begunBy > index) return undefined;
-  if (participants === undefined) return [index, { type: 'participant', id, begunBy }];
-  return isCount(participants) ? [index, { type: 'home', id, begunBy, participants }] : undefined;
-}
-
 function partsOf(change: Change, implied: Version): readonly unknown[] {
   const { type, key, incarnation, revision } = change;
   const parts = type === 'put' ? [type, key, change.value, change.contentType] : [type, key];
@@ -111,31 +95,47 @@ function versionOfEntry(incarnation: number, index: number): Version {
   return { incarnation, revision: revisionOf(incarnation, index) };
 }
 
-export function decodeChanges(payload: unknown): ChangesResponse | undefined {
-  if (!isFields(payload)) return undefined;
-  const { type, detail, incarnation, index, entries, lockedSince, finishedThrough } = payload;
-  if (type === 'not_here') return { type };
-  if (type === 'too_old') return typeof detail === 'string' ? { type, detail } : undefined;
-  if (type !== 'changes' || !isCount(incarnation) || !isCount(index)) return undefined;
-  if (!isAbsentOrAtMost(lockedSince, index) || !isAbsentOrAtMost(finishedThrough, index)) return undefined;
-  const transactions = decodeAll(payload['transactions'] ?? [], decodeTransaction);
-  const locked = KeyRanges.decode(payload['locked']);
-  if (transactions === undefined || (locked === undefined && payload['locked'] !== undefined)) return undefined;
-  const byIndex = new Map(transactions);
-  const decoded = decodeAll(entries, (entry) => decodeEntry(entry, incarnation, byIndex));
-  const lineage = decodeLineage(payload['lineage']);
-  if (lineage === undefined && payload['lineage'] !== undefined) return undefined;
-  const through = { incarnation, index };
-  const unfinished = {
-    ...(locked && { locked }),
-    ...(lockedSince !== undefined && { lockedSince }),
-    ...(finishedThrough !== undefined && { finishedThrough }),
-  };
-  return decoded && { type, entries: decoded, through, ...(lineage && { lineage }), ...unfinished };
-}
+const transactionSchema = v.union([
+  v.pipe(
+    v.tuple([field.count, v.undefined()]),
+    v.transform(([index]) => [index, { type: 'local' }] as const),
+  ),
+  v.pipe(
+    v.tuple([field.count, v.string(), field.count, v.optional(field.count)]),
+    v.check(([index, , begunBy]) => begunBy <= index),
+    v.transform(([index, id, begunBy, participants]): [number, EntryTransaction] => [
+      index,
+      participants === undefined ? { type: 'participant', id, begunBy } : { type: 'home', id, begunBy, participants },
+    ]),
+  ),
+]);
 
-function isAbsentOrAtMost(value: unknown, max: number): value is number | undefined {
-  return value === undefined || (isCount(value) && value <= max);
+const responseSchema = v.variant('type', [
+  v.object({
+    type: v.literal('changes'),
+    incarnation: field.count,
+    index: field.count,
+    entries: v.unknown(),
+    transactions: v.nullish(v.array(transactionSchema)),
+    lineage: v.optional(field.decodedBy(decodeLineage)),
+    locked: v.optional(keyRangesSchema),
+    lockedSince: v.optional(field.count),
+    finishedThrough: v.optional(field.count),
+  }),
+  v.object({ type: v.literal('too_old'), detail: v.string() }),
+  v.object({ type: v.literal('not_here') }),
+]);
+
+/** The entries are decoded by hand, because a schema takes two to three times as long for each change. */
+export function decodeChanges(payload: unknown): ChangesResponse | undefined {
+  const response = decode(responseSchema, payload);
+  if (response?.type !== 'changes') return response;
+  const { incarnation, index, entries: encoded, transactions, ...rest } = response;
+  if ((rest.lockedSince ?? 0) > index || (rest.finishedThrough ?? 0) > index) return undefined;
+  const byIndex = new Map<number, EntryTransaction>(transactions);
+  const entries = decodeAll(encoded, (entry) => decodeEntry(entry, incarnation, byIndex));
+  // MessagePack has no undefined, so an optional field is either absent or set.
+  return entries && ({ entries, through: { incarnation, index }, ...rest } as ChangesResponse);
 }
 
 function decodeEntry(

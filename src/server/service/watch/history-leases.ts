@@ -10,6 +10,7 @@
  *
  * Safety does not depend on a lease: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
  */
+import * as v from 'valibot';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { LogIndex } from '../../../core/raft/types.ts';
@@ -17,10 +18,11 @@ import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
-import { fieldsOf, isCount } from '../../../base/shapes.ts';
-import { isPartitionId } from '../../../network/rpc/shapes.ts';
-import { notification, tryCall, type Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall } from '../../../network/rpc/rpc.ts';
+import { decode, defineNotification } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
+import { keyRangesSchema } from './changes-messages.ts';
 
 interface LeaseMessage {
   readonly leases: readonly Lease[];
@@ -28,14 +30,21 @@ interface LeaseMessage {
   readonly ranges: KeyRanges | undefined;
 }
 
+const leaseSchema = v.tuple([field.partitionId, field.count]);
+const watchedSchema = v.object({ ranges: keyRangesSchema });
+
 /** A list of leases, followed by `{ ranges }`. Malformed items are ignored. */
-const historyLeaseRpc: Rpc<LeaseMessage, null> = {
-  ...notification('history.lease', (payload): LeaseMessage | undefined => {
-    if (!Array.isArray(payload)) return undefined;
-    return { leases: payload.filter(isLease), ranges: KeyRanges.decode(fieldsOf(payload.at(-1))['ranges']) };
-  }),
-  encodeRequest: ({ leases, ranges }) => (ranges === undefined ? leases : [...leases, { ranges: ranges.encode() }]),
-};
+const historyLeaseRpc = defineNotification(
+  'history.lease',
+  v.pipe(
+    v.array(v.unknown()),
+    v.transform((items): LeaseMessage => ({
+      leases: items.filter((item) => v.is(leaseSchema, item)),
+      ranges: decode(watchedSchema, items.at(-1))?.ranges,
+    })),
+  ),
+  ({ leases, ranges }) => (ranges === undefined ? leases : [...leases, { ranges: ranges.encode() }]),
+);
 
 /** Leaves a client 30 s, even if its node is lost just before a renewal. */
 export const historyLeaseMs = 40_000;
@@ -188,8 +197,4 @@ function maybeMerge({ indexes }: Period, [partition, index]: Lease): boolean {
   const isLower = index < (indexes.get(partition) ?? Infinity);
   if (isLower) indexes.set(partition, index);
   return isLower;
-}
-
-function isLease(value: unknown): value is Lease {
-  return Array.isArray(value) && isPartitionId(value[0]) && isCount(value[1]);
 }

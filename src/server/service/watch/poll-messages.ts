@@ -2,13 +2,13 @@
  * The peer calls of long polls. `watch.poll` opens polls of many partitions, and returns the results that are ready. The
  * source sends each later result in `watch.results`, so no partition waits for another.
  */
-import { decodeAll, fieldsOf, isCount } from '../../../base/shapes.ts';
+import * as v from 'valibot';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
-import { KeyRanges } from '../../../core/kv/key-ranges.ts';
+import type { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { LeaderHint, PartitionId } from '../../../core/ports/ids.ts';
-import { notification, type Rpc } from '../../../network/rpc/rpc.ts';
-import { isNodeId, isPartitionId, isTerm } from '../../../network/rpc/shapes.ts';
-import { decodeChanges, encodeChanges, type ChangesResponse } from './changes-messages.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { defineNotification, defineRpc } from '../../../network/rpc/schema.ts';
+import { changesSchema, encodeChanges, keyRangesSchema, type ChangesResponse } from './changes-messages.ts';
 
 /** The keys that a node watches in one partition. */
 export interface Filter {
@@ -39,39 +39,41 @@ export interface PollResult {
   readonly leader?: LeaderHint | undefined;
 }
 
-/** `nonce` identifies the start of the polling node, in which its ids and versions are valid. */
-interface Polls {
-  readonly nonce: string;
-  readonly polls: readonly Poll[];
-}
+const { count } = field;
+const pollHead = [count, field.partitionId, count, count, count, field.nullAsUndefined(count), count] as const;
 
-interface PollResults {
-  readonly nonce: string;
-  readonly results: readonly PollResult[];
-}
-
-/** The response is null if the source cannot call back. */
-export const pollRpc: Rpc<Polls, readonly PollResult[] | null> = {
-  name: 'watch.poll',
-  encodeRequest: ({ nonce, polls }) => ({ nonce, polls: polls.map(encodePoll) }),
-  decodeRequest(payload) {
-    const { nonce, polls: encoded } = fieldsOf(payload);
-    const polls = decodeAll(encoded, decodePoll);
-    return typeof nonce === 'string' ? polls && { nonce, polls } : undefined;
-  },
-  encodeResponse: (results) => results && results.map(encodeResult),
-  decodeResponse: (payload) => (payload === null ? null : decodeAll(payload, decodeResult)),
-  shutdownReply: ({ polls }) => polls.map(({ id }) => ({ id, found: { type: 'not_here' } })),
-};
-
-export const resultsRpc: Rpc<PollResults, null> = {
-  ...notification('watch.results', (payload): PollResults | undefined => {
-    const { nonce, results: encoded } = fieldsOf(payload);
-    const results = decodeAll(encoded, decodeResult);
-    return typeof nonce === 'string' ? results && { nonce, results } : undefined;
+const pollSchema = v.pipe(
+  v.union([v.tuple([...pollHead, v.undefined()]), v.tuple([...pollHead, count, count, keyRangesSchema])]),
+  v.transform(([id, partition, incarnation, index, waitMs, goalIndex, version, ...rest]): Poll => {
+    const filter =
+      rest[0] === undefined ? version : { version, previous: rest[0], differsAfter: rest[1], ranges: rest[2] };
+    return { id, partition, after: { incarnation, index }, waitMs, goalIndex, filter };
   }),
-  encodeRequest: ({ nonce, results }) => ({ nonce, results: results.map(encodeResult) }),
-};
+);
+
+const resultSchema = v.pipe(
+  v.tuple([count, changesSchema, field.lenient(field.nodeId), field.lenient(field.term)]),
+  v.transform(([id, found, nodeId, term]): PollResult =>
+    nodeId === undefined || term === undefined ? { id, found } : { id, found, leader: { nodeId, term } },
+  ),
+);
+
+export const pollRpc = defineRpc({
+  name: 'watch.poll',
+  /** `nonce` identifies the start of the polling node, in which its ids and versions are valid. */
+  request: v.object({ nonce: v.string(), polls: v.array(pollSchema) }),
+  /** Null if the source cannot call back. */
+  response: v.nullable(v.array(resultSchema)),
+  encodeRequest: ({ nonce, polls }) => ({ nonce, polls: polls.map(encodePoll) }),
+  encodeResponse: (results) => results && results.map(encodeResult),
+  shutdownReply: ({ polls }) => polls.map(({ id }) => ({ id, found: { type: 'not_here' } as const })),
+});
+
+export const resultsRpc = defineNotification(
+  'watch.results',
+  v.object({ nonce: v.string(), results: v.array(resultSchema) }),
+  ({ nonce, results }) => ({ nonce, results: results.map(encodeResult) }),
+);
 
 /** Below the lowest `transport.frameBytesMax`. */
 const batchBytesMax = 48 * 1024;
@@ -89,30 +91,6 @@ function encodePoll({ id, partition, after, waitMs, goalIndex, filter }: Poll): 
   return [...head, filter.version, filter.previous, filter.differsAfter, filter.ranges.encode()];
 }
 
-function decodePoll(encoded: unknown): Poll | undefined {
-  if (!Array.isArray(encoded)) return undefined;
-  const [id, partition, incarnation, index, waitMs, goalIndex, ...rest] = encoded as unknown[];
-  if (!isCount(id) || !isPartitionId(partition) || !isCount(incarnation) || !isCount(index)) return undefined;
-  const filter = decodeFilter(rest);
-  if (!isCount(waitMs) || (goalIndex !== null && !isCount(goalIndex)) || filter === undefined) return undefined;
-  return { id, partition, after: { incarnation, index }, waitMs, goalIndex: goalIndex ?? undefined, filter };
-}
-
-function decodeFilter([version, previous, differsAfter, bounds]: readonly unknown[]): Poll['filter'] | undefined {
-  if (!isCount(version)) return undefined;
-  if (previous === undefined) return version;
-  const ranges = KeyRanges.decode(bounds);
-  return isCount(previous) && isCount(differsAfter) ? ranges && { version, ranges, previous, differsAfter } : undefined;
-}
-
 function encodeResult({ id, found, leader }: PollResult): unknown[] {
   return [id, encodeChanges(found), ...(leader === undefined ? [] : [leader.nodeId, leader.term])];
-}
-
-function decodeResult(encoded: unknown): PollResult | undefined {
-  if (!Array.isArray(encoded)) return undefined;
-  const [id, changes, nodeId, term] = encoded as unknown[];
-  const found = decodeChanges(changes);
-  if (!isCount(id) || found === undefined) return undefined;
-  return isNodeId(nodeId) && isTerm(term) ? { id, found, leader: { nodeId, term } } : { id, found };
 }

@@ -1,8 +1,9 @@
 /** The peer call `watch.streams`, with which a crowded node finds the nodes that serve fewer watches. */
-import { isCount } from '../../../base/shapes.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import { tryCall, type Caller, type Rpc } from '../../../network/rpc/rpc.ts';
+import * as field from '../../../network/rpc/fields.ts';
+import { tryCall, type Caller } from '../../../network/rpc/rpc.ts';
+import { defineRpc } from '../../../network/rpc/schema.ts';
 import type { PeerStreams } from './balance.ts';
 
 export interface StreamSurveyPorts {
@@ -12,12 +13,12 @@ export interface StreamSurveyPorts {
 }
 
 /** The response is null from a node that is not ready. */
-export const streamCountRpc: Rpc<null, number | null> = {
+export const streamCountRpc = defineRpc({
   name: 'watch.streams',
-  decodeRequest: () => null,
-  decodeResponse: (payload) => (isCount(payload) ? payload : null),
+  request: field.none,
+  response: field.orNull(field.count),
   shutdownReply: () => null,
-};
+});
 
 const surveyTimeoutMs = 1000;
 

@@ -2,8 +2,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
+  changesRpc,
   decodeChanges,
-  decodeChangesRequest,
   encodeChanges,
   encodeChangesRequest,
   type ChangesResponse,
@@ -14,6 +14,7 @@ import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { decodePayload, encodePayload } from '../../../../src/network/transport/payloads.ts';
 import { WireReader } from '../../../../src/network/transport/wire.ts';
 
+const { decodeRequest: decodeChangesRequest } = changesRpc;
 const partition = 7 as PartitionId;
 const question = { partition, after: { incarnation: 2, index: 40 }, bytesMax: 65_536, waitMs: 5000 };
 const version = { incarnation: 2, revision: revisionOf(2, 41) };
