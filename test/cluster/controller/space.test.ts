@@ -12,6 +12,7 @@ const memtableMiB = defaults.storage.writeBufferBytes / MiB;
 const margin = defaults.storage.diskFreeBytesMargin;
 /** For the metadata group, and the bytes that the estimate adds to each key. */
 const slack = MiB / 2;
+const refused = { ...receiving(1), snapshotFailure: 'the snapshot transfer has failed 3 times' };
 
 /** Each data partition takes 1 GiB. */
 async function loaded(nodes: number, partitions = 4): Promise<ControllerWorld> {
@@ -142,6 +143,23 @@ describe('the repair of a lost node', () => {
     await world.rest(30_000);
     expect(world.state.moves.get(id(1))?.record.target).toContain(outsider);
   });
+
+  test('keeps the copy that has arrived when another receiver of the move runs out of space', async () => {
+    const world = await loaded(3, 1);
+    world.group(1).hinder = (host) => (host === 'n2' ? refused : undefined);
+    world.reported.set('n2', { bytes: 0, appliedIndex: 0, role: 'learner' });
+    const { voters } = world.group(1);
+    world
+      .group(1)
+      .apply({ type: 'changeVoters', voters: [...voters.keys()].filter((one) => voters.get(one) === 'n1') as never });
+    await dropReplicas(world, 'n2', [1]);
+    await world.rest(10_000);
+    expect(world.state.moves.get(id(1))?.record.target.toSorted()).toEqual(['n1', 'n2', 'n3']);
+    // n3 has its copy, and no space for a second one.
+    for (const name of ['n2', 'n3']) world.spaces.set(name, { availableBytes: margin + slack });
+    await world.rest(45_000);
+    expect([...world.group(1).voters.values()]).toEqual(['n1', 'n3']);
+  });
 });
 
 describe("the rebuild of a node's own replicas", () => {
@@ -181,6 +199,25 @@ describe("the rebuild of a node's own replicas", () => {
     await world.add('n4');
     await world.rest(90_000);
     expect(world.standing('n4')).toBe('up');
+  });
+
+  test('does not wait for its stalled replacement, which no other node can take', async () => {
+    const world = await loaded(4, 1);
+    const hosts = world.group(1).hosts();
+    const lost = hosts.find((name) => name !== 'n1')!;
+    const outsider = ['n1', 'n2', 'n3', 'n4'].find((name) => !hosts.includes(name))!;
+    world.group(1).hinder = (host) => (host === outsider ? refused : undefined);
+    world.reported.set(outsider, { bytes: 0, appliedIndex: 0, role: 'learner' });
+    // A wiped node dials no peer, so it counts as lost until it is admitted.
+    world.transport.linked = (to) =>
+      world.up.has(to) && (to !== lost || world.state.nodes.get(to)?.record.standing === 'up');
+    await world.rest(10_000);
+    expect(world.state.moves.get(id(1))?.record.reason).toBe('replace');
+    leaveFree(world, outsider, margin);
+    world.join(lost);
+    await world.add(lost);
+    await world.rest(45_000);
+    expect([world.standing(lost), dataOn(world, lost), world.astray()]).toEqual(['up', [1], []]);
   });
 
   test('still keeps the reserve', async () => {
@@ -279,7 +316,6 @@ describe('a join', () => {
   test('that was given up because the disk filled during a copy continues as soon as there is space', async () => {
     const world = await loaded(3, 1);
     world.sizes.set(0, GiB);
-    const refused = { ...receiving(1), snapshotFailure: 'the snapshot transfer has failed 3 times' };
     for (const group of world.groups.values()) group.hinder = () => refused;
     world.reported.set('n4', { bytes: 0, appliedIndex: 0, role: 'learner' });
     world.join('n4');
@@ -348,7 +384,6 @@ describe('nodes that share a file system', () => {
   });
 
   test('finish one of two copies in flight once the space no longer suffices for both', async () => {
-    const refused = { ...receiving(1), snapshotFailure: 'the snapshot transfer has failed 3 times' };
     const world = await twoRepairs(forOneCopy + GiB, refused);
     leaveFree(world, 'n2', forOneCopy);
     await world.rest(45_000);
