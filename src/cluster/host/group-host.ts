@@ -71,6 +71,7 @@ export interface GroupHostOptions {
     readonly freeBytes: number | undefined;
   };
   readonly admission: WriteAdmission;
+  readonly holdWrite?: ReplicaOptions['holdWrite'];
   /** The size of the thread pool. */
   readonly threads: number;
   /** Observes the state of the metadata replica, if this node hosts one. */
@@ -242,6 +243,7 @@ export class GroupHost {
         },
         writes: this.scheduler.writes,
         diskWaitMs: () => options.admission.waitMs,
+        holdWrite: options.holdWrite,
         rangeSlots: this.scheduler.ranges,
         takeTurn: this.scheduler.requests.takeTurn,
         quotas: options.quotas,

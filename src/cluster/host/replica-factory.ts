@@ -21,6 +21,7 @@ type SharedOptions = Pick<
   | 'catchUps'
   | 'writes'
   | 'diskWaitMs'
+  | 'holdWrite'
   | 'rangeSlots'
   | 'takeTurn'
   | 'quotas'
@@ -90,6 +91,7 @@ export class ReplicaFactory {
       lowDisks: isMetadata ? noLowDisks : lowDisks,
       writes: shared.writes,
       diskWaitMs: shared.diskWaitMs,
+      holdWrite: shared.holdWrite,
       rangeSlots: shared.rangeSlots,
       takeTurn: shared.takeTurn,
       quotas: shared.quotas,

@@ -305,6 +305,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     split,
     catchUp,
     writes: options.writes,
+    holdWrite: options.holdWrite,
     gate,
     locks,
     proposals,

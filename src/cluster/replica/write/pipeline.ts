@@ -18,6 +18,7 @@
  * Safety: no stage is needed for correctness but the first and the last, which no write skips. Whatever was checked
  * before a wait may be false after it, so the append checks the write's conditions again (`conditions.ts`).
  */
+import { unreachable } from '../../../base/assert.ts';
 import { ignoresLoad, isSplitStep } from '../../../core/kv/command.ts';
 import type { Account } from '../../scheduler/account.ts';
 import type { AdmittedWrite, WriteQueue } from '../../scheduler/write-queue.ts';
@@ -30,8 +31,15 @@ import type { Proposals } from './proposals.ts';
 import type { Guard, RangeCondition, RangeGuards } from './range-guards.ts';
 import type { SplitAccess } from './split-access.ts';
 
+/** In the order in which a write reaches them. */
+export const writeStages = ['ranges', 'split', 'catchUp', 'fairShare', 'prefetch', 'keyLocks', 'append'] as const;
+export type WriteStage = (typeof writeStages)[number];
+
+/** Called as a write reaches a stage. Returns true to make it wait there, and then calls `resume` once. */
+export type HoldWrite = (stage: WriteStage, resume: () => void) => boolean;
+
 /** The stages that a write may skip. `limits` are those on the pending requests and bytes, at the append. */
-type WriteStages = Readonly<Record<'split' | 'catchUp' | 'fairShare' | 'prefetch' | 'keyLocks' | 'limits', boolean>>;
+type PassedStages = Readonly<Record<'split' | 'catchUp' | 'fairShare' | 'prefetch' | 'keyLocks' | 'limits', boolean>>;
 
 /** The stages that each class of write passes. Clients can keep a node full, which must not stop the rest. */
 const stagesByClass = {
@@ -41,7 +49,7 @@ const stagesByClass = {
   splitStep: { split: false, catchUp: false, fairShare: false, prefetch: true, keyLocks: true, limits: false },
   /** A lease's renewal, or a step that ends a transaction. Neither names a key. */
   urgent: { split: false, catchUp: false, fairShare: false, prefetch: false, keyLocks: false, limits: false },
-} satisfies Record<string, WriteStages>;
+} satisfies Record<string, PassedStages>;
 
 export interface WriteRequest {
   /** An encoded command. The log takes ownership of it. */
@@ -62,7 +70,8 @@ export interface WriteCaller extends Pick<Waiting<ReplicaOutcome>, 'deadlineAt' 
 /** The one record that travels through all stages. */
 interface PipelinedWrite extends LockedWrite {
   readonly account: Account;
-  readonly stages: WriteStages;
+  readonly stages: PassedStages;
+  readonly ifUnchanged: RangeCondition | undefined;
   guard: Guard | undefined;
   load: AdmittedWrite | undefined;
   answer: WriteCaller['answer'];
@@ -81,6 +90,8 @@ export interface WritePipelineOptions {
   readonly gate: Pick<PrefetchGate, 'write'>;
   readonly locks: Pick<KeyLockQueue, 'write'>;
   readonly proposals: Pick<Proposals, 'admit'>;
+  /** Only the simulator has one. */
+  readonly holdWrite?: HoldWrite | undefined;
 }
 
 export class WritePipeline {
@@ -91,24 +102,55 @@ export class WritePipeline {
   }
 
   submit({ body, term, ifUnchanged, failOnStall }: WriteRequest, { deadlineAt, account, answer }: WriteCaller): void {
-    const { leads, isMetadata, guards, outcomes } = this.#options;
     // A follower redirects instead of reporting its load.
-    if (!leads()) return answer(outcomes.notLeader());
+    if (!this.#checkLeads(answer)) return;
     const write: PipelinedWrite = {
       body,
       term: term ?? this.#options.term(),
       deadlineAt,
       account,
       failOnStall,
-      stages: stagesByClass[classOf(body, isMetadata)],
+      stages: stagesByClass[classOf(body, this.#options.isMetadata)],
+      ifUnchanged,
       guard: undefined,
       load: undefined,
       answer,
     };
-    if (ifUnchanged === undefined) return this.#paceForSplit(write);
-    guards.admit(ifUnchanged, write, (guard) => {
+    this.#enter('ranges', write);
+  }
+
+  #enter(stage: Exclude<WriteStage, 'append'>, write: PipelinedWrite): void {
+    const { holdWrite } = this.#options;
+    if (holdWrite?.(stage, () => this.#checkLeads(write.answer) && this.#run(stage, write))) return;
+    this.#run(stage, write);
+  }
+
+  /** Each stage ends by entering the next one, at once or after a wait. */
+  #run(stage: Exclude<WriteStage, 'append'>, write: PipelinedWrite): void {
+    const { gate, locks } = this.#options;
+    switch (stage) {
+      case 'ranges':
+        return this.#checkRanges(write);
+      case 'split':
+        return this.#paceForSplit(write);
+      case 'catchUp':
+        return this.#paceForCatchUp(write);
+      case 'fairShare':
+        return this.#takeFairShare(write);
+      case 'prefetch':
+        return write.stages.prefetch ? gate.write(write, this.#afterPrefetch) : this.#afterPrefetch(write);
+      case 'keyLocks':
+        return write.stages.keyLocks ? locks.write(write, this.#append) : this.#append(write.body, write, write.answer);
+      default:
+        return unreachable(stage);
+    }
+  }
+
+  #checkRanges(write: PipelinedWrite): void {
+    if (write.ifUnchanged === undefined) return this.#enter('split', write);
+    this.#options.guards.admit(write.ifUnchanged, write, (guard) => {
       write.guard = guard;
-      this.#paceForSplit(write);
+      this.#enter('split', write);
     });
   }
 
@@ -117,24 +159,24 @@ export class WritePipeline {
     const copy = this.#options.split.follower;
     // Later writes wait in the place of one that must not.
     if (!stages.split) copy?.charge(body);
-    else if (copy?.holds({ body, deadlineAt, proceed: () => this.#paceForCatchUp(write) }) === true) return;
-    this.#paceForCatchUp(write);
+    else if (copy?.holds({ body, deadlineAt, proceed: () => this.#enter('catchUp', write) }) === true) return;
+    this.#enter('catchUp', write);
   }
 
   #paceForCatchUp(write: PipelinedWrite): void {
     const { catchUp } = this.#options;
     const { body, deadlineAt, stages } = write;
     const isMetered = stages.catchUp && catchUp.isMetering;
-    if (isMetered && catchUp.holds({ body, deadlineAt, proceed: () => this.#takeFairShare(write) })) return;
-    this.#takeFairShare(write);
+    if (isMetered && catchUp.holds({ body, deadlineAt, proceed: () => this.#enter('fairShare', write) })) return;
+    this.#enter('fairShare', write);
   }
 
   #takeFairShare(write: PipelinedWrite): void {
-    const { leads, writes, outcomes } = this.#options;
+    const { writes, outcomes } = this.#options;
     const { account, body, deadlineAt, stages, answer } = write;
-    if (!stages.fairShare) return this.#prefetch(write);
+    if (!stages.fairShare) return this.#enter('prefetch', write);
     // A split or a catch-up may have held the write for a while. It then need not queue only to be refused.
-    if (!leads()) return answer(outcomes.notLeader());
+    if (!this.#checkLeads(answer)) return;
     const start = (load: AdmittedWrite): void => {
       write.load = load;
       write.answer = (outcome) => {
@@ -142,25 +184,28 @@ export class WritePipeline {
         answer(outcome);
       };
       // The queue belongs to the node, and so outlives a replica that stops.
-      if (leads()) this.#prefetch(write);
-      else write.answer(outcomes.notLeader());
+      if (this.#checkLeads(write.answer)) this.#enter('prefetch', write);
     };
     writes.add({ account, body, deadlineAt, start, refuse: (detail) => answer(outcomes.overloaded(detail)) });
   }
 
-  #prefetch(write: PipelinedWrite): void {
-    if (write.stages.prefetch) this.#options.gate.write(write, this.#waitForKeys);
-    else this.#waitForKeys(write);
-  }
+  readonly #afterPrefetch = (write: PipelinedWrite): void => this.#enter('keyLocks', write);
 
-  readonly #waitForKeys = (write: PipelinedWrite): void => {
-    if (write.stages.keyLocks) this.#options.locks.write(write, this.#append);
-    else this.#append(write.body, write, write.answer);
-  };
-
+  /** The lock queue may call it again for the same write, with the body and the response of that attempt. */
   readonly #append: ProposeWrite<PipelinedWrite> = (body, write, answer) => {
-    this.#options.proposals.admit(body, write, answer, write.stages.limits);
+    const { holdWrite, proposals } = this.#options;
+    const isLimited = write.stages.limits;
+    if (holdWrite?.('append', () => this.#checkLeads(answer) && proposals.admit(body, write, answer, isLimited)))
+      return;
+    proposals.admit(body, write, answer, isLimited);
   };
+
+  /** Refuses the write if it returns false. */
+  #checkLeads(answer: WriteCaller['answer']): boolean {
+    const leads = this.#options.leads();
+    if (!leads) answer(this.#options.outcomes.notLeader());
+    return leads;
+  }
 }
 
 function classOf(body: Buffer, isMetadata: boolean): keyof typeof stagesByClass {

@@ -119,6 +119,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     metadata: records,
     disks,
     admission: parts.admission,
+    holdWrite: parts.holdWrite,
     threads: parts.threads,
     onLeasesDue: hooks.onLeasesDue,
     onTransactionOverdue: hooks.onTransactionOverdue,

@@ -1,14 +1,11 @@
-/**
- * The places inside a node where a fault can make work wait. Each is behind a port, so the server has no test code.
- * The waits of a split, of a follower that catches up and of a backup follow from these, because each waits for reads
- * or for the log.
- */
-import { WriteAdmission, type WriteAdmissionOptions } from '../../../cluster/scheduler/write-admission.ts';
+/** The places inside a node where a fault can make work wait. Each is behind a port. */
+import type { Clock } from '../../../base/clock.ts';
+import type { HoldWrite, WriteStage } from '../../../cluster/replica/write/pipeline.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { SimScheduler } from './scheduler.ts';
 
 /** `log` and `state` are the batches of those databases. `reads` are scans and prefetches. */
-export type Place = 'write queue' | 'log' | 'state' | 'reads';
+export type Place = WriteStage | 'log' | 'state' | 'reads';
 
 export class Holds {
   readonly #scheduler: SimScheduler;
@@ -28,16 +25,18 @@ export class Holds {
   }
 }
 
-/** Reports that the disk takes no write while the write queue is held, so that even light writes wait there. */
-export class HeldAdmission extends WriteAdmission {
-  readonly #heldMs: (place: Place) => number;
-
-  constructor(options: WriteAdmissionOptions, heldMs: (place: Place) => number) {
-    super(options);
-    this.#heldMs = heldMs;
-  }
-
-  override get inFlightMax(): number {
-    return this.#heldMs('write queue') > 0 ? -Infinity : super.inFlightMax;
-  }
+/** Keeps the writes that reach a held stage of one node, and resumes them in their order of arrival. */
+export function writeHolder(clock: Pick<Clock, 'after'>, heldMs: (place: Place) => number): HoldWrite {
+  const waiting = new Map<WriteStage, (() => void)[]>();
+  return (stage, resume) => {
+    if (waiting.get(stage)?.push(resume) !== undefined) return true;
+    if (heldMs(stage) === 0) return false;
+    const writes = [resume];
+    waiting.set(stage, writes);
+    clock.after(Math.ceil(heldMs(stage)), () => {
+      waiting.delete(stage);
+      for (const resumeWrite of writes) resumeWrite();
+    });
+    return true;
+  };
 }

@@ -1,6 +1,7 @@
 /** Builds the production node for one start of a simulated machine, from ports that the checkers observe. */
 import type { Logger } from '../../../base/logger.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
+import { WriteAdmission } from '../../../cluster/scheduler/write-admission.ts';
 import { composeNode, type NodeParts, type NodeTransport } from '../../../server/node/composition.ts';
 import { awaitAdmission, type JoinPhaseOptions } from '../../../server/node/lifecycle/join-phase.ts';
 import { addressesOfOthers } from '../../../server/node/quarantine/quarantined-directory.ts';
@@ -8,7 +9,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import { openNodeStorage } from '../../../storage/node-storage.ts';
-import { HeldAdmission, type Place } from './holds.ts';
+import { writeHolder, type Place } from './holds.ts';
 import { instantMachine, type Machine } from './machine/machine.ts';
 import { poolThreads } from './machine/processor.ts';
 import { timedMachine } from './machine/timed-machine.ts';
@@ -41,7 +42,7 @@ export async function startUp(startup: Startup): Promise<void> {
   const { databases, highWater, identity } = disk.open(input);
   const level = simNode.supportedLevel;
   const heldMs = (place: Place): number => world.holds?.leftMs(nodeId, place) ?? 0;
-  const admission = new HeldAdmission({ limits: config.limits, now: () => clock.monotonicMs() }, heldMs);
+  const admission = new WriteAdmission({ limits: config.limits, now: () => clock.monotonicMs() });
   const storage = await openNodeStorage({
     databases: { log: machine.database(databases.log), state: machine.database(databases.state) },
     highWater,
@@ -81,6 +82,7 @@ export async function startUp(startup: Startup): Promise<void> {
     schedule,
     storage: machine.storage(observedStorage(storage, world, { nodeId, disk }, life.keys)),
     admission,
+    holdWrite: world.holds && writeHolder(clock, heldMs),
     onFailure,
   };
   const node = await composeNode(simNode.startHooks.reduce((all, hooks) => ({ ...all, ...hooks.parts?.(all) }), parts));

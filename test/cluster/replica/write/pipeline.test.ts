@@ -1,7 +1,7 @@
 /** Which stages each class of write passes, in which order, and what a wait in one of them does to the rest. */
 import { expect, test } from 'vitest';
 import type { ReplicaOutcome } from '../../../../src/cluster/replica/outcomes.ts';
-import { WritePipeline, type WriteRequest } from '../../../../src/cluster/replica/write/pipeline.ts';
+import { WritePipeline, writeStages, type WriteRequest } from '../../../../src/cluster/replica/write/pipeline.ts';
 import { nodeAccount } from '../../../../src/cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
 import { anyCommand, type Command } from '../../../../src/core/kv/commands/table.ts';
@@ -12,7 +12,7 @@ const allStages = ['ranges', 'split', 'catchUp', 'fairShare', 'prefetch', 'keyLo
 const guard = (): boolean => true;
 
 /** Each stage passes a write on at once, except the one named `holding`, which waits for `release`. */
-function pipelineOf({ isMetadata = false, holding = '' } = {}) {
+function pipelineOf({ isMetadata = false, holding = '', hooked = '' } = {}) {
   const state = { leads: true, term: 5, release: (): void => undefined, loads: 0 };
   const passed: string[] = [];
   const appended: unknown[] = [];
@@ -28,6 +28,10 @@ function pipelineOf({ isMetadata = false, holding = '' } = {}) {
   const load = { suspend: () => undefined, resume: () => undefined, end: () => (state.loads -= 1) };
   const pipeline = new WritePipeline({
     outcomes: fixedOutcomes,
+    holdWrite: (stage, resume) => {
+      if (stage === hooked) state.release = resume;
+      return stage === hooked;
+    },
     isMetadata,
     leads: () => state.leads,
     term: () => state.term,
@@ -76,6 +80,16 @@ test("a client's write passes every stage", () => {
   const { submit, passed, outcomes } = pipelineOf();
   submit(put('a', 'v'));
   expect([passed, outcomes]).toEqual([allStages, ['done']]);
+});
+
+test.each(writeStages)("the simulator's hook holds a write before the stage %s", (hooked) => {
+  const [resumed, deposed] = [pipelineOf({ hooked }), pipelineOf({ hooked })];
+  for (const { submit } of [resumed, deposed]) submit(put('a', 'v'));
+  expect(resumed.passed).toEqual(allStages.slice(0, allStages.indexOf(hooked === 'append' ? 'limits' : hooked)));
+  deposed.state.leads = false;
+  for (const { state } of [resumed, deposed]) state.release();
+  expect([resumed.passed, resumed.outcomes]).toEqual([allStages, ['done']]);
+  expect([deposed.appended, deposed.outcomes, deposed.state.loads]).toEqual([[], ['not_leader'], 0]);
 });
 
 test('a write without ranges has none checked', () => {

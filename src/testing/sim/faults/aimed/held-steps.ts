@@ -8,6 +8,7 @@
  * whole node may wait and whose partition changes. Any other is only delayed, refused or abandoned.
  */
 import { keyHash } from '../../../../base/key-hash.ts';
+import { writeStages } from '../../../../cluster/replica/write/pipeline.ts';
 import type { Happened } from '../../report.ts';
 import type { Place } from '../../world/holds.ts';
 import type { Interference, Step } from '../../world/steps.ts';
@@ -20,7 +21,8 @@ type Wait = 'start' | Place | 'response';
 /** These delay no other step. */
 const ownWaits: readonly Wait[] = ['start', 'start', 'response'];
 const waitsOfReads: readonly Wait[] = ['start', 'reads', 'reads', 'response'];
-const waitsOfWrites: readonly Wait[] = ['start', 'write queue', 'write queue', 'write queue', 'reads', 'log', 'state'];
+const waitsAroundStages: readonly Wait[] = ['start', 'reads', 'log', 'state'];
+const waitsOfWrites: readonly Wait[] = [...writeStages, ...waitsAroundStages, ...waitsAroundStages];
 /** From less than an election timeout to several. */
 const holdMsMin = 300;
 const holdMsMax = 5000;
