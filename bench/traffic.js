@@ -20,9 +20,9 @@
  */
 import { defaults } from '../dist/config/config.js';
 import { frameOverheadBytes } from '../dist/network/transport/wire.js';
-import { activities } from '../dist/testing/sim/traffic/activities.js';
-import { totalOf } from '../dist/testing/sim/traffic/meter.js';
-import { TrafficWorld } from '../dist/testing/sim/traffic/world.js';
+import { activities } from '../dist/simulator/traffic/activities.js';
+import { totalOf } from '../dist/simulator/traffic/meter.js';
+import { TrafficWorld } from '../dist/simulator/traffic/world.js';
 import { parseFlags, Table, writeReport } from './lib/report.js';
 
 const partitionsPerNode = 4;

@@ -104,7 +104,7 @@ test('the soak covers each kind of random test, also where only a support file d
   const files = randomTests(root);
   const kinds = ['api/ttl', 'process/fuzz/fuzz.long', 'process/failover/chaos.long', 'process/client/history.long'];
   const others = [
-    'testing/sim/random-runs.long-simulated',
+    'simulator/random-runs.long-simulated',
     'storage/damage-campaign.long',
     'storage/wal/write-ahead-log.long',
   ];

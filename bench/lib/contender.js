@@ -127,6 +127,6 @@ export class Contender {
 
 /** The relay takes etcd's members for clients when they dial, which gives the same distance. */
 async function equidistant(layout, roundTripMs, checkout) {
-  const { Zones } = await importBuilt('testing/chaos/zones.js', checkout);
+  const { Zones } = await importBuilt('chaos/zones.js', checkout);
   return new Zones({ ...layout, zones: ['a', 'b', 'c'], clientZone: 'client', roundTripMs });
 }

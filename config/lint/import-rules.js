@@ -12,7 +12,9 @@ const layers = [
   ['storage', 'network', 'console', 'archive'],
   ['cluster'],
   ['server'],
-  ['testing', 'embedded'],
+  ['history'],
+  ['testing', 'simulator', 'embedded'],
+  ['chaos'],
   ['cli'],
   ['main', 'flotilla'],
   ['command'],
@@ -279,16 +281,16 @@ const modules = {
     packages: ['node:', 'prom-client'],
   },
 
-  testing: { values: ['client', 'api', 'testing/history', 'network/pki', ...shared], packages: ['node:'] },
-  'testing/history': { values: shared },
-  'testing/sim': {
+  testing: { values: ['client', 'api', 'history', 'network/pki', ...shared], packages: ['node:'] },
+  history: { values: shared },
+  simulator: {
     values: [
       'api/backup/position',
       'api/limits',
       'api/session-keys',
       'server/node',
-      'testing/history',
-      'testing/sim/coverage',
+      'history',
+      'simulator/coverage',
       ...nodeParts,
       ...consensus,
     ],
@@ -296,10 +298,10 @@ const modules = {
     packages: ['node:'],
   },
   /** Runs only in a checkout, so it may parse the sources with a development dependency. */
-  'testing/sim/coverage': { values: ['testing/sim'], packages: ['node:', 'typescript'] },
+  'simulator/coverage': { values: ['simulator'], packages: ['node:', 'typescript'] },
   /** Uses the simulator's random numbers, and reads the peer handshake to identify the dialing node. */
-  'testing/chaos': {
-    values: ['testing', 'testing/history', 'testing/sim/random', 'network/transport', ...shared],
+  chaos: {
+    values: ['testing', 'history', 'simulator/random', 'network/transport', ...shared],
     packages: ['node:'],
   },
 
@@ -311,8 +313,8 @@ const modules = {
       'cluster/map/partition-map',
       // `doctor` estimates the size of a copy as the controller does.
       'cluster/snapshot/copy-size',
-      ...['embedded/tool', 'server/recovery', 'testing', 'testing/history', 'testing/sim', 'testing/chaos', ...shared],
-      'testing/sim/coverage',
+      ...['embedded/tool', 'server/recovery', 'testing', 'history', 'simulator', 'chaos', ...shared],
+      'simulator/coverage',
     ],
     packages: ['node:', 'commander', 'filesize', 'get-east-asian-width', 'jsonc-parser', 'yaml'],
   },

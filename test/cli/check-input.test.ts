@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
-import { formatOperation } from '../testing/history/format-operation.ts';
-import { get, put } from '../testing/history/build.ts';
+import { formatOperation } from '../history/format-operation.ts';
+import { get, put } from '../history/build.ts';
 import { encodings } from './encodings.ts';
 import { run, type Finished } from './program.ts';
 

@@ -55,7 +55,7 @@ it.each([
   ['crashes', { replace: 'noSuchCall(); $&' }, 'seed 13 crashed with ReferenceError'],
 ])('a patch that %s is reported as broken, not as caught', async (_, edit, reason) => {
   const bug = 'vote-before-durable';
-  const path = join(installed, 'dist', 'testing', 'sim', 'mutants', 'raft.js');
+  const path = join(installed, 'dist', 'simulator', 'mutants', 'raft.js');
   const original = readFileSync(path, 'utf8');
   onTestFinished(() => writeFileSync(path, original));
   writeFileSync(path, `${original}\nObject.assign(raftMutants['${bug}'].edits[0], ${JSON.stringify(edit)});`);
@@ -75,7 +75,7 @@ it('chaos says why it skips disk faults, and gives an aborted run no passing ver
   const { code, stdout } = await flotilla('chaos', '--faults', 'power cut', '--partitions', '1', '--rate', '20');
   expect(code).toBe(1);
   expect(stdout).toMatch(/verdict: FAILED\n$/);
-  const missing = `${join(installed, 'src/testing/chaos/disk.c')} is missing`;
+  const missing = `${join(installed, 'src/chaos/disk.c')} is missing`;
   expect(stdout).toContain(
     `skipping power cut: ${process.platform === 'linux' ? missing : 'disk faults require Linux'}`,
   );

@@ -9,8 +9,8 @@ import ts from 'typescript';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import manifest from '../../package.json' with { type: 'json' };
 import { freePortBlock } from '../../src/testing/ports.ts';
-import { mutants, simulatedBugs } from '../../src/testing/sim/mutants/mutants.ts';
-import { patchModules } from '../../src/testing/sim/mutants/patch.ts';
+import { mutants, simulatedBugs } from '../../src/simulator/mutants/mutants.ts';
+import { patchModules } from '../../src/simulator/mutants/patch.ts';
 import { workingTree } from './support/builds.js';
 
 const installTimeoutMs = 600_000;
@@ -176,7 +176,7 @@ test('the tarball holds the built program and its license, and no sources or tes
     'package.json',
     'src/command.js',
     'src/flotilla.js',
-    'src/testing/chaos/disk.c',
+    'src/chaos/disk.c',
   ]);
 });
 
@@ -185,7 +185,7 @@ const loadedByPath = [
   'dist/flotilla.js',
   'dist/bundle/embedded-worker.js',
   'dist/bundle/embedded-node.js',
-  'dist/testing/sim/worker.js',
+  'dist/simulator/worker.js',
 ];
 
 test('the tarball holds exactly the modules and declarations that the command and the exports reach', async () => {

@@ -2,9 +2,9 @@
 import { Pace } from '../../src/cluster/scheduler/pace.ts';
 import { RequestQueue } from '../../src/cluster/scheduler/request-queue.ts';
 import { defaults } from '../../src/config/config.ts';
-import type { LoadName } from '../../src/testing/sim/neighbours/loads.ts';
-import { simulate } from '../../src/testing/sim/simulation.ts';
-import { besideNeighbour } from '../testing/sim/kept-seeds.ts';
+import type { LoadName } from '../../src/simulator/neighbours/loads.ts';
+import { simulate } from '../../src/simulator/simulation.ts';
+import { besideNeighbour } from '../simulator/kept-seeds.ts';
 import type { Story } from './story.ts';
 
 /** A queue in which time stands still, and a function that sends it a request. */

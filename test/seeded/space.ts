@@ -1,9 +1,9 @@
 /** Stories for the bugs in how moves use disk space. Each is one calm round on small disks, which the seed sizes. */
 import { expect } from 'vitest';
-import { simulate } from '../../src/testing/sim/simulation.ts';
-import type { SpacePlan } from '../../src/testing/sim/space/plan.ts';
-import type { Swarm } from '../../src/testing/sim/swarm.ts';
-import { calmRound } from '../testing/sim/space/calm-round.ts';
+import { simulate } from '../../src/simulator/simulation.ts';
+import type { SpacePlan } from '../../src/simulator/space/plan.ts';
+import type { Swarm } from '../../src/simulator/swarm.ts';
+import { calmRound } from '../simulator/space/calm-round.ts';
 import type { Story } from './story.ts';
 
 /** Resolves with the violation, without its numbers. */

@@ -7,7 +7,7 @@ import {
   openMemoryStorage,
   type MemoryStorage,
   type MemoryStorageOptions,
-} from '../../src/testing/sim/memory-storage.ts';
+} from '../../src/simulator/memory-storage.ts';
 import {
   append,
   bytes,

@@ -1,9 +1,9 @@
 /** `flotilla chaos`: injects faults into real node processes. */
 import { errorMessage } from '../../base/errors.ts';
-import { faultKinds, type FaultKind } from '../../testing/chaos/faults.ts';
-import { leadersTogether, run } from '../../testing/chaos/run.ts';
-import { tableOf } from '../../testing/chaos/table.ts';
-import { added, noTotals, readTotals, writeTotals, type Totals } from '../../testing/chaos/totals.ts';
+import { faultKinds, type FaultKind } from '../../chaos/faults.ts';
+import { leadersTogether, run } from '../../chaos/run.ts';
+import { tableOf } from '../../chaos/table.ts';
+import { added, noTotals, readTotals, writeTotals, type Totals } from '../../chaos/totals.ts';
 import { writingFile } from '../terminal/write-failure.ts';
 
 export interface ChaosFlags {

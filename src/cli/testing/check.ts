@@ -2,9 +2,9 @@
 import { createReadStream } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { EncodingError } from '../../base/text-encoding.ts';
-import { checkHistory, type CheckResult } from '../../testing/history/check.ts';
-import { describeViolation } from '../../testing/history/describe.ts';
-import { readHistory } from '../../testing/history/jsonl.ts';
+import { checkHistory, type CheckResult } from '../../history/check.ts';
+import { describeViolation } from '../../history/describe.ts';
+import { readHistory } from '../../history/jsonl.ts';
 import { shortPath, usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { OversizedJson, readJsonLines } from '../terminal/json-input.ts';

@@ -7,24 +7,24 @@ import {
   type Campaign,
   type CampaignOptions,
   type Failure,
-} from '../../testing/sim/campaign.ts';
-import { coverageText } from '../../testing/sim/coverage/coverage-text.ts';
-import { addSample, CoverageUnavailableError } from '../../testing/sim/coverage/coverage.ts';
-import { loadMeasuredSimulator } from '../../testing/sim/coverage/measured-simulator.ts';
-import type { ModuleCoverage } from '../../testing/sim/coverage/module-coverage.ts';
-import { readMeasuredModules } from '../../testing/sim/coverage/sources.ts';
-import { describeChoices } from '../../testing/sim/choices.ts';
-import { faultKinds, type FaultKind } from '../../testing/sim/faults/faults.ts';
-import { lastingKinds, type LastingKind } from '../../testing/sim/liveness/lasting-faults.ts';
-import { minimize } from '../../testing/sim/minimize.ts';
-import { loadSimulate } from '../../testing/sim/mutants/load.ts';
-import { seededBugs, simulatedBugs, type SeededBug } from '../../testing/sim/mutants/mutants.ts';
-import { BrokenMutantError, isCrash } from '../../testing/sim/mutants/patch.ts';
-import { suitsBug } from '../../testing/sim/mutants/seed-filters.ts';
-import { loadNames, type LoadName } from '../../testing/sim/neighbours/loads.ts';
-import { roundTripMs } from '../../testing/sim/neighbours/neighbours.ts';
-import { counterLabels, counters, type Happened, type SimulationReport } from '../../testing/sim/report.ts';
-import type { Swarm } from '../../testing/sim/swarm.ts';
+} from '../../simulator/campaign.ts';
+import { coverageText } from '../../simulator/coverage/coverage-text.ts';
+import { addSample, CoverageUnavailableError } from '../../simulator/coverage/coverage.ts';
+import { loadMeasuredSimulator } from '../../simulator/coverage/measured-simulator.ts';
+import type { ModuleCoverage } from '../../simulator/coverage/module-coverage.ts';
+import { readMeasuredModules } from '../../simulator/coverage/sources.ts';
+import { describeChoices } from '../../simulator/choices.ts';
+import { faultKinds, type FaultKind } from '../../simulator/faults/faults.ts';
+import { lastingKinds, type LastingKind } from '../../simulator/liveness/lasting-faults.ts';
+import { minimize } from '../../simulator/minimize.ts';
+import { loadSimulate } from '../../simulator/mutants/load.ts';
+import { seededBugs, simulatedBugs, type SeededBug } from '../../simulator/mutants/mutants.ts';
+import { BrokenMutantError, isCrash } from '../../simulator/mutants/patch.ts';
+import { suitsBug } from '../../simulator/mutants/seed-filters.ts';
+import { loadNames, type LoadName } from '../../simulator/neighbours/loads.ts';
+import { roundTripMs } from '../../simulator/neighbours/neighbours.ts';
+import { counterLabels, counters, type Happened, type SimulationReport } from '../../simulator/report.ts';
+import type { Swarm } from '../../simulator/swarm.ts';
 import { checkoutCommit, commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { packageRoot, version } from '../../base/version.ts';

@@ -4,8 +4,8 @@
  */
 import { expect, test, vi } from 'vitest';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
-import { violations } from '../../testing/chaos/violations.ts';
-import { startLoad, type Load } from '../../../src/testing/chaos/load.ts';
+import { violations } from '../../chaos/violations.ts';
+import { startLoad, type Load } from '../../../src/chaos/load.ts';
 import { steadyLeaders } from '../support/steady-settings.ts';
 
 const partitions = 6;

@@ -2,9 +2,9 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { leaderZoneFindings } from '../../../src/cli/doctor/leader-zones-check.ts';
 import { connect } from '../../../src/client/connect.ts';
-import { startLoad } from '../../../src/testing/chaos/load.ts';
+import { startLoad } from '../../../src/chaos/load.ts';
 import { startInZones } from '../../start-cluster.ts';
-import { violations } from '../../testing/chaos/violations.ts';
+import { violations } from '../../chaos/violations.ts';
 
 const patience = { timeout: 60_000, interval: 200 };
 

@@ -9,8 +9,8 @@ import type { Hello } from '../../../src/core/ports/transport.ts';
 import { encodeHello, helloBytes } from '../../../src/network/transport/hello.ts';
 import { FrameType, frameOverheadBytes, sealFrame } from '../../../src/network/transport/wire.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';
-import { violations } from '../../testing/chaos/violations.ts';
-import { startLoad } from '../../../src/testing/chaos/load.ts';
+import { violations } from '../../chaos/violations.ts';
+import { startLoad } from '../../../src/chaos/load.ts';
 import { seededRandom } from '../../seed.ts';
 
 const random = seededRandom('garbage');

@@ -1,4 +1,4 @@
-/** An idle node does little work and stays small. `testing/sim/idle.long-simulated.test.ts` counts its messages. */
+/** An idle node does little work and stays small. `simulator/idle.long-simulated.test.ts` counts its messages. */
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCluster, type TestNode } from '../../start-cluster.ts';

@@ -13,8 +13,9 @@ import {
 } from 'node:fs';
 import { tmpdir, userInfo } from 'node:os';
 import { dirname, join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { builtUrl } from '../../../bench/lib/checkout.js';
 
 const run = promisify(execFile);
 
@@ -112,7 +113,7 @@ export function patchableCopy(build, directory) {
 
 /** Imports a compiled module of a build. */
 export function load(build, path) {
-  return import(/* @vite-ignore */ pathToFileURL(join(build, 'dist', path)).href);
+  return import(/* @vite-ignore */ builtUrl(path, build));
 }
 
 /**

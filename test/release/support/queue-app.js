@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { load, workingTree } from './builds.js';
 
 const [build, servers, seed, name] = process.argv.slice(2);
-const { Random } = await load(workingTree, 'testing/sim/random.js');
+const { Random } = await load(workingTree, 'simulator/random.js');
 const random = new Random(Number(seed), name);
 const { connect, FlotillaError } = await load(build, 'client/connect.js');
 const { queue } = await load(build, 'client/queue/queue.js');

@@ -5,18 +5,18 @@ import type { TransferOutcome } from '../../../src/cluster/admin/transfer-types.
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import type { Replica } from '../../../src/cluster/replica/replica.ts';
-import { DigestChecker } from '../../../src/testing/sim/checkers/digest-checker.ts';
-import { SimDisk } from '../../../src/testing/sim/world/disk.ts';
-import { Network } from '../../../src/testing/sim/world/network.ts';
-import { Random } from '../../../src/testing/sim/random.ts';
-import { RaftChecker } from '../../../src/testing/sim/checkers/raft-checker.ts';
-import { SimScheduler } from '../../../src/testing/sim/world/scheduler.ts';
-import { SimNode } from '../../../src/testing/sim/world/sim-node.ts';
-import { SplitChecker } from '../../../src/testing/sim/checkers/split-checker.ts';
-import { WatchChecker } from '../../../src/testing/sim/checkers/watch-checker.ts';
-import { SimTrace } from '../../../src/testing/sim/trace.ts';
-import { SocketNetwork } from '../../../src/testing/sim/world/sockets/socket-network.ts';
-import type { World } from '../../../src/testing/sim/world/world.ts';
+import { DigestChecker } from '../../../src/simulator/checkers/digest-checker.ts';
+import { SimDisk } from '../../../src/simulator/world/disk.ts';
+import { Network } from '../../../src/simulator/world/network.ts';
+import { Random } from '../../../src/simulator/random.ts';
+import { RaftChecker } from '../../../src/simulator/checkers/raft-checker.ts';
+import { SimScheduler } from '../../../src/simulator/world/scheduler.ts';
+import { SimNode } from '../../../src/simulator/world/sim-node.ts';
+import { SplitChecker } from '../../../src/simulator/checkers/split-checker.ts';
+import { WatchChecker } from '../../../src/simulator/checkers/watch-checker.ts';
+import { SimTrace } from '../../../src/simulator/trace.ts';
+import { SocketNetwork } from '../../../src/simulator/world/sockets/socket-network.ts';
+import type { World } from '../../../src/simulator/world/world.ts';
 import { goodDisk, hungDisk, quality, slowDisk } from './quality.ts';
 
 /** The first partition, and by default the only one. */

@@ -1,0 +1,31 @@
+/** Loads a copy of the simulator whose execution V8 counts. */
+import { importCopy } from '../mutants/load.ts';
+import { moduleUrl } from '../mutants/patch.ts';
+import type { simulate } from '../simulation.ts';
+import { measuredFolders, type CoverageSample } from './coverage.ts';
+
+export interface MeasuredSimulator {
+  readonly simulate: typeof simulate;
+  /** Call it between runs. */
+  readonly takeSample: () => Promise<CoverageSample>;
+}
+
+const query = '?coverage';
+
+/** The copy is needed because this thread may have loaded some of the modules already, without counters. */
+export async function loadMeasuredSimulator(): Promise<MeasuredSimulator> {
+  // A build of Node.js without the inspector fails at this import, so only a measured run may reach it.
+  const recorder = await (await import('./recorder.ts')).startRecorder();
+  const copy = (await importCopy('simulator/simulation', { query, sources: new Map() })) as {
+    simulate: typeof simulate;
+  };
+  const root = new URL('.', moduleUrl('main')).href;
+  const isMeasured = (url: string): boolean =>
+    url.endsWith(query) && measuredFolders.some((folder) => url.startsWith(`${root}${folder}/`));
+  const fileOf = (url: string): string => url.slice(root.length, url.lastIndexOf('.'));
+  return {
+    simulate: copy.simulate,
+    takeSample: async () =>
+      new Map(Array.from(await recorder.take(isMeasured), ([url, ranges]) => [fileOf(url), ranges])),
+  };
+}

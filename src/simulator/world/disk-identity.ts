@@ -1,0 +1,102 @@
+import type {
+  FormationState,
+  IdentityStore,
+  NodeIdentity,
+  PeerIncarnation,
+  StoredLevels,
+} from '../../core/ports/identity.ts';
+import type { NodeId } from '../../core/ports/ids.ts';
+import { floorLevel } from '../../base/feature-levels.ts';
+
+/** The content of identity.json, except the nonce, which is new at each start. */
+export interface IdentityContent {
+  readonly incarnation: number;
+  readonly formation: FormationState;
+  readonly levels: StoredLevels;
+  readonly authPromised: boolean;
+  readonly peers: ReadonlyMap<NodeId, PeerIncarnation>;
+  /** As JSON. */
+  readonly map: string | undefined;
+}
+
+export const newIdentity: IdentityContent = {
+  incarnation: 0,
+  formation: { phase: 'unformed' },
+  levels: { promised: floorLevel, active: floorLevel },
+  authPromised: false,
+  peers: new Map(),
+  map: undefined,
+};
+
+/** A node's identity during one start. Like the real file, it is replaced atomically and survives every crash. */
+export class SimIdentity implements IdentityStore {
+  readonly #self: Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'nonce'>;
+  readonly #save: (content: IdentityContent) => void;
+  #content: IdentityContent;
+
+  /** Durably increments the incarnation. */
+  constructor(options: {
+    readonly self: Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'nonce'>;
+    readonly stored: IdentityContent;
+    readonly save: (content: IdentityContent) => void;
+  }) {
+    const { self, stored, save } = options;
+    this.#self = self;
+    this.#save = save;
+    this.#content = { ...stored, incarnation: stored.incarnation + 1 };
+    save(this.#content);
+  }
+
+  identity(): NodeIdentity {
+    const { incarnation, formation } = this.#content;
+    return { ...this.#self, incarnation, formation };
+  }
+
+  peer(nodeId: NodeId): PeerIncarnation | undefined {
+    return this.#content.peers.get(nodeId);
+  }
+
+  saveFormation(formation: FormationState, levels = this.levels()): void {
+    this.#change({ formation, levels });
+  }
+
+  levels(): StoredLevels {
+    return this.#content.levels;
+  }
+
+  saveLevels(levels: StoredLevels): void {
+    this.#change({ levels });
+  }
+
+  authPromised(): boolean {
+    return this.#content.authPromised;
+  }
+
+  saveAuthPromised(authPromised: boolean): void {
+    this.#change({ authPromised });
+  }
+
+  savePeer(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): void {
+    this.#change({ peers: new Map(this.#content.peers).set(nodeId, { incarnation, nonce }) });
+  }
+
+  map(): unknown {
+    const { map } = this.#content;
+    return map === undefined ? undefined : JSON.parse(map);
+  }
+
+  saveMap(map: object): void {
+    this.#change({ map: JSON.stringify(map) });
+  }
+
+  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
+    this.#change({ formation, levels, authPromised, incarnation: Math.max(incarnation, this.#content.incarnation) });
+  }
+
+  #change(change: Partial<IdentityContent>): void {
+    const { levels } = { ...this.#content, ...change };
+    const floored = { promised: Math.max(levels.promised, floorLevel), active: Math.max(levels.active, floorLevel) };
+    this.#content = { ...this.#content, ...change, levels: floored };
+    this.#save(this.#content);
+  }
+}

@@ -1,0 +1,50 @@
+/**
+ * The patches in `src/simulator/mutants/` still fit the code. `test/seeded-bugs.long-simulated.test.ts` checks what
+ * they do.
+ */
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { mutants, seededBugs } from '../../src/simulator/mutants/mutants.ts';
+import { patchModules, type Edit, type Mutant } from '../../src/simulator/mutants/patch.ts';
+
+const readCompiled = (file: string): string => readFileSync(new URL(`../../dist/${file}.js`, import.meta.url), 'utf8');
+
+test.each(seededBugs)('the patch of %s applies to the sources and to the compiled modules', (bug) => {
+  const mutant: Mutant = mutants[bug];
+  expect(() => patchModules(mutant)).not.toThrow();
+  expect(() => patchModules(mutant, readCompiled)).not.toThrow();
+  for (const [name, file] of mutant.edits.flatMap(({ imports = {} }) => Object.entries(imports))) {
+    expect(new RegExp(`^export .*\\b${name}\\b`, 'm').test(readCompiled(file)), `${file} exports ${name}`).toBe(true);
+  }
+});
+
+describe('an edit', () => {
+  const patch = (text: string, edit: Omit<Edit, 'file'>): string | undefined =>
+    patchModules({ description: '', edits: [{ file: 'core/raft/log', ...edit }] }, () => text).get('core/raft/log');
+
+  test('ignores whitespace and can keep the text that it found', () => {
+    expect(patch('if (a)\n  f(a[0]);', { find: 'if (a) f(a[0]);', replace: 'g(); $&' })).toBe(
+      'g(); if (a)\n  f(a[0]);',
+    );
+  });
+
+  test('adds imports relative to its module', () => {
+    expect(patch('f();', { find: 'f', replace: 'g', imports: { g: 'core/kv/types' } })).toBe(
+      "g();\nimport { g } from './../kv/types.ts';",
+    );
+  });
+
+  test.each([
+    ['g();', 0],
+    ['f(); f();', 2],
+  ])('is refused unless it matches exactly once: %s', (text, count) => {
+    expect(() => patch(text, { find: 'f()', replace: '' })).toThrow(
+      `once in core/raft/log, but found it ${count} times`,
+    );
+  });
+
+  test('is refused if its module is missing', () => {
+    const edits = [{ file: 'raft/none', find: 'f()', replace: '' }];
+    expect(() => patchModules({ description: '', edits })).toThrow('cannot read raft/none.ts');
+  });
+});

@@ -1,0 +1,14 @@
+/** `flotilla mutants` would search forever for a seed that a changed swarm no longer produces. */
+import { expect, test } from 'vitest';
+import { simulatedBugs } from '../../src/simulator/mutants/mutants.ts';
+import { suitsBug } from '../../src/simulator/mutants/seed-filters.ts';
+import { drawSwarm } from '../../src/simulator/swarm.ts';
+
+test('some seed suits each bug', () => {
+  let unsuited = simulatedBugs;
+  for (let seed = 1; seed < 100_000 && unsuited.length > 0; seed += 1) {
+    const swarm = drawSwarm(seed);
+    unsuited = unsuited.filter((bug) => !suitsBug(bug, swarm));
+  }
+  expect(unsuited).toEqual([]);
+});
