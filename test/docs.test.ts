@@ -181,7 +181,10 @@ describe('the lists of names', () => {
   });
 
   test('warnings.md lists every code of a process warning', () => {
-    const codes = captures(['src/client/', 'src/embedded/', 'src/archive/'].map(sourcesIn).join(), /'(FLOTILLA_\w+)'/g);
+    const codes = captures(
+      ['src/client/', 'src/libraries/', 'src/embedded/', 'src/archive/'].map(sourcesIn).join(),
+      /'(FLOTILLA_\w+)'/g,
+    );
     expectSameNames(captures(read('docs/reference/warnings.md'), /^\| `(\w+)`/gm), codes);
   });
 });

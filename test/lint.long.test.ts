@@ -98,7 +98,7 @@ describe('imports', () => {
     ['api/errors.ts', '../config/config.ts'],
     // A module does not include the modules nested in it.
     ['server/service/kv-service.ts', '../../cluster/scrub/digest-host.ts'],
-    ['client/store.ts', './adapters/level.ts'],
+    ['client/store.ts', '../libraries/adapters/level.ts'],
     // The client has layers of its own.
     ['client/http/exchange.ts', '../calls/caller.ts'],
     ['client/keys/batch.ts', '../batching/batcher.ts'],

@@ -6,7 +6,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 const ownCheckout = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Where the builds up to 0.8 have these folders. */
-const formerFolders = { chaos: 'testing/chaos' };
+const formerFolders = { chaos: 'testing/chaos', libraries: 'client' };
 
 /** The URL of a compiled module. `path` is relative to today's `dist/`. */
 export function builtUrl(path, checkout = ownCheckout) {

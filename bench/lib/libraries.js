@@ -76,8 +76,8 @@ export const libraries = {
       backUp: () => sumOf(store.backup(), (chunk) => chunk.length),
       dropHistory: () => undefined,
       collection: async (name, options) =>
-        (await importBuilt('client/collections/collection.js', checkout)).collection(store, name, options),
-      queue: async (name) => (await import('../../dist/client/queue/queue.js')).queue(store, name),
+        (await importBuilt('libraries/collections/collection.js', checkout)).collection(store, name, options),
+      queue: async (name) => (await import('../../dist/libraries/queue/queue.js')).queue(store, name),
       /** `target` is `{ key }` or `{ prefix }`. */
       async watch(target, onValue) {
         const controller = new AbortController();

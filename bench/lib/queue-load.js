@@ -1,10 +1,9 @@
 /** A process of the queue benchmark: it adds jobs and runs workers, with Flotilla or BullMQ. */
 import { randomInt } from 'node:crypto';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import { connect } from '../../dist/client/connect.js';
-import { queue } from '../../dist/client/queue/queue.js';
+import { queue } from '../../dist/libraries/queue/queue.js';
+import { importBuilt } from './checkout.js';
 
 const jobsPerFill = 1000;
 const timeoutMs = 60_000;
@@ -18,7 +17,7 @@ const libraries = {
   /** With `build`, the queue of that checkout runs on today's store. */
   async embedded([directory, build]) {
     const { open } = await import('../../dist/embedded/open.js');
-    const other = build && (await import(pathToFileURL(join(build, 'dist/client/queue/queue.js')).href));
+    const other = build && (await importBuilt('libraries/queue/queue.js', build));
     return libraryOf(await open(directory, { timeoutMs }), other?.queue ?? queue);
   },
   async bullmq([url]) {

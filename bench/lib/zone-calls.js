@@ -1,9 +1,9 @@
 /** The calls of the `zones` benchmark. */
 import { randomUUID } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
-import { collection } from '../../dist/client/collections/collection.js';
+import { collection } from '../../dist/libraries/collections/collection.js';
 import { connect } from '../../dist/client/connect.js';
-import { queue } from '../../dist/client/queue/queue.js';
+import { queue } from '../../dist/libraries/queue/queue.js';
 
 const keyCount = 50;
 const keyOf = (index) => `key/${index % keyCount}`;

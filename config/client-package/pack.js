@@ -1,7 +1,7 @@
 /**
  * Packs `flotilla-client` from the compiled client in `dist/`, and prints the name of the tarball. Its entry points are
- * those of `flotilla` that lie in `dist/client/`. Each is at the top of the package, where resolvers that ignore
- * `exports` find it too.
+ * those of `flotilla` that lie in `dist/client/` or `dist/libraries/`. Each is at the top of the package, where
+ * resolvers that ignore `exports` find it too.
  */
 import { execFileSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const main = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 /** `module` is the path below `dist/`, without the extension. */
 const entries = Object.entries(main.exports).flatMap(([subpath, target]) => {
-  const module = /^\.\/dist\/(client\/.*)\.js$/.exec(target.default)?.[1];
+  const module = /^\.\/dist\/((?:client|libraries)\/.*)\.js$/.exec(target.default)?.[1];
   return module === undefined ? [] : { subpath, module, name: subpath === '.' ? 'index' : subpath.slice(2) };
 });
 

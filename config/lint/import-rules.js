@@ -9,6 +9,7 @@ const layers = [
   ['core'],
   ['api'],
   ['client', 'config'],
+  ['libraries'],
   ['storage', 'network', 'console', 'archive'],
   ['cluster'],
   ['server'],
@@ -39,9 +40,6 @@ const clientLayers = [
   ['connection'],
   ['store'],
   ['connect'],
-  ['library'],
-  ['adapters', 'import-export', 'collections'],
-  ['queue'],
 ];
 
 /** The folders of `cluster/`, by the same rule. */
@@ -61,7 +59,9 @@ const clusterLayers = [
   ['host'],
 ];
 
-const innerLayers = { client: clientLayers, cluster: clusterLayers };
+const libraryLayers = [['common'], ['adapters', 'import-export', 'collections', 'queue']];
+
+const innerLayers = { client: clientLayers, libraries: libraryLayers, cluster: clusterLayers };
 
 /**
  * A module is a folder without the modules nested in it. Its lists name other modules, or folders and files in them.
@@ -115,7 +115,7 @@ const modules = {
 
   client: { values: ['api', ...shared], packages: ['node:'] },
   /** Uses the client's public calls. `keyv` is not a dependency, so its adapter may not import it. */
-  'client/adapters': {
+  'libraries/adapters': {
     values: [
       'client/connect',
       'client/flotilla-error',
@@ -131,19 +131,19 @@ const modules = {
     packages: ['node:', 'abstract-level', 'express-session'],
   },
   /** What collections and queues share. */
-  'client/library': { values: library, types: ['client'], packages: ['node:'] },
+  'libraries/common': { values: library, types: ['client'], packages: ['node:'] },
   /** These two reach the cluster only through the public calls of the store that they are given. */
-  'client/collections': {
-    values: ['client/library', 'api/limits', ...library],
+  'libraries/collections': {
+    values: ['libraries/common', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:'],
   },
-  'client/queue': {
-    values: ['client/library', 'client/arguments/seconds', 'client/leases/lease-signal', 'api/limits', ...library],
+  'libraries/queue': {
+    values: ['libraries/common', 'client/arguments/seconds', 'client/leases/lease-signal', 'api/limits', ...library],
     types: ['client'],
     packages: ['node:', 'croner', '@noble/hashes'],
   },
-  'client/import-export': {
+  'libraries/import-export': {
     values: ['api/backup', 'client/connect', 'client/library-hooks', 'api/limits', 'api/ttl', ...shared],
     packages: ['node:'],
   },
@@ -162,9 +162,9 @@ const modules = {
       'base/zone-advice',
       'api/limits',
       'api/scan-limit',
-      'client/queue/jobs',
+      'libraries/queue/jobs',
       'client/flotilla-error',
-      'client/library/errors',
+      'libraries/common/errors',
     ],
     types: ['api'],
     packages: [
@@ -182,7 +182,7 @@ const modules = {
   archive: {
     values: [
       'api/backup',
-      'client/library',
+      'libraries/common',
       'client/held-source',
       'client/arguments/seconds',
       'api/limits',
@@ -307,8 +307,8 @@ const modules = {
 
   cli: {
     values: [
-      ...['api', 'api/backup', 'client', 'client/import-export', 'config', 'network/sockets/dial', 'network/pki'],
-      ...['client/queue', 'client/library/arguments', 'archive'],
+      ...['api', 'api/backup', 'client', 'libraries/import-export', 'config', 'network/sockets/dial', 'network/pki'],
+      ...['libraries/queue', 'libraries/common/arguments', 'archive'],
       // `init` computes the bootstrap placement, to say which failures it survives.
       'cluster/map/partition-map',
       // `doctor` estimates the size of a copy as the controller does.

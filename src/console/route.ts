@@ -2,7 +2,7 @@
  * The console's URLs. They are fragments, because a browser resolves `.` and `..` in a path but not there, and because
  * a fragment keeps key names out of the access logs of proxies.
  */
-import type { JobState } from '../client/queue/jobs/records.ts';
+import type { JobState } from '../libraries/queue/jobs/records.ts';
 import {
   folderOf,
   keyAfter,

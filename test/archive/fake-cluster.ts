@@ -19,7 +19,7 @@ import { verify } from '../../src/archive/read/verify.ts';
 import { DirectoryStore } from '../../src/archive/stores/directory.ts';
 import { ArchiveWriter } from '../../src/archive/write/archive-writer.ts';
 import { keyHash } from '../../src/base/key-hash.ts';
-import { refusal } from '../../src/client/library/errors.ts';
+import { refusal } from '../../src/libraries/common/errors.ts';
 import { record } from '../api/backup/support.ts';
 
 export const dayMs = 86_400_000;

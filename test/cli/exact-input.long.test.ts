@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { runInProcess } from './in-process.ts';
 import type { Finished } from './program.ts';
 import { Shell } from './shell.ts';

@@ -40,7 +40,7 @@ function flotilla(words: readonly string[], input: string | Uint8Array = '', tok
 }
 
 const fixture = (name: string): string =>
-  fileURLToPath(new URL(`../client/import-export/fixtures/${name}`, import.meta.url));
+  fileURLToPath(new URL(`../libraries/import-export/fixtures/${name}`, import.meta.url));
 const lines = (...records: readonly object[]): string => records.map((one) => `${JSON.stringify(one)}\n`).join('');
 const text = async (key: string): Promise<string | undefined> => (await store.get(key))?.text();
 

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { Shell } from './shell.ts';
 
 const shell = new Shell();

@@ -3,11 +3,11 @@ import { performance } from 'node:perf_hooks';
 import Keyv from 'keyv';
 import { beforeAll, describe, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
-import { FlotillaLevel } from '../../src/client/adapters/level.ts';
-import { collection } from '../../src/client/collections/collection.ts';
+import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
+import { FlotillaLevel } from '../../src/libraries/adapters/level.ts';
+import { collection } from '../../src/libraries/collections/collection.ts';
 import type { Store } from '../../src/client/connect.ts';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { useTemporaryStore } from './support/temporary-store.ts';
 
 const ids = Array.from({ length: 60 }, (_, n) => `k${n}`);

@@ -2,11 +2,11 @@
 import Keyv from 'keyv';
 import { beforeAll, expect, it, vi } from 'vitest';
 import { z } from 'zod';
-import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
-import { FlotillaLevel } from '../../src/client/adapters/level.ts';
-import { collection } from '../../src/client/collections/collection.ts';
+import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
+import { FlotillaLevel } from '../../src/libraries/adapters/level.ts';
+import { collection } from '../../src/libraries/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { runInProcess } from '../cli/in-process.ts';
 import { startCluster } from '../start-cluster.ts';
 import { all } from './support/intercepted.ts';

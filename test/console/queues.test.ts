@@ -1,8 +1,8 @@
 /** The URLs of queues, the search for them, and the cells of a table of records. */
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { findQueues } from '../../src/client/queue/jobs/discovery.ts';
-import { folders, QueueKeys } from '../../src/client/queue/jobs/layout.ts';
+import { findQueues } from '../../src/libraries/queue/jobs/discovery.ts';
+import { folders, QueueKeys } from '../../src/libraries/queue/jobs/layout.ts';
 import { binaryOf, type Key } from '../../src/console/keys/key.ts';
 import { ownerOf } from '../../src/console/keys/library-keys.ts';
 import { cellsOf } from '../../src/console/keys/records.ts';

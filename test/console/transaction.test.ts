@@ -1,7 +1,7 @@
 /** What the console's transaction sends, and when its function runs again. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../src/api/errors.ts';
-import type { QueueTx } from '../../src/client/queue/jobs/port.ts';
+import type { QueueTx } from '../../src/libraries/queue/jobs/port.ts';
 import { keyFromText } from '../../src/console/keys/key.ts';
 import { runTransaction } from '../../src/console/queues/transaction.ts';
 

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { metricsText } from '../../src/client/queue/metrics.ts';
+import { metricsText } from '../../src/libraries/queue/metrics.ts';
 
 const pathOf = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
 const read = (relative: string): unknown => parse(readFileSync(pathOf(relative), 'utf8'));

@@ -5,8 +5,8 @@ import express from 'express';
 import { rateLimit } from 'express-rate-limit';
 import session from 'express-session';
 import { expect, it, onTestFinished } from 'vitest';
-import { FlotillaRateLimitStore } from '../../src/client/adapters/express-rate-limit.ts';
-import { FlotillaSessionStore } from '../../src/client/adapters/express-session.ts';
+import { FlotillaRateLimitStore } from '../../src/libraries/adapters/express-rate-limit.ts';
+import { FlotillaSessionStore } from '../../src/libraries/adapters/express-session.ts';
 import { open } from '../../src/embedded/open.ts';
 
 it('keeps a session and limits its requests', async () => {

@@ -2,7 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import Keyv6 from 'keyv-6';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
+import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
 import { connect } from '../../src/client/connect.ts';
 import { gate, intercepted } from '../client/support/intercepted.ts';
 import { checkThroughAdapters, writeThroughAdapters } from './support/adapters.js';
@@ -26,7 +26,7 @@ test('Keyv 6 shares a key of version 0.2 that a slow set of the release restores
   const { urls } = await startReleased(workingTree, 3, { nodes: 1 });
   const store = connect(urls, { timeoutMs: 60_000 });
   onTestFinished(() => store.close());
-  const released = (await load(release, 'client/adapters/keyv.js')) as { KeyvFlotilla: typeof KeyvFlotilla };
+  const released = (await load(release, 'libraries/adapters/keyv.js')) as { KeyvFlotilla: typeof KeyvFlotilla };
   const hasRead = gate();
   const mayWrite = gate();
   const getMany = (send: () => Promise<unknown>) => send().finally(() => (hasRead.open(), mayWrite.opened));

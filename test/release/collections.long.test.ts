@@ -1,7 +1,7 @@
 /** An application of the newest release and one of today share a collection, as they do during a deployment. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { collection } from '../../src/client/collections/collection.ts';
+import { collection } from '../../src/libraries/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { startTimeoutMs, type startCluster, type TestCluster } from '../start-cluster.ts';
 import { load } from './support/builds.js';
@@ -27,7 +27,7 @@ function useApplications(build: string): () => Applications {
   beforeAll(async () => {
     const testing = (await load(build, 'testing/cluster.js')) as { startCluster: typeof startCluster };
     const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-    const library = (await load(release, 'client/collections/collection.js')) as { collection: typeof collection };
+    const library = (await load(release, 'libraries/collections/collection.js')) as { collection: typeof collection };
     oldCollection = library.collection;
     cluster = await testing.startCluster({ nodes: 1, partitions: 4, timeoutMs: startTimeoutMs });
     const { url } = cluster.nodes[0]!;

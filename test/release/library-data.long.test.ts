@@ -1,12 +1,12 @@
 /** The libraries continue with what a release has stored (see `support/record-libraries.js`). */
 import Keyv6 from 'keyv-6';
 import { describe, expect, test } from 'vitest';
-import { KeyvFlotilla } from '../../src/client/adapters/keyv.ts';
-import { collection } from '../../src/client/collections/collection.ts';
+import { KeyvFlotilla } from '../../src/libraries/adapters/keyv.ts';
+import { collection } from '../../src/libraries/collections/collection.ts';
 import type { Store } from '../../src/client/connect.ts';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { all } from '../client/support/intercepted.ts';
-import { work } from '../client/queue/queue-workers.ts';
+import { work } from '../libraries/queue/queue-workers.ts';
 import { releasesFrom } from './support/builds.js';
 import { albumRecords, albumsDefinition, deadIds, postsDefinition, schedules } from './support/record-libraries.js';
 import { openRecorded, useRecordedStore } from './support/recorded-store.ts';

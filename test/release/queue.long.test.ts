@@ -5,10 +5,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { connect, type Store } from '../../src/client/connect.ts';
-import { queue } from '../../src/client/queue/queue.ts';
+import { queue } from '../../src/libraries/queue/queue.ts';
 import { startCluster, type ClusterOptions } from '../start-cluster.ts';
 import { all } from '../client/support/intercepted.ts';
-import { work } from '../client/queue/queue-workers.ts';
+import { work } from '../libraries/queue/queue-workers.ts';
 import { seed } from '../seed.ts';
 import { load, workingTree } from './support/builds.js';
 import { bothBuilds, startReleased, useRelease } from './support/upgrade.ts';
@@ -110,7 +110,7 @@ describe.each(bothBuilds)('on a $name node', ({ build }) => {
 
 async function releasedQueue(url: string, options = {}) {
   const client = (await load(release, 'client/connect.js')) as { connect: typeof connect };
-  const library = (await load(release, 'client/queue/queue.js')) as { queue: typeof queue };
+  const library = (await load(release, 'libraries/queue/queue.js')) as { queue: typeof queue };
   const store = client.connect(url, { timeoutMs: 30_000 });
   onTestFinished(() => store.close());
   return library.queue<number>(store, 'q', options);

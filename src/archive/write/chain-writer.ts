@@ -11,7 +11,7 @@ import { decodePosition, fits, stepsBack, type Position } from '../../api/backup
 import type { OpenBackup } from '../../api/backup/reader.ts';
 import type { Clock } from '../../base/clock.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
-import { refusal } from '../../client/library/errors.ts';
+import { refusal } from '../../libraries/common/errors.ts';
 import { ifUnreadable } from '../archive-error.ts';
 import { Catalog } from '../catalog.ts';
 import { markerOf, type ArchiveFolder, type Marker } from '../archive-folder.ts';

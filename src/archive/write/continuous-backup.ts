@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import { asError } from '../../base/errors.ts';
 import { clearInterval, setInterval } from '../../base/real-timers.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
-import { refusal } from '../../client/library/errors.ts';
+import { refusal } from '../../libraries/common/errors.ts';
 import { ArchiveError } from '../archive-error.ts';
 import { ArchiveFolder } from '../archive-folder.ts';
 import type { BackupFollower, StoredFile } from '../options.ts';

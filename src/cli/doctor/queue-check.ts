@@ -1,7 +1,7 @@
 /** Whether a work queue has dead letters, or due jobs that nothing will run. */
 import { FlotillaError, type Store, type StoreStatus } from '../../client/connect.ts';
-import { quickSearchPages, type FoundQueue } from '../../client/queue/jobs/discovery.ts';
-import { QueueKeys } from '../../client/queue/jobs/layout.ts';
+import { quickSearchPages, type FoundQueue } from '../../libraries/queue/jobs/discovery.ts';
+import { QueueKeys } from '../../libraries/queue/jobs/layout.ts';
 import { shellQuote } from '../../base/platform.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, storeOf } from '../queue/find.ts';
 import { formatWait, jobCount } from '../queue/lines.ts';

@@ -17,7 +17,7 @@ import {
   repeatScan,
   validatedScan,
   type ValidatedScan,
-} from '../../client/import-export/one-moment.ts';
+} from '../../libraries/import-export/one-moment.ts';
 import { flexibleSize } from '../../client/library-hooks.ts';
 import type { StoredValue } from './variables.ts';
 

@@ -1,12 +1,12 @@
 /** `flotilla import` of a dump: an export, a backup, or a point of an archive. */
 import { FlotillaError, type Store } from '../../client/connect.ts';
-import { checkDump, type CheckedDump } from '../../client/import-export/check-dump.ts';
-import type { ClusterCheck } from '../../client/import-export/cluster-check.ts';
-import { targetPrefix, type ImportOptions } from '../../client/import-export/import-options.ts';
-import { writeDump, type ImportCounts, type RecordOutcome } from '../../client/import-export/importer.ts';
-import { InputError } from '../../client/import-export/input-error.ts';
-import type { InputFile } from '../../client/import-export/input-file.ts';
-import { findSurplus } from '../../client/import-export/prune.ts';
+import { checkDump, type CheckedDump } from '../../libraries/import-export/check-dump.ts';
+import type { ClusterCheck } from '../../libraries/import-export/cluster-check.ts';
+import { targetPrefix, type ImportOptions } from '../../libraries/import-export/import-options.ts';
+import { writeDump, type ImportCounts, type RecordOutcome } from '../../libraries/import-export/importer.ts';
+import { InputError } from '../../libraries/import-export/input-error.ts';
+import type { InputFile } from '../../libraries/import-export/input-file.ts';
+import { findSurplus } from '../../libraries/import-export/prune.ts';
 import { deleteShown } from '../keys/delete-run.ts';
 import { exitCodes, printLines, printNotice, type ClientFlags } from '../session/session.ts';
 import { formatCount, ProgressBar } from '../terminal/progress.ts';

@@ -1,5 +1,5 @@
 /** Refuses a flag of `flotilla import` that belongs to another kind of input, because it would be ignored. */
-import { InputError } from '../../client/import-export/input-error.ts';
+import { InputError } from '../../libraries/import-export/input-error.ts';
 
 const directoryFlags = { skipHidden: '--skip-hidden', keepHidden: '--keep-hidden' };
 const dumpFlags = {

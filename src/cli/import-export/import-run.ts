@@ -4,10 +4,10 @@
  */
 import { isAddress } from '../../archive/stores/open-store.ts';
 import type { Store } from '../../client/connect.ts';
-import { ClusterCheck } from '../../client/import-export/cluster-check.ts';
-import { InputError } from '../../client/import-export/input-error.ts';
-import { InputFile } from '../../client/import-export/input-file.ts';
-import type { RecordFormat } from '../../client/import-export/records.ts';
+import { ClusterCheck } from '../../libraries/import-export/cluster-check.ts';
+import { InputError } from '../../libraries/import-export/input-error.ts';
+import { InputFile } from '../../libraries/import-export/input-file.ts';
+import type { RecordFormat } from '../../libraries/import-export/records.ts';
 import { isArchive, withPoint } from '../backup/archive-input.ts';
 import type { PointFlags } from '../backup/archive-options.ts';
 import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';

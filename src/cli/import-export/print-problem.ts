@@ -1,4 +1,4 @@
-import type { InputError } from '../../client/import-export/input-error.ts';
+import type { InputError } from '../../libraries/import-export/input-error.ts';
 import { printNotice } from '../session/session.ts';
 import { usageExitCode } from '../terminal/report.ts';
 

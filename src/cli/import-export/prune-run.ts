@@ -1,7 +1,7 @@
 /** The question of `flotilla import --prune`. */
 import { quoteKey } from '../../base/quote-key.ts';
 import type { Key } from '../../client/connect.ts';
-import type { Surplus } from '../../client/import-export/prune.ts';
+import type { Surplus } from '../../libraries/import-export/prune.ts';
 import { printNotice } from '../session/session.ts';
 import { canAsk, confirm } from '../terminal/confirmation.ts';
 import { countOf, usageExitCode } from '../terminal/report.ts';

@@ -3,8 +3,8 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { BackupRecord } from '../../api/backup/format.ts';
 import type { NewestRecords } from '../../archive/read/newest-records.ts';
 import { errorMessage } from '../../base/errors.ts';
-import type { ExportRecord } from '../../client/import-export/export-format.ts';
-import type { RecordBuffer } from '../../client/import-export/one-moment.ts';
+import type { ExportRecord } from '../../libraries/import-export/export-format.ts';
+import type { RecordBuffer } from '../../libraries/import-export/one-moment.ts';
 import { WriteFailure } from '../terminal/write-failure.ts';
 
 /** A smaller export needs no temporary files. */

@@ -7,7 +7,7 @@ import {
   type Key,
   type Store,
 } from '../../client/connect.ts';
-import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../client/import-export/prune.ts';
+import { deleteSurplus, findSurplus, type Pruned, type Surplus } from '../../libraries/import-export/prune.ts';
 import { definedOnly, notFound } from './run.ts';
 import { refusePattern, type LiteralFlags } from './pattern.ts';
 import { exitCodes, line, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';

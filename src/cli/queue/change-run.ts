@@ -1,7 +1,7 @@
 /** Runs the `flotilla queue` commands that change jobs. Each is one call of the queue library. */
 import { invalidArgument } from '../../client/flotilla-error.ts';
-import { checkedId } from '../../client/library/arguments.ts';
-import type { ClearOptions } from '../../client/queue/queue.ts';
+import { checkedId } from '../../libraries/common/arguments.ts';
+import type { ClearOptions } from '../../libraries/queue/queue.ts';
 import { definedOnly } from '../keys/run.ts';
 import { exitCodes, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { canAsk, confirm } from '../terminal/confirmation.ts';

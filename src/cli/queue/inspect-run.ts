@@ -1,6 +1,6 @@
 /** Runs the `flotilla queue` commands that change nothing. */
-import { checkedId } from '../../client/library/arguments.ts';
-import type { JobInfo, JobState, Queue } from '../../client/queue/queue.ts';
+import { checkedId } from '../../libraries/common/arguments.ts';
+import type { JobInfo, JobState, Queue } from '../../libraries/queue/queue.ts';
 import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { exitCodes, print, printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, withQueue } from './find.ts';

@@ -1,6 +1,6 @@
 /** The text that `flotilla queue` prints. Every stored field is escaped, because applications and their users write it. */
-import { asText, errorTextOf } from '../../client/queue/jobs/job-text.ts';
-import type { JobInfo, QueueStatus, ScheduleInfo, WorkerInfo } from '../../client/queue/queue.ts';
+import { asText, errorTextOf } from '../../libraries/queue/jobs/job-text.ts';
+import type { JobInfo, QueueStatus, ScheduleInfo, WorkerInfo } from '../../libraries/queue/queue.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';
 import { compactJson } from './job-data.ts';

@@ -1,6 +1,6 @@
 /** Lets the reads that start together share requests. A browser has only six connections to a node. */
 import { operationsMax } from '../../api/limits.ts';
-import type { StoredValue } from '../../client/queue/jobs/port.ts';
+import type { StoredValue } from '../../libraries/queue/jobs/port.ts';
 import { ApiError, errorCode } from '../api/http.ts';
 import { readEntries } from '../api/keys.ts';
 import type { Key } from '../keys/key.ts';

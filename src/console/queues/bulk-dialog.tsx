@@ -1,5 +1,5 @@
 /** Retries or cancels the jobs that are in a state when the dialog opens, and none that arrives later. */
-import type { ClearedState } from '../../client/queue/jobs/bulk.ts';
+import type { ClearedState } from '../../libraries/queue/jobs/bulk.ts';
 import { clockLagMsMax } from '../api/http.ts';
 import { formatCount, plural } from '../format.ts';
 import type { QueueName } from '../route.ts';

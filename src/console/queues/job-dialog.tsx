@@ -1,7 +1,7 @@
 /** Shows one job with its data and error, and retries or cancels it. */
 import { useState } from 'preact/hooks';
-import { asText, errorTextOf } from '../../client/queue/jobs/job-text.ts';
-import type { JobInfo } from '../../client/queue/jobs/records.ts';
+import { asText, errorTextOf } from '../../libraries/queue/jobs/job-text.ts';
+import type { JobInfo } from '../../libraries/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { formatJson } from '../keys/json-format.ts';

@@ -1,8 +1,8 @@
 /** The jobs of a queue in one state, a page at a time. */
 import { useState } from 'preact/hooks';
-import { sortedDeadLettersMax } from '../../client/queue/jobs/dead-letters.ts';
-import { asText } from '../../client/queue/jobs/job-text.ts';
-import type { JobCounts, JobInfo, JobState } from '../../client/queue/jobs/records.ts';
+import { sortedDeadLettersMax } from '../../libraries/queue/jobs/dead-letters.ts';
+import { asText } from '../../libraries/queue/jobs/job-text.ts';
+import type { JobCounts, JobInfo, JobState } from '../../libraries/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { formatCount } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';

@@ -3,7 +3,7 @@
  * have one character for each byte here. A queue's own keys are ASCII, and a namespace may be any bytes.
  */
 import type { ResponseBody } from '../../api/schemas.ts';
-import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../client/queue/jobs/port.ts';
+import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../libraries/queue/jobs/port.ts';
 import { nodeNow, requestJson } from '../api/http.ts';
 import { scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';

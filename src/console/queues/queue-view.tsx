@@ -1,7 +1,7 @@
 /** One queue: its state, jobs, workers and schedules. */
 import { useState } from 'preact/hooks';
-import { asText } from '../../client/queue/jobs/job-text.ts';
-import type { JobState, WorkerInfo } from '../../client/queue/jobs/records.ts';
+import { asText } from '../../libraries/queue/jobs/job-text.ts';
+import type { JobState, WorkerInfo } from '../../libraries/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { KeyName } from '../keys/entry-parts.tsx';
 import { keyLabel } from '../keys/key.ts';

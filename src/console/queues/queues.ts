@@ -1,8 +1,8 @@
 /** Finds and reads the queues that the token may see. */
-import { QueueAdmin } from '../../client/queue/jobs/admin.ts';
-import { findQueues, quickSearchPages, withoutEmptyShards } from '../../client/queue/jobs/discovery.ts';
-import { QueueKeys } from '../../client/queue/jobs/layout.ts';
-import type { QueueStatus, WorkerInfo } from '../../client/queue/jobs/records.ts';
+import { QueueAdmin } from '../../libraries/queue/jobs/admin.ts';
+import { findQueues, quickSearchPages, withoutEmptyShards } from '../../libraries/queue/jobs/discovery.ts';
+import { QueueKeys } from '../../libraries/queue/jobs/layout.ts';
+import type { QueueStatus, WorkerInfo } from '../../libraries/queue/jobs/records.ts';
 import type { Key } from '../keys/key.ts';
 import type { QueueName } from '../route.ts';
 import { covers, useAccess } from '../session/access.ts';

@@ -1,7 +1,7 @@
 /** Lists the schedules of a queue, and removes them. */
 import { useState } from 'preact/hooks';
-import { asText } from '../../client/queue/jobs/job-text.ts';
-import type { ScheduleInfo } from '../../client/queue/jobs/records.ts';
+import { asText } from '../../libraries/queue/jobs/job-text.ts';
+import type { ScheduleInfo } from '../../libraries/queue/jobs/records.ts';
 import { Loading } from '../cluster/health-parts.tsx';
 import { formatDuration } from '../format.ts';
 import { KeyName } from '../keys/entry-parts.tsx';

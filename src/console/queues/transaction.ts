@@ -6,7 +6,7 @@
  */
 import type { ResponseBody } from '../../api/schemas.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
-import type { KeyRange, QueueStore, QueueTx, StoredValue } from '../../client/queue/jobs/port.ts';
+import type { KeyRange, QueueStore, QueueTx, StoredValue } from '../../libraries/queue/jobs/port.ts';
 import { errorCode, nodeNow, requestJson } from '../api/http.ts';
 import type { Key } from '../keys/key.ts';
 

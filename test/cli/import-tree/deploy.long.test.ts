@@ -258,7 +258,7 @@ describe('the input', () => {
   useCluster(1);
   const header = '{"format":"flotilla-export","version":1}\n';
   const record = '{"key":"a","value":"1"}\n';
-  const etcd = readFileSync(new URL('../../client/import-export/fixtures/etcd.json', import.meta.url), 'utf8');
+  const etcd = readFileSync(new URL('../../libraries/import-export/fixtures/etcd.json', import.meta.url), 'utf8');
 
   it.each<[string, Files]>([
     ['a.json', { 'a.json': '{"a": 1}' }],

@@ -7,7 +7,7 @@ import { parseEnvDocument } from '../../../src/cli/import-export/tree/env-docume
 import { parseJsonDocument } from '../../../src/cli/import-export/tree/json-document.ts';
 import type { DocumentFormat } from '../../../src/cli/import-export/tree/tree.ts';
 import { parseYamlDocument } from '../../../src/cli/import-export/tree/yaml-document.ts';
-import { InputError } from '../../../src/client/import-export/input-error.ts';
+import { InputError } from '../../../src/libraries/import-export/input-error.ts';
 
 const parsers = { json: parseJsonDocument, yaml: parseYamlDocument, env: parseEnvDocument };
 const runs = { numRuns: 200 };

@@ -2,9 +2,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import { collection } from '../../../src/client/collections/collection.ts';
+import { collection } from '../../../src/libraries/collections/collection.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
-import { queue } from '../../../src/client/queue/queue.ts';
+import { queue } from '../../../src/libraries/queue/queue.ts';
 import { open } from '../../../src/embedded/open.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 import { all, gate } from '../support/intercepted.ts';

@@ -1,6 +1,6 @@
 /** A call uses what its arguments held when it was made, whatever the application does with them afterwards. */
 import { expect, it, onTestFinished } from 'vitest';
-import { FlotillaLevel } from '../../../src/client/adapters/level.ts';
+import { FlotillaLevel } from '../../../src/libraries/adapters/level.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { ownBytes } from '../../../src/client/calls/request-parts.ts';
 import { bookmark, ok, refusal, startStub, watched, type StubNode } from '../support/stub-node.ts';

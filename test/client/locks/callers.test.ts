@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { getEventListeners } from 'node:events';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
-import { queue } from '../../../src/client/queue/queue.ts';
+import { queue } from '../../../src/libraries/queue/queue.ts';
 import { open } from '../../../src/embedded/open.ts';
 
 const caller = new AsyncLocalStorage<string>();

@@ -1,6 +1,6 @@
 /**
  * Gives a file of contract tests its store: a client of a cluster, or an embedded store. Each file has a default, and
- * `embedded/contract.long.test.ts` and `client/libraries.long.test.ts` load files to repeat them on the other kind.
+ * `embedded/contract.long.test.ts` and `libraries/libraries.long.test.ts` load files to repeat them on the other kind.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from 'vitest';
 import { connect, type Store } from '../../../src/client/connect.ts';

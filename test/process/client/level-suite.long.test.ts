@@ -6,7 +6,7 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { FlotillaLevel } from '../../../src/client/adapters/level.ts';
+import { FlotillaLevel } from '../../../src/libraries/adapters/level.ts';
 import { startCluster, type TestCluster } from '../../start-cluster.ts';
 
 /** What tape's object stream reports. */

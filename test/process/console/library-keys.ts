@@ -1,9 +1,9 @@
 /** The console and the keys of collections and queues, in a real browser against a real node. */
 import { beforeAll, expect, it } from 'vitest';
 import { z } from 'zod';
-import { collection } from '../../../src/client/collections/collection.ts';
+import { collection } from '../../../src/libraries/collections/collection.ts';
 import type { Store } from '../../../src/client/connect.ts';
-import { queue } from '../../../src/client/queue/queue.ts';
+import { queue } from '../../../src/libraries/queue/queue.ts';
 import type { TestCluster } from '../../start-cluster.ts';
 import { all } from '../../client/support/intercepted.ts';
 import type { ConsoleTab } from '../support/console-tab.ts';

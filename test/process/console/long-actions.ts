@@ -2,7 +2,7 @@
 import type { Route } from 'playwright-core';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
-import { queue, type Queue } from '../../../src/client/queue/queue.ts';
+import { queue, type Queue } from '../../../src/libraries/queue/queue.ts';
 import type { TestCluster } from '../../start-cluster.ts';
 import type { ConsoleTab } from '../support/console-tab.ts';
 

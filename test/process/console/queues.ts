@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { Store } from '../../../src/client/connect.ts';
-import { queue, type Queue } from '../../../src/client/queue/queue.ts';
+import { queue, type Queue } from '../../../src/libraries/queue/queue.ts';
 import { open as openEmbedded } from '../../../src/embedded/open.ts';
 import type { SecureTestCluster } from '../../start-cluster.ts';
 import { start } from '../../cli/program.ts';

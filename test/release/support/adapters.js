@@ -12,7 +12,7 @@ const clients = ['203.0.113.7', 'long'.repeat(100)];
 const namespaces = ['cache', 'a/{b}%'];
 
 async function withAdapters(build, url, token, use) {
-  const adapter = (name) => load(build, `client/adapters/${name}.js`);
+  const adapter = (name) => load(build, `libraries/adapters/${name}.js`);
   const options = { timeoutMs: 60_000, ...(token && { token }) };
   const store = (await load(build, 'client/connect.js')).connect(url, options);
   const sessions = new (await adapter('express-session')).FlotillaSessionStore(store, { ttl: lifeMs / 1000 });

@@ -1,7 +1,7 @@
 /** The collections that the tests of stored keys and of mixed applications share. */
 import { expect } from 'vitest';
 import { z } from 'zod';
-import { collection } from '../../../src/client/collections/collection.ts';
+import { collection } from '../../../src/libraries/collections/collection.ts';
 import type { Store } from '../../../src/client/connect.ts';
 import { all } from '../../client/support/intercepted.ts';
 

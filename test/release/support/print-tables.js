@@ -51,7 +51,7 @@ async function printClusterTables(url) {
 
 async function printKeyTables(url) {
   const store = (await load(build, 'client/connect.js')).connect(url, { timeoutMs: 60_000 });
-  const { queue } = await load(build, 'client/queue/queue.js');
+  const { queue } = await load(build, 'libraries/queue/queue.js');
   await store.set('a/key', 'value');
   for (const line of ['locate a/key', 'du', 'du a/', 'changes a/key', 'changes --prefix a/']) {
     await headings(line, { url });

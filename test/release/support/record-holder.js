@@ -3,7 +3,7 @@ import { load } from './builds.js';
 
 const [build, directory, name] = process.argv.slice(2);
 const store = await (await load(build, 'embedded/open.js')).open(directory, { shared: true, timeoutMs: 60_000 });
-const { queue } = await load(build, 'client/queue/queue.js');
+const { queue } = await load(build, 'libraries/queue/queue.js');
 const mail = queue(store, 'mail');
 const chained = queue(store, 'chained');
 

@@ -68,7 +68,7 @@ export async function recordShared(build, out) {
 }
 
 async function writeCollections(build, store) {
-  const { collection } = await load(build, 'client/collections/collection.js');
+  const { collection } = await load(build, 'libraries/collections/collection.js');
   const users = collection(store, 'users', usersDefinition);
   await users.buildIndexes();
   for (const [id, user] of Object.entries(userRecords)) {
@@ -86,7 +86,7 @@ async function writeCollections(build, store) {
 }
 
 async function writeJobs(build, store) {
-  const { queue } = await load(build, 'client/queue/queue.js');
+  const { queue } = await load(build, 'libraries/queue/queue.js');
   const failOnce = async (id, options) => {
     const mail = queue(store, 'mail', options);
     await mail.add({ to: id }, { id });

@@ -58,7 +58,7 @@ export const schedules = {
 const lifeMs = 3000 * 86_400_000;
 
 export async function writeLibraries(build, store) {
-  const { collection } = await load(build, 'client/collections/collection.js');
+  const { collection } = await load(build, 'libraries/collections/collection.js');
   const albums = collection(store, 'albums', albumsDefinition);
   await albums.buildIndexes();
   for (const [id, album] of Object.entries(albumRecords)) await albums.insert(id, album);
@@ -66,14 +66,14 @@ export async function writeLibraries(build, store) {
   await posts.buildIndexes();
   await posts.insert('liked', { tags: ['js', 'raft'], likes: ['a', 'b'], comments: [{ replies: ['c'] }] });
 
-  const { queue } = await load(build, 'client/queue/queue.js');
+  const { queue } = await load(build, 'libraries/queue/queue.js');
   await writeKeyedJobs(queue(store, 'keyed', { attempts: 1 }));
   await writeResult(queue(store, 'results', { keepFor: lifeMs / 1000 }));
   for (const [name, options] of Object.entries(schedules)) await queue(store, 'scheduled').schedule(name, options);
   await queue(store, 'paused').pause();
   await queue(store, 'paused').add('held', { id: 'held' });
 
-  const { KeyvFlotilla } = await load(build, 'client/adapters/keyv.js');
+  const { KeyvFlotilla } = await load(build, 'libraries/adapters/keyv.js');
   const bare = new Keyv6(new KeyvFlotilla(store));
   for (const key of ['plain', 'fe80::1']) await bare.set(key, key);
   await bare.set('fe80::2', 'fe80::2', lifeMs);

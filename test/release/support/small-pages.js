@@ -5,7 +5,7 @@ import { load } from './builds.js';
 /** Lists 101 keys through Level, one more than its first page has. */
 export async function listLevelKeys(build) {
   const { startCluster } = await load(build, 'testing/cluster.js');
-  const { FlotillaLevel } = await load(build, 'client/adapters/level.js');
+  const { FlotillaLevel } = await load(build, 'libraries/adapters/level.js');
   const settings = { limits: { scanKeysMax: 500 } };
   const cluster = await startCluster({ nodes: 1, partitions: 1, timeoutMs: 120_000, settings });
   const db = new FlotillaLevel(cluster.nodes[0].url, { namespace: 'level', timeoutMs: 60_000 });

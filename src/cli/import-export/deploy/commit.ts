@@ -3,7 +3,7 @@ import { operationsMax, rangesMax } from '../../../api/limits.ts';
 import { sleep } from '../../../base/real-timers.ts';
 import { FlotillaError, type Store } from '../../../client/connect.ts';
 import { hasCode } from '../../../client/flotilla-error.ts';
-import { InputError } from '../../../client/import-export/input-error.ts';
+import { InputError } from '../../../libraries/import-export/input-error.ts';
 import type { TxnOperation } from '../../../client/options.ts';
 import { countOf } from '../../terminal/report.ts';
 import { haveSameChanges, type Change, type Plan } from './plan.ts';

@@ -3,8 +3,8 @@
  * cluster's limits, asks before it deletes, and commits. A dry run takes the same steps up to the question.
  */
 import { FlotillaError, type Store } from '../../../client/connect.ts';
-import type { ClusterCheck } from '../../../client/import-export/cluster-check.ts';
-import { InputError, quoted } from '../../../client/import-export/input-error.ts';
+import type { ClusterCheck } from '../../../libraries/import-export/cluster-check.ts';
+import { InputError, quoted } from '../../../libraries/import-export/input-error.ts';
 import { printLines, printNotice, type ClientFlags } from '../../session/session.ts';
 import { formatCount, ProgressBar } from '../../terminal/progress.ts';
 import { countOf } from '../../terminal/report.ts';

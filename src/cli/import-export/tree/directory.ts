@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync, type Dirent } from 'node:fs';
 import { isAbsolute, join, relative, sep } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
-import { InputError, quoted } from '../../../client/import-export/input-error.ts';
+import { InputError, quoted } from '../../../libraries/import-export/input-error.ts';
 import { isDumpFile } from './dump-likeness.ts';
 import { tooLarge, tooManyKeys, Tree, treeLimits } from './tree.ts';
 

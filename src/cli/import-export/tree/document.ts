@@ -1,5 +1,5 @@
 /** What the parsers of JSON, YAML and .env produce, and how it becomes keys. Scalars keep their text throughout. */
-import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
+import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
 import { Tree, treeLimits, type DocumentFormat } from './tree.ts';
 
 export type DocumentValue = DocumentScalar | DocumentList | DocumentMap;

@@ -4,7 +4,7 @@
  * forms that it reads whole.
  */
 import { parseEnv } from 'node:util';
-import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
+import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
 import { addMember, type DocumentMap } from './document.ts';
 
 const ignoredLine = /[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;

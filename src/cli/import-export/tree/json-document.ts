@@ -1,6 +1,6 @@
 /** Parses JSON, also with comments and trailing commas. `JSON.parse` would round numbers and drop repeated names. */
 import { printParseErrorCode, visit } from 'jsonc-parser';
-import { InputError } from '../../../client/import-export/input-error.ts';
+import { InputError } from '../../../libraries/import-export/input-error.ts';
 import { addMember, nestedTooDeeply, type DocumentList, type DocumentMap, type DocumentValue } from './document.ts';
 import { tooLarge, treeLimits } from './tree.ts';
 

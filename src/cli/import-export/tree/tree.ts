@@ -2,7 +2,7 @@
  * A tree is the input of a deployment: a JSON, YAML or .env document, or a directory. Unlike a dump, it names its keys
  * relative to a prefix, and it is held in memory as a whole.
  */
-import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
+import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
 
 export type DocumentFormat = 'json' | 'yaml' | 'env';
 export type TreeFormat = DocumentFormat | 'directory';

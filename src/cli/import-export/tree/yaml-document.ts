@@ -1,7 +1,7 @@
 /** Parses YAML. The failsafe schema leaves every scalar as text, so `NO` stays `NO` and `1.10` stays `1.10`. */
 import { Composer, isAlias, isMap, isScalar, Lexer, LineCounter, Parser } from 'yaml';
 import type { Alias, CST, Document, ParsedNode, Scalar, YAMLMap } from 'yaml';
-import { InputError, quoted, type Place } from '../../../client/import-export/input-error.ts';
+import { InputError, quoted, type Place } from '../../../libraries/import-export/input-error.ts';
 import { addMember, nestedTooDeeply, type DocumentMap, type DocumentScalar, type DocumentValue } from './document.ts';
 import { tooLarge, treeLimits } from './tree.ts';
 

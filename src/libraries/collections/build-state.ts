@@ -1,0 +1,138 @@
+/** The key that says whether an index is built, and how far its build has come. Its JSON is a stored format. */
+import { performance } from 'node:perf_hooks';
+import { sleep } from '../../base/real-timers.ts';
+import type { CallOptions, Entry, Store } from '../../client/connect.ts';
+import { Deadline } from '../common/deadline.ts';
+import { refusal } from '../common/errors.ts';
+import { maybeJson } from '../common/json.ts';
+import type { Definition } from './definition.ts';
+import { fieldValues, isAmbiguous, isNested } from './fields.ts';
+import { announcementMs } from './index-list.ts';
+import type { IndexKeys } from './layout.ts';
+import { lacksRecords } from './missing-records.ts';
+
+/** A build first visits the records, and then the entries. `after` is the last key that it has visited. */
+export interface BuildPosition {
+  readonly pass: 'records' | 'entries';
+  readonly after?: string;
+}
+
+export interface BuildState {
+  /** Lookups may use the index. */
+  readonly built: boolean;
+  /** Version 0.3 does not write it. Its builds left wrong entries in place, and did not look into nested fields. */
+  readonly version?: typeof buildVersion;
+  /** Only for an index with an ambiguous path: whether a build that reads it as `fieldValues` does has begun or finished. */
+  readonly arraySizes?: 'building' | 'built' | undefined;
+  /** The same for a build of version 0.5. It matters only until `arraySizes` is `built`. */
+  readonly ownFields?: 'building' | 'built' | undefined;
+  /** Absent once the build has finished. */
+  readonly position?: BuildPosition | undefined;
+}
+
+export interface StoredBuild {
+  readonly state: BuildState;
+  readonly etag: string;
+}
+
+export const buildVersion = 2;
+/** How long lookups rely on having seen that an index is built. Writers rely on their list of indexes for less. */
+export const builtTrustMs = 1000;
+
+/** A finished build is exactly `{"built":true}`, as released, so the version goes into the key's content type. */
+const versionedType = `application/json; version=${buildVersion}`;
+
+function buildStateOf(stored: Entry): BuildState {
+  const state = stored.json<BuildState>();
+  return stored.contentType === versionedType ? { ...state, version: buildVersion } : state;
+}
+
+export function storedFormOf({ version: _, ...state }: BuildState): { value: string; contentType: string } {
+  return { value: JSON.stringify(state), contentType: versionedType };
+}
+
+/**
+ * Adds an index to the writers' list if it is missing, and returns once every writer maintains it. Only a process that has waited
+ * here gives the build a position, and it compares the returned ETag. So a state with a position needs no further wait.
+ */
+export async function announce(store: Store, index: IndexKeys, call: CallOptions): Promise<StoredBuild> {
+  const key = index.buildKey;
+  let stored = await store.get(key, call);
+  while (stored === undefined) {
+    const then = [{ op: 'put', key, ...storedFormOf({ built: false }) } as const];
+    await store.txn({ compare: [{ key, etag: null }], then }, call);
+    stored = await store.get(key, call);
+  }
+  const state = buildStateOf(stored);
+  if (!state.built && state.position === undefined) {
+    // The timeout of a build applies to each of its requests.
+    await new Deadline({ ...call, timeoutMs: Infinity }).wait(sleep(announcementMs));
+  }
+  return { state, etag: stored.etag };
+}
+
+export function isFinished({ built, version, position }: BuildState): boolean {
+  return built && version === buildVersion && position === undefined;
+}
+
+/** Whether the build that the state describes, finished or not, may have misread a path, and so must start again. */
+export function isOutdated(index: IndexKeys, { arraySizes }: BuildState): boolean {
+  return arraySizes === undefined && index.fields.some(isAmbiguous);
+}
+
+/** Whether an earlier version has left records out of the index, and no build has added them yet. */
+async function wasMisread(definition: Definition, index: IndexKeys, state: BuildState, etag: string): Promise<boolean> {
+  if (state.arraySizes === 'built' || !index.fields.some(isAmbiguous)) return false;
+  const position = state.arraySizes === 'building' ? state.position : undefined;
+  if (position?.pass === 'entries') return false;
+  return lacksRecords({ definition, index, etag, after: position?.after, hadAllSizes: state.ownFields !== 'built' });
+}
+
+/**
+ * Version 0.3 took a name with dots for a top-level field. If it was meant as a path, that version's build indexed
+ * nothing. The first record that has the field shows which it is.
+ */
+export async function isUsable(
+  { store, records }: Definition,
+  index: IndexKeys,
+  state: BuildState,
+  call: CallOptions,
+): Promise<boolean> {
+  const dotted = index.fields.filter((field) => field.includes('.'));
+  if (!state.built || state.version !== undefined || dotted.length === 0) return state.built;
+  for await (const { text } of store.scan(records.prefix, call)) {
+    const json = maybeJson(text());
+    const values = fieldValues(json, index);
+    const hasFields = index.fields.every((field, at) => !dotted.includes(field) || values[at] !== undefined);
+    if (hasFields) return !dotted.some((field) => isNested(json, field));
+  }
+  return true;
+}
+
+/** Returns a function that fails with `index_not_built` unless the index is complete. */
+export function builtCheck(definition: Definition, index: IndexKeys): (call: CallOptions) => Promise<void> {
+  let trustedUntilMs = 0;
+  let usableEtag: string | undefined;
+
+  async function isBuilt(call: CallOptions): Promise<boolean> {
+    const stored = await definition.store.get(index.buildKey, call);
+    if (stored === undefined) return false;
+    if (stored.etag === usableEtag) return true;
+    const state = buildStateOf(stored);
+    if (!(await isUsable(definition, index, state, call))) return false;
+    if (await new Deadline(call).wait(wasMisread(definition, index, state, stored.etag))) return false;
+    usableEtag = stored.etag;
+    return true;
+  }
+
+  return async (call) => {
+    const nowMs = performance.now();
+    if (nowMs < trustedUntilMs) return;
+    // A caller's transaction would lock the key.
+    if (!(await definition.store.outsideTransaction(() => isBuilt(call)))) {
+      const detail = `The index "${index.name}" is not built. Call buildIndexes().`;
+      throw refusal('index_not_built', detail, { index: index.name });
+    }
+    trustedUntilMs = nowMs + builtTrustMs;
+  };
+}

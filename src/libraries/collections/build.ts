@@ -1,0 +1,170 @@
+/**
+ * Builds, repairs and drops indexes. A build adds the entries that records lack, and then deletes the entries that no
+ * record has. Neither pass compares a record, so writers cannot starve it.
+ *
+ * Safety: a build first announces the index, and waits until every writer maintains it (`index-list.ts`). A writer then
+ * writes an entry whenever it gives a record that value or another expiry. The first pass may add an entry for a value
+ * that has just been replaced, but only while the build's key is unchanged. That key changes before the second pass
+ * starts, so the second pass sees every such entry and deletes it. No writer's commit compares the build's key.
+ */
+import { sleep } from '../../base/real-timers.ts';
+import type { CallOptions, Store } from '../../client/connect.ts';
+import type { FlotillaError } from '../../client/flotilla-error.ts';
+import { flexibleSize } from '../../client/library-hooks.ts';
+import { addEntries, type BuildStep } from './add-entries.ts';
+import {
+  announce,
+  buildVersion,
+  builtTrustMs,
+  isFinished,
+  isOutdated,
+  isUsable,
+  storedFormOf,
+  type BuildPosition,
+  type BuildState,
+  type StoredBuild,
+} from './build-state.ts';
+import { allOf } from './change.ts';
+import type { Definition } from './definition.ts';
+import { GroupPace } from './groups.ts';
+import { afterTerminator } from './key-parts.ts';
+import type { IndexKeys } from './layout.ts';
+import { normalizeRecords } from './normalize.ts';
+import { entriesPerSweepMax, sweepEntries } from './sweep.ts';
+
+/** What a call has found in indexes that were already in use. It goes on past a problem there. */
+interface Findings {
+  repaired: number;
+  firstProblem?: FlotillaError;
+}
+
+/** An interruption repeats at most this much work. */
+const recordsPerStepMax = 200;
+
+export async function buildIndexes(definition: Definition, call: CallOptions): Promise<void> {
+  await buildAll(definition, call, (build) => build.maybeBegin());
+}
+
+export async function repairIndexes(definition: Definition, call: CallOptions): Promise<{ repaired: number }> {
+  return buildAll(definition, call, (build) => build.restart().then(() => true));
+}
+
+/** The builds begin together, so that they share the wait for the writers. `begin` returns whether one has work. */
+async function buildAll(
+  definition: Definition,
+  call: CallOptions,
+  begin: (build: IndexBuild) => Promise<boolean>,
+): Promise<{ repaired: number }> {
+  const findings: Findings = { repaired: 0 };
+  const builds = definition.indexes.map((index) => new IndexBuild(definition, index, call, findings));
+  const hasWork = await allOf(builds.map(begin));
+  for (const build of builds.filter((_, at) => hasWork[at])) await build.finish();
+  if (findings.firstProblem !== undefined) throw findings.firstProblem;
+  return { repaired: findings.repaired };
+}
+
+export async function dropIndex(store: Store, index: IndexKeys, call: CallOptions): Promise<void> {
+  await store.delete(index.buildKey, call);
+  // This also outlasts the writers' lists, so none of them still adds entries or refuses a duplicate.
+  await sleep(builtTrustMs);
+  await store.deletePrefix(index.prefix, call);
+  // A build that started meanwhile may have lost entries.
+  await store.delete(index.buildKey, call);
+}
+
+class IndexBuild {
+  readonly #definition: Definition;
+  readonly #index: IndexKeys;
+  readonly #call: CallOptions;
+  readonly #findings: Findings;
+  readonly #recordPace = new GroupPace(recordsPerStepMax, recordsPerStepMax);
+  readonly #entryPace = new GroupPace(entriesPerSweepMax);
+
+  constructor(definition: Definition, index: IndexKeys, call: CallOptions, findings: Findings) {
+    this.#definition = definition;
+    this.#index = index;
+    this.#call = call;
+    this.#findings = findings;
+  }
+
+  /** Moves the build to its first record, even if the index has been built. */
+  async restart(): Promise<void> {
+    for (;;) {
+      const { state, etag } = await this.#load();
+      if (await this.#maybeSave(await this.#firstState(state), etag)) return;
+    }
+  }
+
+  /** Returns false if the index is already built. */
+  async maybeBegin(): Promise<boolean> {
+    return (await this.#maybeRunning()) !== undefined;
+  }
+
+  async finish(): Promise<void> {
+    for (let running = await this.#maybeRunning(); running !== undefined; running = await this.#maybeRunning()) {
+      const { state, position, etag } = running;
+      // If this fails, another process is building too, and the next step continues from its progress.
+      await this.#maybeSave(await this.#step(state, position, etag), etag);
+    }
+  }
+
+  /** Begins the build if it has no position. The key's ETag then shows whether the index was dropped during a step. */
+  async #maybeRunning(): Promise<(StoredBuild & { readonly position: BuildPosition }) | undefined> {
+    for (;;) {
+      const stored = await this.#load();
+      const { state, etag } = stored;
+      const isCurrent = !isOutdated(this.#index, state);
+      if (isCurrent && isFinished(state)) return undefined;
+      if (isCurrent && state.position !== undefined) return { ...stored, position: state.position };
+      await this.#maybeSave(await this.#firstState(state), etag);
+    }
+  }
+
+  async #firstState(state: BuildState): Promise<BuildState> {
+    const built = await isUsable(this.#definition, this.#index, state, this.#call);
+    const arraySizes = isOutdated(this.#index, state) ? 'building' : state.arraySizes;
+    return { built, version: buildVersion, ownFields: state.ownFields, arraySizes, position: { pass: 'records' } };
+  }
+
+  async #step(state: BuildState, { pass, after }: BuildPosition, etag: string): Promise<BuildState> {
+    const step: BuildStep = {
+      definition: this.#definition,
+      index: this.#index,
+      call: this.#call,
+      etag,
+      report: (problem) => {
+        if (!state.built) throw problem;
+        this.#findings.firstProblem ??= problem;
+      },
+    };
+    if (pass === 'records') return { ...state, position: await this.#visitRecords(step, after) };
+    const { deleted, last } = await sweepEntries(step, this.#entryPace, after);
+    this.#findings.repaired += deleted;
+    if (last !== undefined) return { ...state, position: { pass, after: last } };
+    return { built: true, version: buildVersion, arraySizes: state.arraySizes === undefined ? undefined : 'built' };
+  }
+
+  async #visitRecords(step: BuildStep, after: string | undefined): Promise<BuildPosition> {
+    const { store, records } = this.#definition;
+    const range = { prefix: records.prefix, ...(after !== undefined && { start: after + afterTerminator }) };
+    const limit = this.#recordPace.count;
+    const { entries, cursor } = await store.page({ ...range, ...this.#call, limit, ...flexibleSize, metadata: true });
+    this.#recordPace.hasRead(entries);
+    // Only another program can have written a key that no id leads to.
+    const own = entries.filter(({ keyText }) => records.isKey(keyText));
+    const { rewritten, current } = await normalizeRecords(step, own);
+    this.#findings.repaired += rewritten + (await addEntries(step, current));
+    const last = entries.at(-1)?.keyText;
+    return cursor === undefined || last === undefined ? { pass: 'entries' } : { pass: 'records', after: last };
+  }
+
+  #load(): Promise<StoredBuild> {
+    return announce(this.#definition.store, this.#index, this.#call);
+  }
+
+  async #maybeSave(state: BuildState, etag: string): Promise<boolean> {
+    const key = this.#index.buildKey;
+    const then = [{ op: 'put', key, ...storedFormOf(state) } as const];
+    return (await this.#definition.store.txn({ compare: [{ key, etag }], then }, this.#call)).succeeded;
+  }
+}

@@ -1,0 +1,126 @@
+/**
+ * Changes a record together with its index entries.
+ *
+ * Safety: every write reads the record in its transaction, so the entries that it deletes are those of the version that
+ * it replaces. It also reads each unique entry that it takes, so of two claimants only one commits.
+ */
+import type { FlotillaError } from '../../client/flotilla-error.ts';
+import { refusal } from '../common/errors.ts';
+import { maybeJson } from '../common/json.ts';
+import type { Definition, StoredRecord } from './definition.ts';
+import type { EntryReader, SeenEntry, WriteDraft } from './draft.ts';
+import { entryTtlMs, ttlsOf } from './expiry.ts';
+import type { IndexKeys } from './layout.ts';
+import { mayLackEntries, olderOwnerOf } from './older-owners.ts';
+
+export interface RecordChange {
+  readonly id: string;
+  /** The record as this transaction has read it. */
+  readonly stored: SeenEntry | undefined;
+  /** The new JSON. Without it, the record is deleted. */
+  readonly text?: string;
+  readonly ttlMs?: number | 'keep' | undefined;
+}
+
+interface EntryChanges {
+  readonly added: readonly string[];
+  readonly removed: readonly string[];
+}
+
+export async function draftChange(definition: Definition, draft: WriteDraft, change: RecordChange): Promise<void> {
+  const { id, stored, text, ttlMs } = change;
+  const key = definition.records.keyOf(id);
+  const { added, removed } = await planChange(definition, draft, change);
+  const needsTtlLeft = ttlMs === 'keep' && stored?.expiresAt !== undefined && added.length > 0;
+  const keptMs = needsTtlLeft ? await ttlsOf(draft.tx).leftMs(definition, key, stored) : undefined;
+  const leftMs = ttlMs === 'keep' ? keptMs : ttlMs;
+
+  // In this order, even a transaction that cannot take writes back leaves no record without its entries.
+  for (const entry of added) draft.add({ key: entry, text: JSON.stringify(id), ttlMs: entryTtlMs(leftMs) });
+  const keepTtl = ttlMs === 'keep';
+  if (text === undefined) draft.add({ key });
+  else if (!keepTtl || text !== stored?.text()) draft.add({ key, text, ttlMs: leftMs, keepTtl });
+  for (const entry of removed) draft.add({ key: entry });
+}
+
+/** It only reads, and the transaction remembers its reads. So a write can call it early, to fetch what it will need. */
+export async function planChange(
+  definition: Definition,
+  reader: EntryReader,
+  change: RecordChange,
+): Promise<EntryChanges> {
+  const { id, stored, text, ttlMs } = change;
+  const before = maybeJson(stored?.text());
+  const after = maybeJson(text);
+  const keepsExpiry = ttlMs === 'keep' || (ttlMs === undefined && stored?.expiresAt === undefined);
+
+  async function planIndex(index: IndexKeys): Promise<EntryChanges> {
+    const from = index.entriesOf(id, before);
+    const to = index.entriesOf(id, after);
+    const added = keepsExpiry ? to.filter((entry) => !from.includes(entry)) : to;
+    const removed = from.filter((entry) => !to.includes(entry));
+    if (!index.unique) return { added, removed };
+
+    const [owners, holders] = await Promise.all([
+      Promise.all(added.map((entry) => ownerOf(definition, reader, index, entry))),
+      Promise.all(removed.map((entry) => holderOf(reader, entry))),
+    ]);
+    for (const [at, entry] of added.entries()) {
+      let owner = owners[at];
+      if (owner === undefined && mayLackEntries(definition, index) && !from.includes(entry)) {
+        owner = await olderOwnerOf(definition, reader, { index, entry, id });
+      }
+      if (owner !== undefined && owner.id !== id) throw duplicateValue(definition, index, entry, owner);
+    }
+    // Until a unique index is built, another record may hold the entry of this one's old value.
+    return { added, removed: removed.filter((_, at) => holders[at] === id) };
+  }
+
+  const plans = await allOf(definition.indexes.map(planIndex));
+  return { added: plans.flatMap(({ added }) => added), removed: plans.flatMap(({ removed }) => removed) };
+}
+
+/** The record that holds a unique entry. An entry whose record has expired or has another value is free. */
+export async function ownerOf(
+  { records }: Definition,
+  reader: EntryReader,
+  index: IndexKeys,
+  entry: string,
+): Promise<StoredRecord | undefined> {
+  const id = await holderOf(reader, entry);
+  if (id === undefined) return undefined;
+  const text = (await reader.get(records.keyOf(id)))?.text();
+  if (text === undefined) return undefined;
+  return index.entriesOf(id, maybeJson(text)).includes(entry) ? { id, text } : undefined;
+}
+
+/** The id that an entry names. */
+async function holderOf(reader: EntryReader, entry: string): Promise<string | undefined> {
+  return maybeJson((await reader.get(entry))?.text()) as string | undefined;
+}
+
+export function duplicateValue(
+  { name, records }: Definition,
+  index: IndexKeys,
+  entry: string,
+  owner: StoredRecord,
+): FlotillaError {
+  const values = index.valuesOf(owner.id, maybeJson(owner.text), entry).map((value) => JSON.stringify(value));
+  const detail = `The unique index "${index.name}" of ${name} already has the value ${values.join(',')}.`;
+  const advice = index.isDeclared ? '' : ` ${undeclaredAdvice(index)}`;
+  return refusal('duplicate', detail + advice, { key: records.keyOf(owner.id), index: index.name });
+}
+
+function undeclaredAdvice({ fields, multiEntry }: IndexKeys): string {
+  const definition = `{ fields: ${JSON.stringify(fields)}, unique: true${multiEntry ? ', multiEntry: true' : ''} }`;
+  return `This program does not declare the index, which holds until dropIndex(${definition}) removes it.`;
+}
+
+/** Unlike `Promise.all`, it leaves nothing running when it fails, and fails with the first error in the list. */
+export async function allOf<Result>(steps: readonly Promise<Result>[]): Promise<Result[]> {
+  const outcomes = await Promise.allSettled(steps);
+  return outcomes.map((outcome) => {
+    if (outcome.status === 'rejected') throw outcome.reason;
+    return outcome.value;
+  });
+}

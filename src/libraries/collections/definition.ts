@@ -1,0 +1,86 @@
+/** A declared collection, and the conversion between its values and their stored JSON. */
+import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import type { Store } from '../../client/connect.ts';
+import { hasCode } from '../../client/flotilla-error.ts';
+import { decode, encode, type Encoded } from '../common/codec.ts';
+import { Deadline } from '../common/deadline.ts';
+import { invalid, type Issues } from '../common/errors.ts';
+import type { IndexList, ListedIndex } from './index-list.ts';
+import { elementsMax, type IndexKeys, type RecordKeys } from './layout.ts';
+import type { Item, ListOptions, Schema } from './types.ts';
+
+export interface Definition<Value = unknown> {
+  readonly store: Store;
+  readonly name: string;
+  readonly schema: Schema<unknown, Value>;
+  readonly records: RecordKeys;
+  readonly indexes: readonly IndexKeys[];
+  readonly indexList: IndexList;
+}
+
+export interface StoredRecord {
+  readonly id: string;
+  readonly text: string;
+}
+
+/** Fails with `invalid_value` unless the input fits the schema and every index. */
+export async function encodeRecord<Value>(
+  definition: Definition<Value>,
+  id: string,
+  input: unknown,
+): Promise<Encoded<Value>> {
+  const key = definition.records.keyOf(id);
+  const encoded = await encode(definition.schema, key, input);
+  const issues = definition.indexes.flatMap((index) => indexIssuesOf(definition, index, id, encoded.value));
+  if (issues.length > 0) throw invalid('invalid_value', key, issues);
+  return encoded;
+}
+
+/** Why a record cannot be in an index. */
+export function indexIssuesOf(definition: Definition, index: IndexKeys, id: string, value: unknown): Issues {
+  const issues = index.issuesOf(id, value);
+  if (issues.length > 0 || !index.multiEntry) return issues;
+  // One transaction must be able to replace or delete all of a record's entries.
+  const elements = definition.indexes.flatMap((each) => (each.multiEntry ? each.entriesOf(id, value) : []));
+  if (elements.length <= elementsMax) return [];
+  return [
+    { path: [index.fields.join(',')], message: `All indexes together take ${elementsMax} elements of a record.` },
+  ];
+}
+
+/** Fails with `invalid_record`. */
+export async function decodeRecord<Value>(
+  { schema, records }: Definition<Value>,
+  record: StoredRecord,
+): Promise<Value> {
+  if (isTurnOver()) await waitForTurn();
+  return decode(schema, records.keyOf(record.id), record.text);
+}
+
+/** Undefined if the record does not fit the schema, and `onInvalid` has been told. */
+export async function maybeItemOf<Value>(
+  definition: Definition<Value>,
+  record: StoredRecord,
+  { onInvalid }: ListOptions,
+  deadline = new Deadline({}),
+): Promise<Item<Value> | undefined> {
+  try {
+    return { id: record.id, value: await deadline.wait(decodeRecord(definition, record)) };
+  } catch (error) {
+    if (onInvalid === undefined || !hasCode(error, 'invalid_record')) throw error;
+    await onInvalid(error, record.id);
+    return undefined;
+  }
+}
+
+/** The definition, with the indexes of the cached list that it does not declare. */
+export function withListedIndexes<Value>(definition: Definition<Value>): Definition<Value> {
+  const more = unknownIndexes(definition);
+  return more.length === 0 ? definition : { ...definition, indexes: [...definition.indexes, ...more] };
+}
+
+/** The indexes of the cached list that the definition lacks. */
+export function unknownIndexes({ indexes, indexList }: Definition): IndexKeys[] {
+  const isKnown = ({ index }: ListedIndex): boolean => indexes.some(({ buildKey }) => buildKey === index.buildKey);
+  return indexList.indexes.filter((stored) => !isKnown(stored)).map(({ index }) => index);
+}

@@ -1,0 +1,67 @@
+/**
+ * The writes of one call of a collection. They reach the transaction together at the end, so a call that is refused
+ * leaves nothing there, and no other call sees a part of it.
+ *
+ * Safety: a draft lives within one turn of `inOrder`, so no other call of a collection changes what it has read.
+ */
+import type { Entry, Tx } from '../../client/connect.ts';
+import { asJson } from '../common/json.ts';
+import { allOrNothing } from '../common/transactions.ts';
+import { recordExpiry, ttlsOf } from './expiry.ts';
+
+/** What a write needs to know about a key. As in a transaction, one that has been written has an empty ETag. */
+export type SeenEntry = Pick<Entry, 'text' | 'etag' | 'expiresAt'>;
+
+export interface EntryReader {
+  get(key: string): Promise<SeenEntry | undefined>;
+}
+
+interface DraftWrite {
+  readonly key: string;
+  /** The JSON. Without it, the key is deleted. */
+  readonly text?: string;
+  /** The time that the key has left. With `keepTtl`, it may be unknown. */
+  readonly ttlMs?: number | undefined;
+  readonly keepTtl?: boolean;
+}
+
+export class WriteDraft implements EntryReader {
+  readonly tx: Tx;
+  readonly #writes: DraftWrite[] = [];
+  readonly #latest = new Map<string, DraftWrite>();
+  readonly #listeners: (() => void)[] = [];
+
+  constructor(tx: Tx) {
+    this.tx = tx;
+  }
+
+  async get(key: string): Promise<SeenEntry | undefined> {
+    const write = this.#latest.get(key);
+    if (write === undefined) return this.tx.get(key);
+    const { text, ttlMs } = write;
+    if (text === undefined) return undefined;
+    return { text: () => text, etag: '', expiresAt: ttlMs === undefined ? undefined : new Date(Date.now() + ttlMs) };
+  }
+
+  add(write: DraftWrite): void {
+    this.#writes.push(write);
+    this.#latest.set(write.key, write);
+  }
+
+  onApplied(listener: () => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Throws if the transaction has no room for all the writes. */
+  apply(): void {
+    const { tx } = this;
+    allOrNothing(tx, () => {
+      for (const { key, text, ttlMs, keepTtl } of this.#writes) {
+        if (text === undefined) tx.delete(key);
+        else tx.set(key, text, { ...asJson, ...(keepTtl === true ? { keepTtl } : recordExpiry(ttlMs)) });
+      }
+    });
+    for (const { key, ttlMs } of this.#writes) if (ttlMs !== undefined) ttlsOf(tx).remember(key, ttlMs);
+    for (const listener of this.#listeners) listener();
+  }
+}
