@@ -168,7 +168,7 @@ describe('the lists of names', () => {
     ['flotilla_snapshots_ended_total', 'cluster/snapshot/snapshot-host.ts', '#ended'],
     ['flotilla_auth_requests_total', 'server/service/auth/access-control.ts', 'requests'],
     ['flotilla_audit_suppressed_total', 'server/service/auth/audit-log.ts', 'suppressed'],
-    ['flotilla_quota_refusals_total', 'base/quotas.ts', 'refusals'],
+    ['flotilla_quota_refusals_total', 'cluster/scheduler/quotas.ts', 'refusals'],
   ])('metrics.md lists every label value of %s', (metric, path, counters) => {
     const values = captures(between(read(`src/${path}`), `readonly ${counters}`, ';'), /(\w+): 0/g);
     const [_label, ...listed] = codeSpans(between(metrics, `| \`${metric}\` |`, '\n'));

@@ -54,7 +54,7 @@ describe('imports', () => {
     ['core/kv/machine.ts', '../raft/types.ts'],
     ['core/kv/machine.ts', 'classic-level'],
     // Applying a command must not depend on the feature level, which replicas learn at different times.
-    ['core/kv/machine.ts', '../../base/feature-levels.ts'],
+    ['core/kv/machine.ts', '../feature-levels.ts'],
     ['cluster/replica/replica.ts', '../../storage/database.ts'],
     ['cluster/replica/replica.ts', '../../server/node/node.ts'],
     ['storage/database.ts', '../core/raft/log.ts'],
@@ -140,7 +140,7 @@ describe('imports', () => {
     ['server/http/routes/keys.ts', '../../../api/errors.ts'],
     ['server/http/application.ts', 'express'],
     ['cli/program.ts', '../testing/cluster.ts'],
-    ['client/routing/leaders.ts', '../../base/key-hash.ts'],
+    ['client/routing/leaders.ts', '../../core/kv/key-hash.ts'],
     ['client/calls/caller.ts', '../http/exchange.ts'],
     ['client/options.ts', './options/security.ts'],
     ['main.ts', './server/node/node.ts'],

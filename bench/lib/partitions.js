@@ -1,5 +1,5 @@
 /** Reads the partition status of a running cluster, and maps keys to partitions locally. */
-import { keyHash } from '../../dist/base/key-hash.js';
+import { keyHash } from '../../dist/core/kv/key-hash.js';
 import { sleep } from './report.js';
 
 const requestTimeoutMs = 5000;

@@ -1,7 +1,7 @@
 /** The subprocess of put-load.js, which documents its jobs. Puts random keys directly to their leaders. */
 import { setImmediate } from 'node:timers';
 import { build, encodeIntoCompressedBase64 } from 'hdr-histogram-js';
-import { keyHash } from '../../dist/base/key-hash.js';
+import { keyHash } from '../../dist/core/kv/key-hash.js';
 import { closedLoop } from './closed-loop.js';
 import { ConnectionPool, isSuccess } from './connection-pool.js';
 import { FixedRate, recordLatency } from './fixed-rate.js';

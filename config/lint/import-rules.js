@@ -6,7 +6,7 @@
 /** From the bottom up. A folder imports only itself and the folders of lower layers. */
 const layers = [
   ['base'],
-  ['core'],
+  ['core', 'topology'],
   ['api'],
   ['client', 'config'],
   ['libraries'],
@@ -72,7 +72,7 @@ const innerLayers = { client: clientLayers, libraries: libraryLayers, cluster: c
  */
 
 const pure = ['base/assert', 'base/bytes', 'base/lists'];
-const shared = ['base', 'core/ports', 'config/config'];
+const shared = ['base', 'core/ports', 'core/kv/key-hash', 'core/feature-levels', 'topology', 'config/config'];
 const library = [
   'client/abort',
   'client/limits',
@@ -106,8 +106,12 @@ const nodeParts = [
 const modules = {
   base: { values: [], packages: ['node:', 'pino', '@node-rs/crc32'] },
 
+  topology: { values: ['base'] },
+
+  /** The state machine may not know the feature level, which replicas learn at different times. */
+  'core/feature-levels': { values: [] },
   'core/raft': { values: pure },
-  'core/kv': { values: ['base/key-hash', ...pure] },
+  'core/kv': { values: pure },
   'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types', 'core/kv/key-reads'] },
 
   api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },
@@ -150,16 +154,10 @@ const modules = {
   /** Runs in the browser, and reaches the node only through the public API. It runs the queue's own transitions. */
   console: {
     values: [
-      'base/abandoned-splits',
-      'base/broken-links',
+      'api/texts',
+      'topology',
       'base/errors',
-      'base/key-hash',
-      'base/replication',
-      'base/round-trip-text',
-      'base/status-layout',
-      'base/survival',
-      'base/waiting-text',
-      'base/zone-advice',
+      'core/kv/key-hash',
       'api/limits',
       'api/scan-limit',
       'libraries/queue/jobs',
@@ -191,7 +189,10 @@ const modules = {
     types: ['client'],
     packages: ['node:', 'classic-level', '@aws-sdk/client-s3'],
   },
-  config: { values: ['base', 'api/member-fields', 'api/ttl'], packages: ['node:', 'ajv', 'jsonc-parser'] },
+  config: {
+    values: ['api/tokens', 'api/url-scheme', 'topology', 'base', 'api/member-fields', 'api/ttl'],
+    packages: ['node:', 'ajv', 'jsonc-parser'],
+  },
 
   storage: {
     values: ['core/raft/types', 'core/kv', ...shared],
@@ -205,13 +206,18 @@ const modules = {
   'network/rpc': { values: ['core/raft/types', 'core/kv/types', ...shared], packages: ['valibot'] },
   /** Issues certificates. A running node never loads it. */
   'network/pki': {
-    values: ['base', 'api/member-fields', 'config/file'],
+    values: ['api/tokens', 'network/sockets/certificate-trust', 'topology', 'base', 'api/member-fields', 'config/file'],
     types: ['config/config'],
     packages: ['node:', '@peculiar/x509', 'reflect-metadata'],
   },
 
   cluster: {
     values: [
+      'api/texts',
+      'api/tokens',
+      'api/url-scheme',
+      'network/transport/oldest-peer',
+      'network/transport/removal-notice',
       'api/limits',
       'api/member-fields',
       'cluster/snapshot/copy-size',
@@ -233,6 +239,9 @@ const modules = {
 
   'server/service': {
     values: [
+      'api/quote-key',
+      'api/tokens',
+      'api/watch-cursor',
       'api/limits',
       'api/backup/elapsed-time',
       'api/backup/position',
@@ -245,7 +254,7 @@ const modules = {
     packages: ['node:', 'valibot'],
   },
   'server/node': {
-    values: ['api/limits', 'network/sockets', ...nodeParts, ...consensus],
+    values: ['api/tokens', 'api/url-scheme', 'api/limits', 'network/sockets', ...nodeParts, ...consensus],
     types: ['server/metrics/ports'],
     packages: ['node:', 'valibot'],
   },
@@ -254,6 +263,7 @@ const modules = {
   /** Only parses and renders. It may use the types of operations, but no codec and no routing. */
   'server/http': {
     values: [
+      'network/transport/removal-notice',
       'api',
       'api/backup',
       'server/service',
@@ -285,6 +295,8 @@ const modules = {
   history: { values: shared },
   simulator: {
     values: [
+      'api/tokens',
+      'api/watch-cursor',
       'api/backup/position',
       'api/limits',
       'api/session-keys',
@@ -307,6 +319,10 @@ const modules = {
 
   cli: {
     values: [
+      'network/sockets/certificate-trust',
+      'network/transport/oldest-peer',
+      'network/transport/removal-notice',
+      'storage/directory/duplicate-cluster',
       ...['api', 'api/backup', 'client', 'libraries/import-export', 'config', 'network/sockets/dial', 'network/pki'],
       ...['libraries/queue', 'libraries/common/arguments', 'archive'],
       // `init` computes the bootstrap placement, to say which failures it survives.
@@ -320,12 +336,22 @@ const modules = {
   },
   /** Passes the code that runs a node to the command line, which does not import it. */
   main: {
-    values: ['cli', 'server/node', 'server/http', 'server/metrics', 'network/sockets/certificates', ...shared],
+    values: [
+      'network/transport/removal-notice',
+      'storage/directory/duplicate-cluster',
+      'cli',
+      'server/node',
+      'server/http',
+      'server/metrics',
+      'network/sockets/certificates',
+      ...shared,
+    ],
     packages: ['node:'],
   },
   /** Like `main`, it combines a node with its HTTP server. */
   embedded: {
     values: [
+      'api/texts',
       ...['api/limits', 'client', 'config', 'network/sockets/unix', 'storage'],
       ...['server/node', 'server/http', 'server/metrics', 'server/service', ...shared],
     ],

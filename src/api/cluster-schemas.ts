@@ -1,5 +1,5 @@
 /** The bodies of the routes that report and change the cluster. */
-import { partitionsMax, replicationFactors } from '../base/replication.ts';
+import { partitionsMax, replicationFactors } from '../topology/replication.ts';
 import { serialPattern } from '../base/serial-numbers.ts';
 import { httpAddress, labels, nodeId, peerAddress } from './member-fields.ts';
 import { count, flag, hash, list, name, nodeIdOrNull, object, text, time } from './schema-parts.ts';

@@ -1,6 +1,6 @@
 /** Builds the command tree. Usage and configuration errors give exit code 2 and one line each, never a stack trace. */
 import { Command, CommanderError, InvalidArgumentError, Option } from 'commander';
-import { redactTokens } from '../base/tokens.ts';
+import { redactTokens } from '../api/tokens.ts';
 import type { AdvertiseOrigins, Config } from '../config/config.ts';
 import { addAuthCommands } from './auth/commands.ts';
 import { addBackupCommand } from './backup/backup-command.ts';

@@ -1,7 +1,7 @@
 /** Validates a configuration: first each setting against the schema, with ajv, then the settings against each other. */
 import { Ajv, type ErrorObject } from 'ajv';
 import { isLoopback } from '../base/loopback.ts';
-import { initialFactor } from '../base/replication.ts';
+import { initialFactor } from '../topology/replication.ts';
 import { defaults, type Config } from './config.ts';
 import { isSection, type Schema } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';

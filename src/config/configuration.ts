@@ -5,8 +5,8 @@
 import { hostPortPattern } from '../api/member-fields.ts';
 import { dirname, resolve } from 'node:path';
 import { formatAddress, isWildcard } from '../base/addresses.ts';
-import { trimmedLabels } from '../base/labels.ts';
-import { isSameAddress, withScheme } from '../base/url-scheme.ts';
+import { trimmedLabels } from '../topology/labels.ts';
+import { isSameAddress, withScheme } from '../api/url-scheme.ts';
 import type { AdvertiseOrigins, Config } from './config.ts';
 import { checkKeys, checkTogether } from './checks.ts';
 import { isSection } from './declaration.ts';

@@ -1,4 +1,4 @@
-import { redactTokens } from '../base/tokens.ts';
+import { redactTokens } from '../api/tokens.ts';
 import type { Problem } from './checks.ts';
 import { isSection } from './declaration.ts';
 import { configKeys, configSchema } from './schema.ts';

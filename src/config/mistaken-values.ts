@@ -1,6 +1,6 @@
 /** Refuses values that are valid as text, but that a template or an editor has produced by mistake. */
 import { resolve } from 'node:path';
-import { splitAtMissing, suspectNames, unexpandedVariable, type SuspectName } from '../base/mistaken-paths.ts';
+import { splitAtMissing, suspectNames, unexpandedVariable, type SuspectName } from './mistaken-paths.ts';
 import type { ConfigDraft } from './draft.ts';
 import { configKeys } from './schema.ts';
 

@@ -1,7 +1,7 @@
 /** Refuses a path at which an application would lose its data, or not find it again. */
 import fs from 'node:fs';
 import { isAbsolute, join, resolve, sep } from 'node:path';
-import { splitAtMissing, suspectNames, type SuspectName } from '../base/mistaken-paths.ts';
+import { splitAtMissing, suspectNames, type SuspectName } from '../config/mistaken-paths.ts';
 import { invalidArgument } from '../client/flotilla-error.ts';
 import { buildFolderAround } from './build-folders.ts';
 

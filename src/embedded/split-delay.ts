@@ -3,7 +3,7 @@
  * the same rows in each run, and never finish.
  */
 import type { Clock } from '../base/clock.ts';
-import { waitsForApplication } from '../base/split-delays.ts';
+import { waitsForApplication } from '../api/texts/split-delays.ts';
 import type { PlacementConfig } from '../config/config.ts';
 import type { NodeOptions } from '../server/node/node.ts';
 import type { Opening } from './messages.ts';

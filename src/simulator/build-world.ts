@@ -1,5 +1,5 @@
 /** Builds the nodes, network, faults, clients and checkers of one simulation. Each gets its own random stream. */
-import { keyHash } from '../base/key-hash.ts';
+import { keyHash } from '../core/kv/key-hash.ts';
 import { buildPartitionMap, type PartitionMap } from '../cluster/map/partition-map.ts';
 import type { RangeClients } from '../history/range-clients.ts';
 import type { TransactionClients } from '../history/transaction-clients.ts';

@@ -1,6 +1,6 @@
 /** What must hold once the faults have ended. A check advances time as needed and throws a `Violation` if it fails. */
-import { removalAdvice } from '../base/removal-notice.ts';
-import { keyHash } from '../base/key-hash.ts';
+import { removalAdvice } from '../network/transport/removal-notice.ts';
+import { keyHash } from '../core/kv/key-hash.ts';
 import { checkHistory } from '../history/check.ts';
 import { describeViolation } from '../history/describe.ts';
 import type { Operation } from '../history/types.ts';

@@ -1,5 +1,5 @@
 /** The final checks of a run whose partitions are split. `final-checks.ts` gives their order. */
-import { removalAdvice } from '../base/removal-notice.ts';
+import { removalAdvice } from '../network/transport/removal-notice.ts';
 import type { SplitRecord } from '../cluster/map/split-records.ts';
 import type { PartitionId } from '../core/ports/ids.ts';
 import type { Simulation } from './build-world.ts';

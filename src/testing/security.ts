@@ -1,7 +1,7 @@
 /** The CA, tokens and node certificates of a secure test cluster. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { newToken, tokenHash } from '../base/tokens.ts';
+import { newToken, tokenHash } from '../api/tokens.ts';
 import { createCa, issueNodeCertificate } from '../network/pki/certificates.ts';
 
 type Section = Readonly<Record<string, unknown>>;

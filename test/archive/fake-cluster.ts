@@ -18,7 +18,7 @@ import { ArchiveContents } from '../../src/archive/read/contents.ts';
 import { verify } from '../../src/archive/read/verify.ts';
 import { DirectoryStore } from '../../src/archive/stores/directory.ts';
 import { ArchiveWriter } from '../../src/archive/write/archive-writer.ts';
-import { keyHash } from '../../src/base/key-hash.ts';
+import { keyHash } from '../../src/core/kv/key-hash.ts';
 import { refusal } from '../../src/libraries/common/errors.ts';
 import { record } from '../api/backup/support.ts';
 

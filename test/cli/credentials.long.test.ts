@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, describe, expect, it } from 'vitest';
-import { newToken } from '../../src/base/tokens.ts';
+import { newToken } from '../../src/api/tokens.ts';
 import { addAuthCommands } from '../../src/cli/auth/commands.ts';
 import { addClientCommands } from '../../src/cli/keys/commands.ts';
 import { credentialsOf } from '../../src/cli/session/credentials.ts';

@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { advisedNodesPerHost } from '../../src/base/node-sizing.ts';
+import { advisedNodesPerHost } from '../../src/topology/node-sizing.ts';
 import { skipWithout } from '../system.ts';
 import { runInProcess } from './in-process.ts';
 

@@ -1,6 +1,6 @@
 /** What `doctor`, `status` and plans say about zones and distances. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { summarizeRoundTrips } from '../../src/base/round-trip-text.ts';
+import { summarizeRoundTrips } from '../../src/topology/round-trip-text.ts';
 import { planLines } from '../../src/cli/cluster/lines.ts';
 import type { Observation } from '../../src/cli/doctor/observe.ts';
 import { leaderZoneFindings } from '../../src/cli/doctor/leader-zones-check.ts';

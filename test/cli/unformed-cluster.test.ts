@@ -1,6 +1,6 @@
 /** What commands say while the initial members run without data and wait for `flotilla bootstrap`. */
 import { expect, it, onTestFinished } from 'vitest';
-import { newToken } from '../../src/base/tokens.ts';
+import { newToken } from '../../src/api/tokens.ts';
 import { bootstrapAdvice } from '../../src/server/node/lifecycle/rejoin.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';
 import { runInProcess } from './in-process.ts';

@@ -1,6 +1,6 @@
 /** Which changes `flotilla watch --coalesce` combines, in virtual time. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { cursorVersions } from '../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../src/api/watch-cursor.ts';
 import { coalesced } from '../../src/cli/keys/watch-bursts.ts';
 import type { TransactionWatchEvent } from '../../src/client/connect.ts';
 

@@ -1,5 +1,5 @@
-import { layoutOf } from '../../src/base/status-layout.ts';
-import { reportSurvival } from '../../src/base/survival.ts';
+import { layoutOf } from '../../src/topology/status-layout.ts';
+import { reportSurvival } from '../../src/topology/survival.ts';
 import type { NodeStatus, StoreStatus } from '../../src/client/connect.ts';
 
 /**

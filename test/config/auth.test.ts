@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { newToken } from '../../src/base/tokens.ts';
+import { newToken } from '../../src/api/tokens.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 
 function problems(environment: Record<string, string>): string {

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { isSameAddress, withScheme } from '../../src/base/url-scheme.ts';
+import { isSameAddress, withScheme } from '../../src/api/url-scheme.ts';
 import type { Config } from '../../src/config/config.ts';
 import { loadConfiguration } from '../../src/config/configuration.ts';
 import { temporaryDirectory } from '../network/sockets/pki.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { parse } from 'yaml';
-import { newToken } from '../../src/base/tokens.ts';
+import { newToken } from '../../src/api/tokens.ts';
 import { version } from '../../src/base/version.ts';
 import { run } from '../cli/program.ts';
 import { addedValues, allValues, chart, hasHelm, helm, ofKind, render } from './support/charts.ts';

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { supportedLevel } from '../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../src/core/feature-levels.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { open } from '../../src/embedded/open.ts';
 import { openForTool } from '../../src/embedded/tool.ts';

@@ -1,6 +1,6 @@
 /** The partitions and the feature level of a new directory. */
 import { expect, it } from 'vitest';
-import { supportedLevel } from '../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../src/core/feature-levels.ts';
 import { open } from '../../src/embedded/open.ts';
 import { scratchDirectory } from './application.ts';
 

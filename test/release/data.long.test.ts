@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { BackupHeader } from '../../src/api/backup/format.ts';
-import { idOfSecret } from '../../src/base/tokens.ts';
+import { idOfSecret } from '../../src/api/tokens.ts';
 import { collection } from '../../src/libraries/collections/collection.ts';
 import { connect, type Store } from '../../src/client/connect.ts';
 import { queue } from '../../src/libraries/queue/queue.ts';

@@ -3,7 +3,7 @@
  * pattern here is copied from that release. So are the fields that it reads in place of a message.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { Quotas } from '../../src/base/quotas.ts';
+import { Quotas } from '../../src/cluster/scheduler/quotas.ts';
 import { RpcServer } from '../../src/network/rpc/server.ts';
 import { congestionReasons, remoteFailureKind } from '../../src/core/ports/failure-reasons.ts';
 import type { NodeId } from '../../src/core/ports/ids.ts';

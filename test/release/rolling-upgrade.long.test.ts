@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { supportedLevel } from '../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../src/core/feature-levels.ts';
 import { version } from '../../src/base/version.ts';
 import { connect, type Content, type Store } from '../../src/client/connect.ts';
 import { readChecked, writeChecked } from '../../src/storage/directory/checked-file.ts';

@@ -1,6 +1,6 @@
 /** Stories for the seeded bugs in splits. Those on whole nodes may end in a violation of the simulator's checkers. */
 import { expect } from 'vitest';
-import { keyHash } from '../../src/base/key-hash.ts';
+import { keyHash } from '../../src/core/kv/key-hash.ts';
 import { sessionId, sessionKey } from '../../src/api/session-keys.ts';
 import { encodeCommand } from '../../src/core/kv/command.ts';
 import { recordNameOf } from '../../src/core/kv/sessions.ts';

@@ -1,5 +1,5 @@
 /** Stories for the seeded bugs in restarting and upgrading nodes. */
-import { supportedLevel } from '../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../src/core/feature-levels.ts';
 import { metadataPartition } from '../../src/cluster/map/records.ts';
 import type { Admin } from '../../src/server/service/admin.ts';
 import type { SimNode } from '../../src/simulator/world/sim-node.ts';

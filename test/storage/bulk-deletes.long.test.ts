@@ -7,7 +7,7 @@ import type { StateWrite } from '../../src/core/kv/types.ts';
 import type { PartitionId } from '../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import type { LevelStorage } from '../../src/storage/level-storage.ts';
-import { keyHash } from '../../src/base/key-hash.ts';
+import { keyHash } from '../../src/core/kv/key-hash.ts';
 import {
   append,
   bytes,

@@ -5,8 +5,8 @@
  *     version (1) | wall time in ms | length and characters of the cluster id
  *     per partition: id | lowest hash | generation | index | fingerprint | log time
  */
-import { keyHash } from '../../base/key-hash.ts';
-import { partitionsMax } from '../../base/replication.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
+import { partitionsMax } from '../../topology/replication.ts';
 import { pushVarint, readVarints } from '../../base/varints.ts';
 
 export interface Position {

@@ -1,5 +1,5 @@
 /** Lets a command take a token's name, as `top` and `changes` show it, in place of its id. */
-import { isToken } from '../../base/tokens.ts';
+import { isToken } from '../../api/tokens.ts';
 import type { Store } from '../../client/connect.ts';
 import { FlotillaError, invalidArgument } from '../../client/flotilla-error.ts';
 

@@ -1,7 +1,7 @@
 /** The commands that manage a cluster: its members, partitions, replica moves and upgrades. */
 import { Argument, InvalidArgumentError, Option, type Command } from 'commander';
 import { eventsDefault, eventsMax } from '../../api/limits.ts';
-import { isReplicationFactor, partitionsMax } from '../../base/replication.ts';
+import { isReplicationFactor, partitionsMax } from '../../topology/replication.ts';
 import type { RevokeFlags } from './certificates-run.ts';
 import type { DrainFlags } from './drain-run.ts';
 import { clientCommand } from '../keys/commands.ts';

@@ -1,6 +1,6 @@
 /** The Raft groups on which a cluster depends: its partitions and the metadata group. */
-import { outOfSync, votersOf } from '../../base/status-layout.ts';
-import { describeOutage } from '../../base/survival.ts';
+import { outOfSync, votersOf } from '../../topology/status-layout.ts';
+import { describeOutage } from '../../topology/survival.ts';
 import type { PartitionStatus } from '../../client/connect.ts';
 import type { FullStatus } from './read-status.ts';
 

@@ -1,6 +1,6 @@
 /** Formats nodes, partitions, plans and replica moves for the terminal. */
-import { nameGroup, withGroupName } from '../../base/replication.ts';
-import { outOfSync } from '../../base/status-layout.ts';
+import { nameGroup, withGroupName } from '../../topology/replication.ts';
+import { outOfSync } from '../../topology/status-layout.ts';
 import type { ClusterEvent, NodeStatus, Operation, PartitionStatus, Plan, PlannedMove } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';

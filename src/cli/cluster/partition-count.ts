@@ -1,6 +1,6 @@
 /** Parses the number of partitions in an argument. */
 import { InvalidArgumentError } from 'commander';
-import { partitionsMax } from '../../base/replication.ts';
+import { partitionsMax } from '../../topology/replication.ts';
 
 export function partitionsOrAuto(text: string): number | 'auto' {
   return text.toLowerCase() === 'auto' ? 'auto' : parse(text, ', or auto.');

@@ -1,5 +1,5 @@
 /** Formats planned, running and abandoned splits for the terminal. */
-import { describeAbandoned } from '../../base/abandoned-splits.ts';
+import { describeAbandoned } from '../../api/texts/abandoned-splits.ts';
 import type { Partitioning, Plan, PlannedSplit, Split } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { table } from '../terminal/table.ts';

@@ -1,8 +1,8 @@
 /** Waits for splits, for the flag `--wait`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeAbandoned } from '../../base/abandoned-splits.ts';
+import { describeAbandoned } from '../../api/texts/abandoned-splits.ts';
 import type { AbandonedSplit, Partitioning, Store } from '../../client/connect.ts';
-import { waitsForApplication } from '../../base/split-delays.ts';
+import { waitsForApplication } from '../../api/texts/split-delays.ts';
 import { printNotice } from '../session/session.ts';
 import { ProgressBar } from '../terminal/progress.ts';
 import { Poller, pollMs } from './poller.ts';

@@ -1,6 +1,6 @@
 /** Formats the output of `flotilla status`. */
-import { describeLink, type BrokenLink } from '../../base/broken-links.ts';
-import { summarizeRoundTrips } from '../../base/round-trip-text.ts';
+import { describeLink, type BrokenLink } from '../../topology/broken-links.ts';
+import { summarizeRoundTrips } from '../../topology/round-trip-text.ts';
 import type { NodeStatus, ReplicationStatus } from '../../client/connect.ts';
 import { escapeField } from '../terminal/escape.ts';
 import { oneWord, table } from '../terminal/table.ts';

@@ -1,5 +1,5 @@
 /** Shows the cluster changes that wait, in `ops` and while a command waits for one. */
-import { describeWaiting } from '../../base/waiting-text.ts';
+import { describeWaiting } from '../../api/texts/waiting-text.ts';
 import { ClusterCalls } from '../../client/admin/cluster.ts';
 import type { Store, WaitingChange } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';

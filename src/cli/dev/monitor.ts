@@ -3,7 +3,7 @@ import { shortPath } from '../terminal/report.ts';
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
 import { shellQuote } from '../../base/platform.ts';
-import { removalAdvice } from '../../base/removal-notice.ts';
+import { removalAdvice } from '../../network/transport/removal-notice.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import { keyReads } from '../../testing/readiness.ts';
 import type { DevNode } from './dev.ts';

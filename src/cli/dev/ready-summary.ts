@@ -1,6 +1,6 @@
 /** The summary that `flotilla dev` prints once its cluster is ready. */
 import { killCommand } from '../../base/platform.ts';
-import { initialFactor } from '../../base/replication.ts';
+import { initialFactor } from '../../topology/replication.ts';
 import { shortPath } from '../terminal/report.ts';
 import { table } from '../terminal/table.ts';
 import { version } from '../../base/version.ts';

@@ -1,5 +1,5 @@
 /** Whether a drain, a repair or another change of the cluster is getting nowhere. */
-import { describeWaiting } from '../../base/waiting-text.ts';
+import { describeWaiting } from '../../api/texts/waiting-text.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { countOf } from '../terminal/report.ts';
 import { orOk, skip, warn, type Check } from './finding.ts';

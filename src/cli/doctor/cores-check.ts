@@ -1,6 +1,6 @@
 /** Whether a node's event loop is full while its host has idle cores, which further nodes could use. */
-import { hostsOf } from '../../base/hosts.ts';
-import { advisedNodesPerHost, needsOfANode, nodesThatFit, partitionsPerNode } from '../../base/node-sizing.ts';
+import { hostsOf } from '../../topology/hosts.ts';
+import { advisedNodesPerHost, needsOfANode, nodesThatFit, partitionsPerNode } from '../../topology/node-sizing.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';

@@ -1,5 +1,5 @@
 /** Members that run without their data, and whether the cluster can rebuild them. */
-import { votersOf } from '../../base/status-layout.ts';
+import { votersOf } from '../../topology/status-layout.ts';
 import { FlotillaError, type PartitionStatus } from '../../client/connect.ts';
 import { describeGroups } from '../cluster/groups.ts';
 import { haveNoData } from '../cluster/status-lines.ts';

@@ -1,7 +1,7 @@
 /** Whether the cluster survives the loss of a whole machine. */
-import { lossesTolerated } from '../../base/group-survival.ts';
-import { countsByHost, hostsOf, spansEnoughHosts } from '../../base/hosts.ts';
-import { votersOf } from '../../base/status-layout.ts';
+import { lossesTolerated } from '../../topology/group-survival.ts';
+import { countsByHost, hostsOf, spansEnoughHosts } from '../../topology/hosts.ts';
+import { votersOf } from '../../topology/status-layout.ts';
 import type { PartitionStatus } from '../../client/connect.ts';
 import { isLoopback } from '../../client/http/addresses.ts';
 import { describeGroups, groupsOf } from '../cluster/groups.ts';

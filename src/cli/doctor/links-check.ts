@@ -1,5 +1,5 @@
 /** Whether all running nodes can connect to each other. */
-import { brokenLinks, describeLink, type BrokenLink } from '../../base/broken-links.ts';
+import { brokenLinks, describeLink, type BrokenLink } from '../../topology/broken-links.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { groupsOf } from '../cluster/groups.ts';
 import type { Probe } from '../session/readiness-probe.ts';

@@ -1,5 +1,5 @@
 /** Whether a second cluster runs under the names and addresses of this one. */
-import { duplicateReason } from '../../base/duplicate-cluster.ts';
+import { duplicateReason } from '../../storage/directory/duplicate-cluster.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { fail, type Finding } from './finding.ts';
 import type { Observation } from './observe.ts';

@@ -1,6 +1,6 @@
 /** Whether splits are stuck, and whether a busy core could share its work if there were more partitions. */
-import { partitionsPerNode } from '../../base/node-sizing.ts';
-import { abandonedForDisk } from '../../base/split-delays.ts';
+import { partitionsPerNode } from '../../topology/node-sizing.ts';
+import { abandonedForDisk } from '../../api/texts/split-delays.ts';
 import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { orOk, warn, type Check, type Finding } from './finding.ts';

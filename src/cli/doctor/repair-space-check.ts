@@ -5,7 +5,7 @@
  * The check places each member's replicas on the others, as a repair would. It ignores zones, because a repair prefers
  * any node with space to waiting.
  */
-import { hostsOf, minority, spansEnoughHosts } from '../../base/hosts.ts';
+import { hostsOf, minority, spansEnoughHosts } from '../../topology/hosts.ts';
 import { FlotillaError, type NodeStats, type PartitionStatus } from '../../client/connect.ts';
 import { copyBytesOf, plainBytesOf, type StateTotals } from '../../cluster/snapshot/copy-size.ts';
 import type { FullStatus } from '../cluster/read-status.ts';

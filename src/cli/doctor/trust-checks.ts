@@ -3,7 +3,7 @@
  * and each step of a CA rotation must have reached every node before the next begins.
  */
 import { dirname } from 'node:path';
-import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
+import { trusts, type CertificateTrust } from '../../network/sockets/certificate-trust.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { nodeDirectoryTrust } from '../../network/pki/cluster-directory.ts';
 import { fail, warn, type Check, type Finding } from './finding.ts';

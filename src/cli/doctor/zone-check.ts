@@ -1,7 +1,13 @@
 /** Whether the cluster survives the loss of a whole zone. */
-import { layoutOf } from '../../base/status-layout.ts';
-import { describeSurvival, describeZoneLosses, nameZones, nodesWithoutZone, survivalOf } from '../../base/survival.ts';
-import { criticalZones, similarZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
+import { layoutOf } from '../../topology/status-layout.ts';
+import {
+  describeSurvival,
+  describeZoneLosses,
+  nameZones,
+  nodesWithoutZone,
+  survivalOf,
+} from '../../topology/survival.ts';
+import { criticalZones, similarZones, spansZones, zoneAdvice } from '../../topology/zone-advice.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
 import type { Observation } from './observe.ts';

@@ -1,7 +1,7 @@
 /** Converts the keys of a folder to environment variables, and those to commands for a shell. */
 import { isUtf8 } from 'node:buffer';
 import { asBuffer } from '../../base/bytes.ts';
-import { quoteKey } from '../../base/quote-key.ts';
+import { quoteKey } from '../../api/quote-key.ts';
 import { upperSnakeCase } from '../../base/variable-name.ts';
 import { reasonForReserving } from './reserved-names.ts';
 

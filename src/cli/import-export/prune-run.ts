@@ -1,5 +1,5 @@
 /** The question of `flotilla import --prune`. */
-import { quoteKey } from '../../base/quote-key.ts';
+import { quoteKey } from '../../api/quote-key.ts';
 import type { Key } from '../../client/connect.ts';
 import type { Surplus } from '../../libraries/import-export/prune.ts';
 import { printNotice } from '../session/session.ts';

@@ -1,14 +1,14 @@
 /** The lines in which `flotilla init --cores` says how many nodes suit each server. They change no file. */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { countsByHost } from '../../base/hosts.ts';
+import { countsByHost } from '../../topology/hosts.ts';
 import {
   advisedNodesPerHost,
   coresPerNode,
   needsOfANode,
   nodesThatFit,
   partitionsPerNode,
-} from '../../base/node-sizing.ts';
+} from '../../topology/node-sizing.ts';
 import { shellQuote } from '../../base/platform.ts';
 import { hostLabel } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';

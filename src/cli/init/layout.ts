@@ -1,5 +1,5 @@
 /** The nodes, partitions and leader placement that the options of `flotilla init` describe. */
-import { partitionsPerNode } from '../../base/node-sizing.ts';
+import { partitionsPerNode } from '../../topology/node-sizing.ts';
 import { parseNodes, repeatPerHost, type NodeAddress } from '../../network/pki/node-list.ts';
 import { SetupError } from '../../network/pki/setup-error.ts';
 

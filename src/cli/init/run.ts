@@ -2,7 +2,7 @@
 import { join, resolve } from 'node:path';
 import { isLoopback } from '../../base/loopback.ts';
 import { shellQuote } from '../../base/platform.ts';
-import { redactTokens } from '../../base/tokens.ts';
+import { redactTokens } from '../../api/tokens.ts';
 import { nodeDays } from '../../network/pki/certificates.ts';
 import {
   addNodes,

@@ -1,7 +1,7 @@
 /** The lines in which `flotilla init` says which failures a layout survives. */
-import { minority } from '../../base/hosts.ts';
-import type { Voters } from '../../base/group-survival.ts';
-import { describeSurvival, survivalOf } from '../../base/survival.ts';
+import { minority } from '../../topology/hosts.ts';
+import type { Voters } from '../../topology/group-survival.ts';
+import { describeSurvival, survivalOf } from '../../topology/survival.ts';
 import { buildPartitionMap, type PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { BootstrapConfig } from '../../config/config.ts';
 

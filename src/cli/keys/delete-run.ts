@@ -1,5 +1,5 @@
 /** `flotilla del`. */
-import { quoteKey } from '../../base/quote-key.ts';
+import { quoteKey } from '../../api/quote-key.ts';
 import {
   FlotillaError,
   type DeletePrefixResult,

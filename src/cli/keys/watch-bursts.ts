@@ -1,5 +1,5 @@
 /** Combines the changes that are waiting, for `flotilla watch --coalesce`. */
-import { isListingCursor } from '../../base/watch-cursor.ts';
+import { isListingCursor } from '../../api/watch-cursor.ts';
 import type { TransactionChange, TransactionWatchEvent } from '../../client/connect.ts';
 
 /** With `count`, it is the last of that many changes, and its cursor resumes after all of them. */

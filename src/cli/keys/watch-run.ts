@@ -1,5 +1,5 @@
 /** `flotilla watch` and `flotilla cursor`. */
-import { isListingCursor } from '../../base/watch-cursor.ts';
+import { isListingCursor } from '../../api/watch-cursor.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { definedOnly } from './run.ts';

@@ -1,7 +1,7 @@
 /** Reads token and CA files as editors, shells and secret stores write them. No error quotes their contents. */
 import { createReadStream } from 'node:fs';
 import { decodeText, EncodingError } from '../../base/text-encoding.ts';
-import { redactTokens } from '../../base/tokens.ts';
+import { redactTokens } from '../../api/tokens.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { certificatesIn } from '../../client/http/tls.ts';
 

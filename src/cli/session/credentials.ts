@@ -1,6 +1,6 @@
 /** Finds the token and CA of a client command. A flag overrides the environment, and an empty variable is unset. */
 import { stat } from 'node:fs/promises';
-import { isToken } from '../../base/tokens.ts';
+import { isToken } from '../../api/tokens.ts';
 import type { ConnectOptions } from '../../client/connect.ts';
 import type { Environment } from '../../config/environment.ts';
 import { readCaFile, readTokenFile } from './credential-files.ts';

@@ -1,6 +1,6 @@
 /** Helpers for the command line's messages. */
 import { relative, resolve } from 'node:path';
-import { redactTokens } from '../../base/tokens.ts';
+import { redactTokens } from '../../api/tokens.ts';
 import { escapeField } from './escape.ts';
 
 export const usageExitCode = 2;

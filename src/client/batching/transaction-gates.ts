@@ -7,8 +7,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { performance } from 'node:perf_hooks';
-import { quoteKey } from '../../base/quote-key.ts';
-import { keyHash } from '../../base/key-hash.ts';
+import { quoteKey } from '../../api/quote-key.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { abortedRefusal } from '../abort.ts';
 import type { Refusal } from '../calls/responses.ts';
 import { labelledError } from '../calls/outcome.ts';

@@ -1,5 +1,5 @@
 /** Parses configured addresses (`localhost:7001`, `https://proxy/flotilla`) and advertised ones. */
-import { redactTokens } from '../../base/tokens.ts';
+import { redactTokens } from '../../api/tokens.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 
 const portDefault = 7001;

@@ -5,7 +5,7 @@
  * Ranges come from the partition map, which is fetched once a call has reached a node that is not its leader.
  * Leaders come from the map, from redirects and from every response.
  */
-import { keyHash, throughTag } from '../../base/key-hash.ts';
+import { keyHash, throughTag } from '../../core/kv/key-hash.ts';
 import type { PartitionStatus } from '../options.ts';
 
 export interface LeaderHint {

@@ -7,7 +7,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { performance } from 'node:perf_hooks';
-import { throughTag } from '../../base/key-hash.ts';
+import { throughTag } from '../../core/kv/key-hash.ts';
 import { numberHeader } from '../http/response-parts.ts';
 import { clientLimits } from '../limits.ts';
 import type { ClusterPin } from './cluster-pin.ts';

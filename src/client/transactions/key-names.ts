@@ -2,7 +2,7 @@
  * A transaction names a key by its bytes in Latin-1, so that a string and its UTF-8 are one key, and names sort as keys
  * do. A range takes turns like a key (`key-turns.ts`), under a name that no key can have.
  */
-import { quoteKey } from '../../base/quote-key.ts';
+import { quoteKey } from '../../api/quote-key.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { KeyRange } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';

@@ -4,7 +4,7 @@
  *
  * Safety: a page shows every part of its range as of the mark's log positions, and the bounds never widen.
  */
-import { throughTag } from '../../base/key-hash.ts';
+import { throughTag } from '../../core/kv/key-hash.ts';
 import { bytesOf } from '../calls/request-parts.ts';
 import type { KeyRange } from '../keys/key-range.ts';
 

@@ -1,5 +1,5 @@
 /** Turns the lines of a watch stream into events, at the consumer's pace. */
-import { isListingCursor } from '../../base/watch-cursor.ts';
+import { isListingCursor } from '../../api/watch-cursor.ts';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
 import { abortedRefusal, abortWith } from '../abort.ts';
 import { closedRefusal } from '../calls/responses.ts';

@@ -1,5 +1,5 @@
 /** How a member's labels change. An edit names only some labels, so those that were recorded otherwise stay. */
-import { trimmedLabels } from '../../base/labels.ts';
+import { trimmedLabels } from '../../topology/labels.ts';
 import type { NodeDescriptor } from '../map/descriptors.ts';
 import type { MapNode } from '../map/partition-map.ts';
 

@@ -2,7 +2,7 @@
  * The recent events that this node has observed, kept in memory. Several nodes observe each event, so it outlives the
  * restart of any one of them. `events.ts` merges their observations.
  */
-import { describeAbandoned } from '../../base/abandoned-splits.ts';
+import { describeAbandoned } from '../../api/texts/abandoned-splits.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';

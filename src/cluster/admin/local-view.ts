@@ -1,6 +1,6 @@
 /** What a node knows of the cluster from its map, its links and its peers' notices. It sends nothing. */
-import type { Voters } from '../../base/group-survival.ts';
-import { survivalOf, type Survival } from '../../base/survival.ts';
+import type { Voters } from '../../topology/group-survival.ts';
+import { survivalOf, type Survival } from '../../topology/survival.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';

@@ -2,10 +2,10 @@
 import * as v from 'valibot';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { memberNodes, type MapNode, type PartitionMap } from '../map/partition-map.ts';
-import { layoutOf } from '../../base/status-layout.ts';
-import { reportSurvival } from '../../base/survival.ts';
+import { layoutOf } from '../../topology/status-layout.ts';
+import { reportSurvival } from '../../topology/survival.ts';
 import * as field from '../../network/rpc/fields.ts';
 import { defineRpc } from '../../network/rpc/schema.ts';
 import {

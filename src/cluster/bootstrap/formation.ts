@@ -57,7 +57,7 @@ import {
 import { bootstrapListDifference } from '../map/bootstrap-list.ts';
 import { tryCall, type Rpc } from '../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
-import { baseLevel } from '../../base/feature-levels.ts';
+import { baseLevel } from '../../core/feature-levels.ts';
 
 export interface FormationPorts {
   readonly store: Pick<IdentityStore, 'identity' | 'levels' | 'saveFormation'>;

@@ -1,6 +1,6 @@
 /** Checks, plans and records the changes that operators request. The controller's passes then carry them out. */
 import type { Clock } from '../../base/clock.ts';
-import { autoFactor } from '../../base/replication.ts';
+import { autoFactor } from '../../topology/replication.ts';
 import { labelsAtAdmission } from '../addresses/label-edits.ts';
 import type { ChangeOptions, ClusterChange, ClusterChangeOutcome, NodeAddition } from '../admin/change-types.ts';
 import type { Admission } from './members/admission.ts';

@@ -1,6 +1,6 @@
 /** Feature levels as fields of peer messages. */
 import * as v from 'valibot';
-import { baseLevel } from '../../base/feature-levels.ts';
+import { baseLevel } from '../../core/feature-levels.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
 import * as field from '../../network/rpc/fields.ts';
 import type { Schema, Infer } from '../../network/rpc/schema.ts';

@@ -1,6 +1,6 @@
 /** The state of an upgrade, as one node derives it from the members' reports. */
 import type { ResponseBody } from '../../api/schemas.ts';
-import { featureLevels } from '../../base/feature-levels.ts';
+import { featureLevels } from '../../core/feature-levels.ts';
 import type { MemberLevels } from './level-exchange.ts';
 import type { LevelReport } from './level-report.ts';
 import { tooOld } from './node-levels.ts';

@@ -1,5 +1,5 @@
 /** The limits of a node's replicas. They follow the number of partitions. */
-import { featureLevels } from '../../base/feature-levels.ts';
+import { featureLevels } from '../../core/feature-levels.ts';
 import type { LiveMap } from '../map/live-map.ts';
 import type { ReplicaLimits } from '../replica/options.ts';
 import type { Config } from '../../config/config.ts';

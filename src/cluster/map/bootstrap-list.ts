@@ -2,8 +2,8 @@
  * The bootstrap list in the canonical form that the initial members agree on. Each stores it, and it alone determines
  * the initial partition map, so the format is frozen: version 1 means exactly the placement of `map/partition-map.ts`.
  */
-import { initialFactor, partitionsMax, replicationFactors } from '../../base/replication.ts';
-import { withScheme } from '../../base/url-scheme.ts';
+import { initialFactor, partitionsMax, replicationFactors } from '../../topology/replication.ts';
+import { withScheme } from '../../api/url-scheme.ts';
 import type { BootstrapConfig, InitialMemberConfig } from '../../config/config.ts';
 import { compareText } from '../placement/ring.ts';
 

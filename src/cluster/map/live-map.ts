@@ -2,8 +2,8 @@
  * This node's view of the partition map: the bootstrap map, overlaid with the records of the metadata group. It is only
  * a directory. Each group's own log decides its membership, so a stale map costs time but never safety.
  */
-import { trimmedLabels } from '../../base/labels.ts';
-import { isSameAddress } from '../../base/url-scheme.ts';
+import { trimmedLabels } from '../../topology/labels.ts';
+import { isSameAddress } from '../../api/url-scheme.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type {
   MapChange,

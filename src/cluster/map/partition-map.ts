@@ -1,12 +1,12 @@
 /** Which partition owns a hash, and which nodes hold the partition. */
 import { assert } from '../../base/assert.ts';
-import { initialFactor } from '../../base/replication.ts';
+import { initialFactor } from '../../topology/replication.ts';
 import type { BootstrapConfig } from '../../config/config.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import { metadataPartition, type NodeStanding } from './records.ts';
 import { beginsBelowAutoFactor, bootstrapProblems } from './bootstrap-list.ts';
-import { textHash } from '../../base/key-hash.ts';
+import { textHash } from '../../core/kv/key-hash.ts';
 import { balanceLeaders, balanceReplicas } from '../placement/placement.ts';
 import { buildRing, compareText, replicasFor } from '../placement/ring.ts';
 import type { NodeDescriptor, PartitionDescriptor } from './descriptors.ts';

@@ -1,5 +1,5 @@
 /** The roles and tokens of a cluster. They form one record of the metadata group, so every change is atomic. */
-import { tokenIdOf } from '../../base/tokens.ts';
+import { tokenIdOf } from '../../api/tokens.ts';
 import { decodeAll, fieldsOf, isCount } from '../../base/shapes.ts';
 
 /** `enabling`: members require tokens as they learn of it, but some may not have yet. The state never reverts. */

@@ -3,7 +3,7 @@
  * move, and each cluster-wide setting. Where there is no record, the bootstrap map applies. The metadata leader writes
  * them in transactions that compare the revisions it has read.
  */
-import { isReplicationFactor } from '../../base/replication.ts';
+import { isReplicationFactor } from '../../topology/replication.ts';
 import type { ReplicaId } from '../../core/raft/types.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import { decodeAll, fieldsOf, isCount, isFields, isListOf, type Fields } from '../../base/shapes.ts';

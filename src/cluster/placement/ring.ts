@@ -4,7 +4,7 @@
  * weights, never on input order.
  */
 import type { NodeId } from '../../core/ports/ids.ts';
-import { textHash } from '../../base/key-hash.ts';
+import { textHash } from '../../core/kv/key-hash.ts';
 
 export interface RingNode {
   readonly nodeId: NodeId;

@@ -1,8 +1,8 @@
 /** The mutable placement during planning, with the loads, quotas, labels and ring proposals that choices depend on. */
 import { assert } from '../../base/assert.ts';
-import { countsByHost, minority, replicasThatFit } from '../../base/hosts.ts';
+import { countsByHost, minority, replicasThatFit } from '../../topology/hosts.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import { textHash } from '../../base/key-hash.ts';
+import { textHash } from '../../core/kv/key-hash.ts';
 import type { PlanNode, PlanPartition, PlanRequest } from './types.ts';
 import { quotasOf } from './quotas.ts';
 import { buildRing, compareText, replicasFor, type Ring } from '../placement/ring.ts';

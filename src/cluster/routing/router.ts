@@ -20,7 +20,7 @@ import type { Moved, ReplicaOutcome } from '../replica/outcomes.ts';
 import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type LeaderSources } from './best-leader.ts';
 import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { maybeTakeTurn, waitForTurn, type ForwardTurnPorts } from './forward-turns.ts';
 import { childOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';

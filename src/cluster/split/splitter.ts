@@ -23,8 +23,8 @@
  * - `open` is sent only when the applied range record shows `narrow`, so parent and child never serve the same key.
  * - A partition runs one split at a time, and deletes the moved rows of one child before it begins the next.
  */
-import { featureLevels } from '../../base/feature-levels.ts';
-import { waitsForApplication } from '../../base/split-delays.ts';
+import { featureLevels } from '../../core/feature-levels.ts';
+import { waitsForApplication } from '../../api/texts/split-delays.ts';
 import {
   hasAbandoned,
   hasChild,

@@ -1,4 +1,4 @@
-import { partitionsMax, replicationFactors } from '../../base/replication.ts';
+import { partitionsMax, replicationFactors } from '../../topology/replication.ts';
 import { section, setting, type Format } from '../declaration.ts';
 import { hostPort, httpUrl, labels, name } from '../formats.ts';
 

@@ -1,7 +1,7 @@
 /** Sums up the cluster's state in one line. */
-import { brokenLinks, describeLink } from '../../base/broken-links.ts';
-import { layoutOf, outOfSync } from '../../base/status-layout.ts';
-import { describePartitions, nameZones, survivalOf } from '../../base/survival.ts';
+import { brokenLinks, describeLink } from '../../topology/broken-links.ts';
+import { layoutOf, outOfSync } from '../../topology/status-layout.ts';
+import { describePartitions, nameZones, survivalOf } from '../../topology/survival.ts';
 import type { Member, NodeStats, Partition, Replica } from '../api/types.ts';
 import { formatBytes, formatDuration, formatNames, plural } from '../format.ts';
 import { describeTolerance } from './tolerance.ts';

@@ -1,5 +1,5 @@
 /** Describes a replica, for the tables of a partition and of a node. */
-import { outOfSync } from '../../base/status-layout.ts';
+import { outOfSync } from '../../topology/status-layout.ts';
 import type { Partition, Replica } from '../api/types.ts';
 import { formatCount } from '../format.ts';
 import { Status } from '../ui/parts.tsx';

@@ -1,5 +1,5 @@
 import type { ResponseBody } from '../../api/schemas.ts';
-import { describeAbandoned } from '../../base/abandoned-splits.ts';
+import { describeAbandoned } from '../../api/texts/abandoned-splits.ts';
 import { formatCount, plural, sentence } from '../format.ts';
 import { Button, Empty, Panel, Table } from '../ui/parts.tsx';
 import { RelativeTime } from '../ui/time.tsx';

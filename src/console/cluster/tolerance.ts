@@ -1,5 +1,5 @@
 /** Says how many more node failures the cluster survives. The group with the fewest spare voters decides. */
-import { describePartitions, outageWithout, survivalOf, type Layout } from '../../base/survival.ts';
+import { describePartitions, outageWithout, survivalOf, type Layout } from '../../topology/survival.ts';
 import { plural } from '../format.ts';
 
 export function describeTolerance(layout: Layout): string {

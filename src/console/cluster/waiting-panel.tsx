@@ -1,5 +1,5 @@
 /** The drains, repairs and other changes that are getting nowhere, with their causes and remedies. */
-import { describeWaiting } from '../../base/waiting-text.ts';
+import { describeWaiting } from '../../api/texts/waiting-text.ts';
 import { Panel, Table } from '../ui/parts.tsx';
 import type { Moves } from './moves-panel.tsx';
 

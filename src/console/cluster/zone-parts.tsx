@@ -1,8 +1,8 @@
 /** Shows the cluster's zones, which failures it survives, and how far apart its nodes are. */
-import { formatRoundTrip, summarizeRoundTrips } from '../../base/round-trip-text.ts';
-import { layoutOf } from '../../base/status-layout.ts';
-import { reportSurvival } from '../../base/survival.ts';
-import { criticalZones, spansZones, zoneAdvice } from '../../base/zone-advice.ts';
+import { formatRoundTrip, summarizeRoundTrips } from '../../topology/round-trip-text.ts';
+import { layoutOf } from '../../topology/status-layout.ts';
+import { reportSurvival } from '../../topology/survival.ts';
+import { criticalZones, spansZones, zoneAdvice } from '../../topology/zone-advice.ts';
 import type { NodeStats } from '../api/types.ts';
 import { plural, sentence } from '../format.ts';
 import { useCluster } from './cluster-state.ts';

@@ -1,5 +1,5 @@
 /** The parts that the key browser and the overview share to show a key. */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { Entry, Listing } from '../api/keys.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { NodeLink, NodeLinks } from '../cluster/node-link.tsx';

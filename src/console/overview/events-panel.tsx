@@ -1,5 +1,5 @@
 import type { ResponseBody } from '../../api/schemas.ts';
-import { withGroupName } from '../../base/replication.ts';
+import { withGroupName } from '../../topology/replication.ts';
 import { NodeText } from '../cluster/node-link.tsx';
 import { plural } from '../format.ts';
 import { Empty, Note, Panel, Scroll, Status, type Tone } from '../ui/parts.tsx';

@@ -3,7 +3,7 @@
  * and for screen readers it is one list box, with a partition per option.
  */
 import { useRef } from 'preact/hooks';
-import { outOfSync } from '../../base/status-layout.ts';
+import { outOfSync } from '../../topology/status-layout.ts';
 import type { Partition } from '../api/types.ts';
 import { useCluster } from '../cluster/cluster-state.ts';
 import { isFailed, isLagging, isUnavailable, knownLag } from '../cluster/health.ts';

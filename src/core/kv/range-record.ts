@@ -10,7 +10,7 @@
  *
  * Once a split was abandoned, which needs feature level 6, the record ends with u32 child | u8 position in `abandonCauses`.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from './key-hash.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 

@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { certificateTrust, type CertificateTrust } from '../../base/certificate-trust.ts';
+import { certificateTrust, type CertificateTrust } from '../sockets/certificate-trust.ts';
 import { decodeText } from '../../base/text-encoding.ts';
 import type { Credentials } from './certificates.ts';
 import { nodeFiles } from './node-config.ts';

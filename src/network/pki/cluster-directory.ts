@@ -5,9 +5,9 @@
 import { X509Certificate } from 'node:crypto';
 import { lstatSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { trusts, type CertificateTrust } from '../../base/certificate-trust.ts';
+import { trusts, type CertificateTrust } from '../sockets/certificate-trust.ts';
 import { decodeText, EncodingError } from '../../base/text-encoding.ts';
-import { newToken, tokenHash } from '../../base/tokens.ts';
+import { newToken, tokenHash } from '../../api/tokens.ts';
 import { readConfigFile } from '../../config/file.ts';
 import { directoryTrust, issuedTrust, parseAuthority, type Authority } from './authority.ts';
 import { createCa, dayMs, issueNodeCertificate } from './certificates.ts';

@@ -1,6 +1,6 @@
 /** Refuses zones that are mistakes. Each would make the cluster survive less than its labels promise. */
 import { isLoopback } from '../../base/loopback.ts';
-import { similarZones } from '../../base/zone-advice.ts';
+import { similarZones } from '../../topology/zone-advice.ts';
 import type { NodeAddress } from './node-list.ts';
 import { SetupError } from './setup-error.ts';
 

@@ -2,7 +2,7 @@
 import type { Server, Socket } from 'node:net';
 import { AssertionError } from '../../base/assert.ts';
 import { errorMessage } from '../../base/errors.ts';
-import { findRemovalNotice } from '../../base/removal-notice.ts';
+import { findRemovalNotice } from './removal-notice.ts';
 import type { Address } from '../sockets/dial.ts';
 import { listen } from '../sockets/listen.ts';
 import { readInPlace } from '../sockets/read-in-place.ts';

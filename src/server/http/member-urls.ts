@@ -3,7 +3,7 @@
  * bootstrap list can never change, so a cluster that moved to TLS still stores http:// URLs. Rewriting them on the way
  * out also lets plaintext and TLS clients each stay on their own scheme while `tls.http` is `optional`.
  */
-import { withScheme } from '../../base/url-scheme.ts';
+import { withScheme } from '../../api/url-scheme.ts';
 import { isTls } from '../../network/sockets/listen.ts';
 import type { HttpContext } from './http-context.ts';
 import type { Exchange } from './server/exchange.ts';

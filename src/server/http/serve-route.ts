@@ -1,6 +1,6 @@
 /** Runs a route for Express or the fast path: authorization, preconditions, the memory budget, and errors. */
 import { AssertionError } from '../../base/assert.ts';
-import { redactTokens } from '../../base/tokens.ts';
+import { redactTokens } from '../../api/tokens.ts';
 import { RequestMemory } from '../service/memory-budget.ts';
 import { failure, refusalFailure } from './failure.ts';
 import type { HttpContext } from './http-context.ts';

@@ -2,7 +2,7 @@
  * The types through which other modules report to `/metrics` without depending on Prometheus. Every label value comes
  * from a fixed set or from the cluster's membership.
  */
-import type { Survival } from '../../base/survival.ts';
+import type { Survival } from '../../topology/survival.ts';
 import type { PartitionCounts } from '../../cluster/admin/history-buffer.ts';
 import type { GroupReadings } from '../../cluster/host/group-host.ts';
 import type { ErrorCode } from '../../api/errors.ts';

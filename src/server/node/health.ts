@@ -1,5 +1,5 @@
 /** Decides whether the node is ready, and explains why not. */
-import { tooOldVersion } from '../../base/oldest-peer.ts';
+import { tooOldVersion } from '../../network/transport/oldest-peer.ts';
 import type { Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
 import type { DiskWatch } from './admission/disk-watch.ts';
 import type { DiskStall } from './admission/storage-watch.ts';

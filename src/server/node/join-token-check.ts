@@ -9,7 +9,7 @@ import { readFile, stat } from 'node:fs/promises';
 import type { Clock } from '../../base/clock.ts';
 import type { Logger } from '../../base/logger.ts';
 import { decodeText } from '../../base/text-encoding.ts';
-import { tokenHash } from '../../base/tokens.ts';
+import { tokenHash } from '../../api/tokens.ts';
 import type { JoinTokenState } from '../../cluster/admin/node-stats.ts';
 import type { PolicyCache } from '../../cluster/auth/policy-cache.ts';
 import { isExpired, secretsOf, type Policy } from '../../cluster/map/policy.ts';

@@ -1,9 +1,9 @@
 /** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
-import { DuplicateCluster } from '../../base/duplicate-cluster.ts';
-import { floorLevel, supportedLevel } from '../../base/feature-levels.ts';
-import { NodeRemoved, removalAdvice } from '../../base/removal-notice.ts';
+import { DuplicateCluster } from '../../storage/directory/duplicate-cluster.ts';
+import { floorLevel, supportedLevel } from '../../core/feature-levels.ts';
+import { NodeRemoved, removalAdvice } from '../../network/transport/removal-notice.ts';
 import { canonicalSerial } from '../../base/serial-numbers.ts';
 import type { AdvertiseOrigins, Config } from '../../config/config.ts';
 import { dialList } from '../../cluster/addresses/dial-list.ts';

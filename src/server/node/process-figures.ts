@@ -3,7 +3,7 @@
  * disk, which is when the figures are needed most.
  */
 import { readdirSync } from 'node:fs';
-import { certificateTrust } from '../../base/certificate-trust.ts';
+import { certificateTrust } from '../../network/sockets/certificate-trust.ts';
 import { residentBytes } from '../../base/resident-memory.ts';
 import type { Counters, NodeMeasurements, TlsStats } from '../../cluster/admin/node-stats.ts';
 import type { Certificates } from '../../network/sockets/certificates.ts';

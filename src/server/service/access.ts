@@ -1,5 +1,5 @@
 /** The vocabulary of authorization. `auth/access-control.ts` makes the decisions. */
-import { idOfSecret, isToken, tokenHash } from '../../base/tokens.ts';
+import { idOfSecret, isToken, tokenHash } from '../../api/tokens.ts';
 import type { Refusal } from './refusal.ts';
 
 /**

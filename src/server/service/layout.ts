@@ -2,7 +2,7 @@
  * The partitions as this node knew them when a request was planned. A split can make that plan wrong at any time. The
  * partitions then refuse its steps (`Moved`), and the request is planned again.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { WholeRange } from '../../cluster/replica/lineage.ts';

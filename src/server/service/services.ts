@@ -1,5 +1,5 @@
 /** The services that a node offers to protocols. All of them authorize through the same `AccessControl`. */
-import { Quotas } from '../../base/quotas.ts';
+import { Quotas } from '../../cluster/scheduler/quotas.ts';
 import type { Scheduler } from '../../cluster/scheduler/scheduler.ts';
 import type { Config } from '../../config/config.ts';
 import type { Admin } from './admin.ts';

@@ -1,5 +1,5 @@
 /** A value that takes longer than the transport's timeout for silence must still cross a thin link. */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { membersOf } from '../checkers/settled-check.ts';
 import { putBytes } from '../workload/client.ts';
 import { keyIn } from './service-probe.ts';

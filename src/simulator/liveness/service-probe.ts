@@ -1,5 +1,5 @@
 /** Writes to every partition again and again, and fails the run if one accepts no write for too long. */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Simulation } from '../build-world.ts';
 import { leaderStatus } from '../checkers/settled-check.ts';

@@ -2,7 +2,7 @@
  * Clients that write from the start of a run until the lasting fault ends. They give some partitions enough data and
  * writes to outrun a transfer, and leave the others idle enough to quiesce. Their keys are in no history.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { Simulation } from '../build-world.ts';
 import { Random } from '../random.ts';
 import { pickReady, putBytes, sleep } from '../workload/client.ts';

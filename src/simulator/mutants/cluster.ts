@@ -134,7 +134,7 @@ export const clusterMutants = {
   'status-ignores-cuts': {
     description: 'The status says that a node may fail, although the voters that would remain cannot reach each other.',
     storyOnly: true,
-    edits: [{ file: 'base/group-survival', find: 'return cut === undefined ||', replace: 'return true ||' }],
+    edits: [{ file: 'topology/group-survival', find: 'return cut === undefined ||', replace: 'return true ||' }],
   },
   'in-doubt-until-restart': {
     description:

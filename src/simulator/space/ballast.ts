@@ -1,5 +1,5 @@
 /** Large values that are written once, before the faults, and give the partitions unequal sizes. They are in no history. */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { Simulation } from '../build-world.ts';
 import { membersOf } from '../checkers/settled-check.ts';
 import { expectToEnd } from '../protocols/waiting.ts';

@@ -1,6 +1,6 @@
 /** The events that make a calm cluster copy data. */
 import type { ClusterChange } from '../../cluster/admin/change-types.ts';
-import { replicationFactors } from '../../base/replication.ts';
+import { replicationFactors } from '../../topology/replication.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { Simulation } from '../build-world.ts';
 import { slackBytes, takersOf } from '../checkers/blocked-moves.ts';

@@ -27,7 +27,7 @@ import { Random } from '../random.ts';
 import { SimScheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 import { SimTrace } from '../trace.ts';
-import { supportedLevel } from '../../base/feature-levels.ts';
+import { supportedLevel } from '../../core/feature-levels.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
 
 const goodQuality = {

@@ -6,7 +6,7 @@
  * linearizable history is linearizable on each key, so this reports no false violations. `TransactionChecker` checks
  * that the keys change together.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { Operation } from '../../history/types.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';

@@ -6,7 +6,7 @@
  * as the leader would later. Only `outlive` waits for the leader's own sweep.
  */
 import { sessionId, sessionKey } from '../../api/session-keys.ts';
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { recordNameOf, sessionUseMsMax } from '../../core/kv/sessions.ts';

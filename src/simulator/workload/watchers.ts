@@ -4,7 +4,7 @@
  * was written lately, and often change to another, so the ranges of a node's polls keep changing. Some ask for
  * whole transactions.
  */
-import { isTransactionsCursor } from '../../base/watch-cursor.ts';
+import { isTransactionsCursor } from '../../api/watch-cursor.ts';
 import type { Change } from '../../core/kv/changes.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../server/service/watch/cursor.ts';

@@ -2,7 +2,7 @@
  * The clients of a simulated cluster. Each sends one operation at a time to the `KvService` of any node, follows
  * redirects, retries what was certainly not applied, and records its requests and responses in the history.
  */
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
 import type { Operation } from '../../history/types.ts';
 import { remember, outcomesOf, outcomesWithoutResponse, type ClientResponse, type PartOutcome } from './responses.ts';

@@ -6,7 +6,7 @@ import type {
   StoredLevels,
 } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { floorLevel } from '../../base/feature-levels.ts';
+import { floorLevel } from '../../core/feature-levels.ts';
 
 /** The content of identity.json, except the nonce, which is new at each start. */
 export interface IdentityContent {

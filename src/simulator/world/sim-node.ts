@@ -2,7 +2,7 @@
  * A simulated machine, as faults, clients and checkers see it: a disk and clocks that outlive restarts, and the
  * production node. `life-cycle.ts` runs its process, and `startup.ts` builds the node for each start.
  */
-import { supportedLevel } from '../../base/feature-levels.ts';
+import { supportedLevel } from '../../core/feature-levels.ts';
 import { assert } from '../../base/assert.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';

@@ -1,6 +1,6 @@
 /** Remembers that a data directory belongs to a duplicate cluster, so that no restart serves it while the original is down. */
 import path from 'node:path';
-import { duplicateReason } from '../../base/duplicate-cluster.ts';
+import { duplicateReason } from './duplicate-cluster.ts';
 import { fieldsOf } from '../../base/shapes.ts';
 import { readChecked, writeChecked } from './checked-file.ts';
 import { exists } from './data-directory.ts';

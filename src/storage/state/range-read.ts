@@ -3,7 +3,7 @@
  * when the read starts, so it sees the state at one point in time.
  */
 import { viewOf } from '../../base/bytes.ts';
-import { keyHash } from '../../base/key-hash.ts';
+import { keyHash } from '../../core/kv/key-hash.ts';
 import { afterFolder, afterKey, folderOf, isEmptyRange, isInFolder } from '../../core/kv/folders.ts';
 import {
   isExpired,

@@ -5,7 +5,7 @@ import { encodeHeader, type BackupCredentials } from '../../../src/api/backup/fo
 import { decodePosition, encodePosition, type PartitionMark } from '../../../src/api/backup/position.ts';
 import { openBackup, readBackup } from '../../../src/api/backup/reader.ts';
 import { authLimits } from '../../../src/api/limits.ts';
-import { partitionsMax } from '../../../src/base/replication.ts';
+import { partitionsMax } from '../../../src/topology/replication.ts';
 import { backupOf, record, sampleHeader } from './support.ts';
 
 const MiB = 1024 * 1024;

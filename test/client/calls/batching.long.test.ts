@@ -5,7 +5,7 @@ import { connect, type ConnectOptions, type FlotillaError, type Store } from '..
 import { Lane } from '../../../src/client/batching/lane.ts';
 import { labelledError } from '../../../src/client/calls/outcome.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { ok, refusal, startStub, written, type Script, type StubRequest } from '../support/stub-node.ts';
 import { useFakeTimersInSteps } from '../support/stepped-clock.ts';
 

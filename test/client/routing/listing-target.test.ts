@@ -1,6 +1,6 @@
 /** Calls for many keys go to the node that leads most of their partitions. */
 import { expect, it, onTestFinished } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
 import { fixDistances } from '../support/fixed-distances.ts';

@@ -1,6 +1,6 @@
 /** A store learns of splits from whichever kind of call it makes. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { Caller } from '../../../src/client/calls/caller.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { Leaders } from '../../../src/client/routing/leaders.ts';

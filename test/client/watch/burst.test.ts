@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { performance } from 'node:perf_hooks';
 import { setImmediate } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
-import { cursorVersions } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/api/watch-cursor.ts';
 import { bookmark, watched } from '../support/stub-node.ts';
 import { closeAll, storeOf, watchStub } from './watch-stub.ts';
 

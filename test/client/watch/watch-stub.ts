@@ -1,7 +1,7 @@
 /** Helpers for watches against scripted nodes. */
 import type { ServerResponse } from 'node:http';
 import { expect } from 'vitest';
-import { cursorVersions } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/api/watch-cursor.ts';
 import {
   connect,
   FlotillaError,

@@ -1,7 +1,7 @@
 /** The cluster's status, merged from the reports of its nodes. */
 import { decode, encode } from '@msgpack/msgpack';
 import { describe, expect, test } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import {
   clusterStatus,

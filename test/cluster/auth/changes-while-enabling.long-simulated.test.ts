@@ -1,6 +1,6 @@
 /** Changes of the policy through a node that has not learned yet that enabling has begun. */
 import { expect, test, vi } from 'vitest';
-import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash, tokenIdOf } from '../../../src/api/tokens.ts';
 import { AuthMembers } from '../../../src/cluster/auth/members.ts';
 import { PolicyCache } from '../../../src/cluster/auth/policy-cache.ts';
 import { principalOf, type Principal } from '../../../src/server/service/access.ts';

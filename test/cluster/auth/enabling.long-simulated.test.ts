@@ -1,6 +1,6 @@
 /** Enabling authentication, bootstrap tokens, and nodes that restart, join or lose their disk. On virtual time. */
 import { describe, expect, test } from 'vitest';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { anonymous, principalOf } from '../../../src/server/service/access.ts';

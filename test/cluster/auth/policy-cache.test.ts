@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { tokenHash } from '../../../src/base/tokens.ts';
+import { tokenHash } from '../../../src/api/tokens.ts';
 import { PolicyCache } from '../../../src/cluster/auth/policy-cache.ts';
 import type { Confirmation } from '../../../src/cluster/auth/policy-leader.ts';
 import { emptyPolicy, type Policy } from '../../../src/cluster/map/policy.ts';

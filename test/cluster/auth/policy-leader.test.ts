@@ -1,6 +1,6 @@
 /** The metadata leader confirms the policy and completes enabling. Its group and the members are fakes. */
 import { describe, expect, test } from 'vitest';
-import { tokenHash } from '../../../src/base/tokens.ts';
+import { tokenHash } from '../../../src/api/tokens.ts';
 import type { MemberReport } from '../../../src/cluster/auth/members.ts';
 import type { Bootstrap } from '../../../src/cluster/auth/policy-changes.ts';
 import { PolicyLeader } from '../../../src/cluster/auth/policy-leader.ts';

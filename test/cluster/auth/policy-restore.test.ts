@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { newToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash, tokenIdOf } from '../../../src/api/tokens.ts';
 import { restoreSaved } from '../../../src/cluster/auth/policy-changes.ts';
 import { mergeSaved } from '../../../src/cluster/auth/policy-restore.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';

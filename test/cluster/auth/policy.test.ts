@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { authLimits } from '../../../src/api/limits.ts';
-import { tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
+import { tokenHash, tokenIdOf } from '../../../src/api/tokens.ts';
 import { bootstrapPolicy, changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { decodeRecord, encodeRecord, keyOfRecord } from '../../../src/cluster/map/records.ts';

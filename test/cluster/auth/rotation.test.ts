@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isToken, tokenHash, tokenIdOf } from '../../../src/base/tokens.ts';
+import { isToken, tokenHash, tokenIdOf } from '../../../src/api/tokens.ts';
 import { changePolicy } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { principalOf } from '../../../src/server/service/access.ts';

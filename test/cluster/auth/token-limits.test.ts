@@ -1,7 +1,7 @@
 /** The limit of a token changes nothing but that token's rate, and leaves nothing behind. */
 import { expect, test } from 'vitest';
 import { authLimits } from '../../../src/api/limits.ts';
-import { tokenHash } from '../../../src/base/tokens.ts';
+import { tokenHash } from '../../../src/api/tokens.ts';
 import { changePolicy, type PolicyChange } from '../../../src/cluster/auth/policy-changes.ts';
 import { emptyPolicy, idOf, type Policy } from '../../../src/cluster/map/policy.ts';
 

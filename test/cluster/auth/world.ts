@@ -1,6 +1,6 @@
 /** Calls to the services of whole simulated nodes, on virtual time. */
 import { expect } from 'vitest';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';
 import type { AuthConfig } from '../../../src/config/config.ts';
 import { unconditional } from '../../../src/core/kv/types.ts';

@@ -1,6 +1,6 @@
 /** A change that is getting nowhere is listed with its cause and a remedy. */
 import { expect, test, vi } from 'vitest';
-import { describeWaiting } from '../../../src/base/waiting-text.ts';
+import { describeWaiting } from '../../../src/api/texts/waiting-text.ts';
 import { ControllerWorld, dropReplicas, fourNodes, receiving, unresponsive } from './controller-world.ts';
 import { Joiner } from '../metadata/metadata-world.ts';
 import { id, nodeRecord } from '../metadata/samples.ts';

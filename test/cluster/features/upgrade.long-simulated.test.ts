@@ -1,6 +1,6 @@
 /** Feature levels on whole simulated nodes. A node that supports one more level stands in for the next build. */
 import { describe, expect, test } from 'vitest';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../../src/core/feature-levels.ts';
 import type { ClusterChangeOutcome } from '../../../src/cluster/admin/change-types.ts';
 import type { UpgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';

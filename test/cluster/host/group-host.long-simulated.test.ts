@@ -5,7 +5,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { SplitPhase } from '../../../src/cluster/map/split-records.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { Quotas } from '../../../src/base/quotas.ts';
+import { Quotas } from '../../../src/cluster/scheduler/quotas.ts';
 import { GroupHost } from '../../../src/cluster/host/group-host.ts';
 import { partitionLimits } from '../../../src/cluster/host/partition-limits.ts';
 import { WriteAdmission } from '../../../src/cluster/scheduler/write-admission.ts';

@@ -1,6 +1,6 @@
 /** The ring's ownership of points, its balance, and how little moves when nodes join and leave. */
 import { expect, test } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { buildRing, replicasFor, type RingNode } from '../../../src/cluster/placement/ring.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 

@@ -1,6 +1,6 @@
 /** Rebalancing never makes a partition share more zones or hosts, and separates replicas where it can. */
 import { expect, test } from 'vitest';
-import { textHash } from '../../../src/base/key-hash.ts';
+import { textHash } from '../../../src/core/kv/key-hash.ts';
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
 import type { PlanNode, PlanPartition } from '../../../src/cluster/planner/types.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';

@@ -1,6 +1,6 @@
 /** Plans for nodes that join, leave and fail: which replicas move, how few, and where to. */
 import { expect, test } from 'vitest';
-import { textHash } from '../../../src/base/key-hash.ts';
+import { textHash } from '../../../src/core/kv/key-hash.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { planMoves } from '../../../src/cluster/planner/planner.ts';
 import { buildRing, replicasFor } from '../../../src/cluster/placement/ring.ts';

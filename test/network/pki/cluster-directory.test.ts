@@ -17,7 +17,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { tokenHash } from '../../../src/base/tokens.ts';
+import { tokenHash } from '../../../src/api/tokens.ts';
 import { loadConfiguration } from '../../../src/config/configuration.ts';
 import { createCa, dayMs } from '../../../src/network/pki/certificates.ts';
 import { addNodes, createCluster, renewNodes } from '../../../src/network/pki/cluster-directory.ts';

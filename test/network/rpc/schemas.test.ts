@@ -2,7 +2,7 @@
 import { decode } from '@msgpack/msgpack';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { baseLevel } from '../../../src/base/feature-levels.ts';
+import { baseLevel } from '../../../src/core/feature-levels.ts';
 import { isFields, type Fields } from '../../../src/base/shapes.ts';
 import { encodePayload } from '../../../src/network/transport/payloads.ts';
 import { leaderSamples } from './leader-samples.ts';

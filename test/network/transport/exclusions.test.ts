@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, type AddressInfo } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { removalNotice } from '../../../src/base/removal-notice.ts';
+import { removalNotice } from '../../../src/network/transport/removal-notice.ts';
 import { canonicalSerial } from '../../../src/base/serial-numbers.ts';
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

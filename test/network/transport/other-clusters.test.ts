@@ -1,6 +1,6 @@
 /** What the transport tells its node about the clusters of its peers. */
 import { expect, test } from 'vitest';
-import { removalNotice } from '../../../src/base/removal-notice.ts';
+import { removalNotice } from '../../../src/network/transport/removal-notice.ts';
 import { FrameType } from '../../../src/network/transport/wire.ts';
 import { RawPeer } from './raw-peer.ts';
 import { TestBed } from './test-bed.ts';

@@ -1,6 +1,6 @@
 /** What the one survivor of a secure cluster still serves, before and after it restarts. */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { newToken } from '../../../src/base/tokens.ts';
+import { newToken } from '../../../src/api/tokens.ts';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { run } from '../../cli/program.ts';
 

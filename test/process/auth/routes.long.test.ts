@@ -1,7 +1,7 @@
 /** Every route and method of the route table, with every kind of bad token, through real nodes of every role. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { routeDescriptions } from '../../../src/api/openapi/document.ts';
-import { newToken } from '../../../src/base/tokens.ts';
+import { newToken } from '../../../src/api/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
 import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
 import type { NodeRole } from '../../server/node/roles.ts';

@@ -1,7 +1,7 @@
 /** One store under sustained load, and with part of the cluster unavailable. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, type PartitionStatus, type Store } from '../../../src/client/connect.ts';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import { startCluster, type ClusterOptions, type TestCluster } from '../../start-cluster.ts';
 import { sharedRequests } from '../support/shared-requests.ts';
 

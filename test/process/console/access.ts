@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, expect, it } from 'vitest';
-import { newToken } from '../../../src/base/tokens.ts';
+import { newToken } from '../../../src/api/tokens.ts';
 import type { Store } from '../../../src/client/connect.ts';
 import type { SecureTestCluster } from '../../start-cluster.ts';
 import type { ConsoleTab } from '../support/console-tab.ts';

@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { idOfSecret } from '../../../src/base/tokens.ts';
+import { idOfSecret } from '../../../src/api/tokens.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { startCluster, type SecureTestCluster } from '../../start-cluster.ts';
 import { ManualPage, PageShell } from '../support/page-shell.ts';

@@ -1,6 +1,6 @@
 /** Follows docs/operations/zones.md. The machine 10.0.0.N of the page is the address 127.0.0.N. */
 import { expect, onTestFinished, test } from 'vitest';
-import { survivalOf } from '../../../src/base/survival.ts';
+import { survivalOf } from '../../../src/topology/survival.ts';
 import type { PartitionDescriptor } from '../../../src/cluster/map/descriptors.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import { freePortBlock } from '../../../src/testing/ports.ts';

@@ -13,7 +13,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { BackupHeader, BackupRecord } from '../../../src/api/backup/format.ts';
 import { writeBackup } from '../../../src/api/backup/writer.ts';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import { connect, type Store } from '../../../src/client/connect.ts';
 import { revisionOf } from '../../../src/core/kv/revision.ts';
 import { startCluster, type TestCluster, type TestNode } from '../../start-cluster.ts';

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { CreatedTokenBody } from '../../../src/api/auth-schemas.ts';
 import { sessionKey } from '../../../src/api/session-keys.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { newToken } from '../../../src/base/tokens.ts';
+import { newToken } from '../../../src/api/tokens.ts';
 import { formatScanCursor } from '../../../src/server/service/scan/cursor.ts';
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import { expectJson, expectProblem } from './expect-response.ts';

@@ -7,7 +7,7 @@ import { encodeRecord, type BackupRecord } from '../../../src/api/backup/format.
 import { decodePosition, encodePosition } from '../../../src/api/backup/position.ts';
 import { openBackup, readBackup } from '../../../src/api/backup/reader.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { defaults, type Config } from '../../../src/config/config.ts';
 import { refusal } from '../../../src/server/service/refusal.ts';

@@ -37,7 +37,7 @@ import type { Term } from '../../../src/core/raft/types.ts';
 import type { PartitionDescriptor } from '../../../src/cluster/map/descriptors.ts';
 import type { Layout } from '../../../src/server/service/layout.ts';
 import { Partition } from '../../core/kv/partition.ts';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../../src/core/feature-levels.ts';
 import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import { silentLogger, type Logger } from '../../../src/base/logger.ts';
 import { Scheduler } from '../../../src/cluster/scheduler/scheduler.ts';

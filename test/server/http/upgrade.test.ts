@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { featureLevels } from '../../../src/base/feature-levels.ts';
+import { featureLevels } from '../../../src/core/feature-levels.ts';
 import type { FinalizeOutcome } from '../../../src/cluster/features/upgrade.ts';
 import { upgradeStatus } from '../../../src/cluster/features/upgrade-status.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';

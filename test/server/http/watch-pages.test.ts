@@ -1,6 +1,6 @@
 /** The `page` lines of a listing, from a node's sink to a mirror. */
 import { expect, it, onTestFinished } from 'vitest';
-import { cursorVersions } from '../../../src/base/watch-cursor.ts';
+import { cursorVersions } from '../../../src/api/watch-cursor.ts';
 import { connect } from '../../../src/client/connect.ts';
 import { listedPageOf } from '../../../src/client/watch/mirror-entries.ts';
 import { KeySpace } from '../../../src/client/keys/key-space.ts';

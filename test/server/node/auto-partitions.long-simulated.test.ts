@@ -1,6 +1,6 @@
 /** `auto` makes no split, which is final, for a reason that passes. */
 import { describe, expect, test } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import {
   addNode,

@@ -3,7 +3,7 @@ import type { BackupRecord } from '../../../src/api/backup/format.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { isRefusal } from '../../../src/server/service/refusal.ts';
 import { findDifference } from '../../../src/simulator/checkers/increment-check.ts';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { devNull, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import { emptyPolicy, type Policy, type TokenRecord } from '../../../src/cluster/map/policy.ts';
 import { JoinTokenCheck } from '../../../src/server/node/join-token-check.ts';
 

@@ -1,6 +1,6 @@
 /** Leases and locks next to a key that a stalled transaction has locked, on five whole nodes in virtual time. */
 import { expect, test } from 'vitest';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import type { LeaseId } from '../../../src/core/kv/leases.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { formatLeaseId, type Lease } from '../../../src/server/service/leases/leases.ts';

@@ -1,7 +1,7 @@
 /** One token cannot fill a table that all tokens share. */
 import { describe, expect, test } from 'vitest';
 import { sessionId, sessionKey } from '../../../src/api/session-keys.ts';
-import { newToken } from '../../../src/base/tokens.ts';
+import { newToken } from '../../../src/api/tokens.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import { principalOf } from '../../../src/server/service/access.ts';
 import type { RequestContext } from '../../../src/server/service/context.ts';

@@ -1,7 +1,7 @@
 /** A removed node, on whole simulated nodes that require tokens. */
 import { expect, test } from 'vitest';
-import { removalAdvice } from '../../../src/base/removal-notice.ts';
-import { newToken, tokenHash } from '../../../src/base/tokens.ts';
+import { removalAdvice } from '../../../src/network/transport/removal-notice.ts';
+import { newToken, tokenHash } from '../../../src/api/tokens.ts';
 import type { ClusterChange } from '../../../src/cluster/admin/change-types.ts';
 import { PolicyLeader, type PolicyLeaderPorts } from '../../../src/cluster/auth/policy-leader.ts';
 import { metadataPartition } from '../../../src/cluster/map/records.ts';

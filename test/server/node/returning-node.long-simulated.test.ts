@@ -1,6 +1,6 @@
 /** A node returns after every member that it knows has been replaced, on whole simulated nodes. */
 import { expect, test } from 'vitest';
-import { removalAdvice } from '../../../src/base/removal-notice.ts';
+import { removalAdvice } from '../../../src/network/transport/removal-notice.ts';
 import type { ClusterChange } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { Nodes } from './world.ts';

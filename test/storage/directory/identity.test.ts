@@ -4,7 +4,7 @@ import path from 'node:path';
 import { spawnSync } from 'node:child_process';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { crc32 } from 'node:zlib';
-import { supportedLevel } from '../../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../../src/core/feature-levels.ts';
 import { canSyncDirectories } from '../../../src/base/platform.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { openIdentity, type OpenIdentity } from '../../../src/storage/directory/identity.ts';

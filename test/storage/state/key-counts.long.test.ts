@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { successor } from '../../../src/base/bytes.ts';
-import { keyHash } from '../../../src/base/key-hash.ts';
+import { keyHash } from '../../../src/core/kv/key-hash.ts';
 import type { ValuePage, ValueRange } from '../../../src/core/ports/storage.ts';
 import { valueKey } from '../../../src/storage/format/keys.ts';
 import { p1 } from '../building.ts';

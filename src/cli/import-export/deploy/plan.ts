@@ -1,5 +1,5 @@
 /** Compares a tree with the keys under its prefix. */
-import { quoteKey } from '../../../base/quote-key.ts';
+import { quoteKey } from '../../../api/quote-key.ts';
 import { FlotillaError, type Store } from '../../../client/connect.ts';
 import { flexibleSize } from '../../../client/library-hooks.ts';
 import { clientLimits } from '../../../client/limits.ts';

@@ -8,10 +8,10 @@
  * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
  * those of its previous membership, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
-import { nameGroup } from '../../../base/replication.ts';
+import { nameGroup } from '../../../topology/replication.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { removalNotice } from '../../../base/removal-notice.ts';
-import { isSameAddress } from '../../../base/url-scheme.ts';
+import { removalNotice } from '../../../network/transport/removal-notice.ts';
+import { isSameAddress } from '../../../api/url-scheme.ts';
 import type { PlacementConfig } from '../../../config/config.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';

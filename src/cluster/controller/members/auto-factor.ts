@@ -7,7 +7,7 @@
  * writes the same record as `flotilla replicas`, on the condition that it does not exist. So it happens at most once,
  * and never overrides an operator's choice, not even a concurrent one.
  */
-import { autoFactor } from '../../../base/replication.ts';
+import { autoFactor } from '../../../topology/replication.ts';
 import type { MapNode } from '../../map/partition-map.ts';
 import type { RecordChange } from '../../metadata/writer.ts';
 import { refusalToSetFactor, type Cluster } from '../moves/placements.ts';

@@ -1,6 +1,6 @@
 /** Drains nodes, removes them once they hold no replica, and lets removed ones return. */
 import type { Logger } from '../../../base/logger.ts';
-import { nameGroup } from '../../../base/replication.ts';
+import { nameGroup } from '../../../topology/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { admittedRecord } from '../../addresses/record-addresses.ts';
 import type { ChangeOptions, ClusterChangeOutcome, BlockReason } from '../../admin/change-types.ts';

@@ -5,8 +5,8 @@
 import * as v from 'valibot';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
-import { survives } from '../../../base/group-survival.ts';
-import { votersOf } from '../../../base/status-layout.ts';
+import { survives } from '../../../topology/group-survival.ts';
+import { votersOf } from '../../../topology/status-layout.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Transport } from '../../../core/ports/transport.ts';
 import * as field from '../../../network/rpc/fields.ts';

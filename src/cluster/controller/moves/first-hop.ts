@@ -2,7 +2,7 @@
  * Keeps a rebalance from replacing all replicas of a group in one move. Its leader could transfer to no remaining voter,
  * and until the move is recorded, no node in the map could name the next leader.
  */
-import { hostsOf } from '../../../base/hosts.ts';
+import { hostsOf } from '../../../topology/hosts.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import { destinationsOf, isRequired, placementOf, type Cluster, type Target } from './placements.ts';
 

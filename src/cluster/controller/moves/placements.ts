@@ -1,6 +1,6 @@
 /** Derives the moves that are still needed from the map, the moves in flight and node reachability. Pure. */
-import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../../base/hosts.ts';
-import { nameGroup } from '../../../base/replication.ts';
+import { hostsOf, minority, replicasThatFit, spansEnoughHosts } from '../../../topology/hosts.ts';
+import { nameGroup } from '../../../topology/replication.ts';
 import type { Configuration } from '../../../core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { allGroups, type MapNode, type PartitionMap } from '../../map/partition-map.ts';

@@ -1,7 +1,7 @@
 /** Adds to a plan what the cluster will survive once its moves have finished. Pure, and used only for display. */
-import type { Voters } from '../../../base/group-survival.ts';
-import { nameZones, reportSurvival, type Layout } from '../../../base/survival.ts';
-import { criticalZones, spansZones, zoneAdvice } from '../../../base/zone-advice.ts';
+import type { Voters } from '../../../topology/group-survival.ts';
+import { nameZones, reportSurvival, type Layout } from '../../../topology/survival.ts';
+import { criticalZones, spansZones, zoneAdvice } from '../../../topology/zone-advice.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { PlanSummary } from '../../admin/change-types.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';

@@ -1,5 +1,5 @@
 /** The plan that an operator sees: with the receivers that have the space, and a warning for each that lacks it. */
-import { nameGroups } from '../../../base/waiting-text.ts';
+import { nameGroups } from '../../../api/texts/waiting-text.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Plan, Planned } from '../../planner/types.ts';
 import { placementOf, planFor, targetsOf, type Cluster, type PlanOptions, type Target } from '../moves/placements.ts';

@@ -6,7 +6,7 @@
 import * as v from 'valibot';
 import { successor } from '../../../base/bytes.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import type { Config } from '../../../config/config.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import * as field from '../../../network/rpc/fields.ts';

@@ -1,5 +1,5 @@
 /** Reads and writes the record that says which splits are wanted, and whether they are paused. */
-import { abandonedForDisk } from '../../../base/split-delays.ts';
+import { abandonedForDisk } from '../../../api/texts/split-delays.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { parseBootstrapList } from '../../map/bootstrap-list.ts';
 import type { PartitioningRecord, SplitPause } from '../../map/split-records.ts';

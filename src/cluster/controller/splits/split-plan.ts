@@ -1,6 +1,6 @@
 /** Chooses the partitions to split. Pure. */
-import { partitionsPerNode } from '../../../base/node-sizing.ts';
-import { partitionsMax } from '../../../base/replication.ts';
+import { partitionsPerNode } from '../../../topology/node-sizing.ts';
+import { partitionsMax } from '../../../topology/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { PlannedSplit } from '../../admin/change-types.ts';
 import type { PartitionDescriptor } from '../../map/descriptors.ts';

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { Logger } from '../../../base/logger.ts';
-import { partitionsMax } from '../../../base/replication.ts';
+import { partitionsMax } from '../../../topology/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { ReplicaId } from '../../../core/raft/types.ts';
 import type { AbandonedSplit, ChangeOptions, ClusterChangeOutcome, SplitOperation } from '../../admin/change-types.ts';

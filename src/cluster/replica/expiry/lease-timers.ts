@@ -5,7 +5,7 @@
  *
  * Nothing here is needed for safety: every step is checked again when it is applied.
  */
-import { Usage } from '../../../base/quotas.ts';
+import { Usage } from '../../scheduler/quotas.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
 import { isExpired, type StateWrite } from '../../../core/kv/types.ts';

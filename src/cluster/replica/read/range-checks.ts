@@ -6,7 +6,7 @@
  * prepare. Counts or digests would miss an insert that was deleted again. Unknown history never counts as unchanged.
  */
 import { sleep, type Clock } from '../../../base/clock.ts';
-import { textHash } from '../../../base/key-hash.ts';
+import { textHash } from '../../../core/kv/key-hash.ts';
 import { ByteReader } from '../../../core/kv/byte-reader.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';

@@ -3,7 +3,7 @@
  * follows the applied writes from then on.
  */
 import { asBuffer } from '../../../base/bytes.ts';
-import { Usage } from '../../../base/quotas.ts';
+import { Usage } from '../../scheduler/quotas.ts';
 import { ownerOfRecord } from '../../../core/kv/idempotency.ts';
 import type { RememberedAt, StateWrite } from '../../../core/kv/types.ts';
 import type { TimeRange } from '../../../core/ports/storage.ts';

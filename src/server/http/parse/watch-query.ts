@@ -1,6 +1,6 @@
 /** Parses the query of a watch: its keys and its starting point. */
 import type { IncomingHttpHeaders } from 'node:http';
-import { isListingCursor } from '../../../base/watch-cursor.ts';
+import { isListingCursor } from '../../../api/watch-cursor.ts';
 import { parseCursor, type WatchCursor, type WatchTarget } from '../../service/watch/cursor.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';
 import { bytes, flag, text, type Query } from './query.ts';

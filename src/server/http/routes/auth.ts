@@ -5,7 +5,7 @@ import { authLimits } from '../../../api/limits.ts';
 import type { RequestBodies } from '../../../api/schemas.ts';
 import { explainDuration, parseTtl, parseWait, ttlHelp } from '../../../api/ttl.ts';
 import { asBuffer } from '../../../base/bytes.ts';
-import { redactTokens } from '../../../base/tokens.ts';
+import { redactTokens } from '../../../api/tokens.ts';
 import type { Grants, Role, RoleCondition, Token } from '../../service/auth/auth-service.ts';
 import { isRefusal, type Refusal } from '../../service/refusal.ts';
 import { failure, isFailure, type Failure } from '../failure.ts';

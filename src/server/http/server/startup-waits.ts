@@ -3,7 +3,7 @@
  * learns why. An ordinary start loads no further module, and its port opens only once it serves.
  */
 import type { Clock } from '../../../base/clock.ts';
-import { removalAdvice } from '../../../base/removal-notice.ts';
+import { removalAdvice } from '../../../network/transport/removal-notice.ts';
 import type { NoData, startWaitingServer, WaitingServer } from './waiting-server.ts';
 
 export interface StartupWaits {

@@ -7,7 +7,7 @@
  */
 import { formatAddress, hostAndPort, isWildcard, type HostAndPort } from '../../../base/addresses.ts';
 import { isLoopback } from '../../../base/loopback.ts';
-import { isSameAddress } from '../../../base/url-scheme.ts';
+import { isSameAddress } from '../../../api/url-scheme.ts';
 import type { NodeAddresses } from '../../../cluster/map/descriptors.ts';
 import type { AdvertiseOrigins, Config } from '../../../config/config.ts';
 import type { Listeners } from '../../../storage/directory/identity.ts';

@@ -1,6 +1,6 @@
 /** Explains, on `/readyz` and in the log, why a node that is not ready cannot find its cluster. */
 import type { Logger } from '../../../base/logger.ts';
-import { findRemovalNotice, removalAdvice } from '../../../base/removal-notice.ts';
+import { findRemovalNotice, removalAdvice } from '../../../network/transport/removal-notice.ts';
 import type { Readiness } from '../../../cluster/admin/status-types.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { PeerStatistics } from '../../../network/transport/tcp-transport.ts';

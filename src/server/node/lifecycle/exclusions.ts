@@ -5,7 +5,7 @@
  * stale may refuse a node that was admitted again. That lasts only until it has fetched the map from another member,
  * and the node ignores the notice because its own record is newer.
  */
-import { findRemovalNotice, removalNotice } from '../../../base/removal-notice.ts';
+import { findRemovalNotice, removalNotice } from '../../../network/transport/removal-notice.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { mayReturn } from '../../../cluster/map/records.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';

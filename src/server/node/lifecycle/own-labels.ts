@@ -6,7 +6,7 @@
  * counts. The resulting edits are announced at every start, so they outlast restarts and a forced recovery.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { trimmedLabels } from '../../../base/labels.ts';
+import { trimmedLabels } from '../../../topology/labels.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { editedLabels, filterLabels, labelsSettleMs, type Labels } from '../../../cluster/addresses/label-edits.ts';
 import type { LiveMap } from '../../../cluster/map/live-map.ts';

@@ -11,7 +11,7 @@
  * - A peer's directory was copied too. The cluster was moved or restored as a whole, and the copies are all there is.
  * - All members have responded. The directory is then quarantined, provided that they can rebuild the node.
  */
-import { supportedLevel } from '../../../base/feature-levels.ts';
+import { supportedLevel } from '../../../core/feature-levels.ts';
 import { allGroups, memberNodes, type MapNode } from '../../../cluster/map/partition-map.ts';
 import type { LimitsConfig } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';

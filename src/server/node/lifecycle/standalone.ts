@@ -5,7 +5,7 @@
  * down, and commits only in groups of which it is the sole voter. It refuses a member's directory all the same, because
  * its calls would hang, and it never bootstraps in a directory that has waited to join.
  */
-import { lowestServedLevel } from '../../../base/feature-levels.ts';
+import { lowestServedLevel } from '../../../core/feature-levels.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 import { requestFailure } from '../../../network/transport/requests.ts';

@@ -8,7 +8,7 @@
  *
  * The whole directory is quarantined because one log batch or table block holds records of many groups.
  */
-import { initialFactor } from '../../../base/replication.ts';
+import { initialFactor } from '../../../topology/replication.ts';
 import type { Config } from '../../../config/config.ts';
 import { parseBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import { onlyCopiesOn } from '../../../cluster/map/partition-map.ts';

@@ -1,5 +1,5 @@
 /** Connects the services to this node's router, replicas and watches. */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import type { Delegation } from '../../../cluster/routing/delegation.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { KvBackend } from '../../service/backend.ts';

@@ -1,6 +1,6 @@
 /** The ways in which a node stops. `ComposedNode` describes `handOver`, `halt` and `close`. */
 import { sleep, type Clock } from '../../../base/clock.ts';
-import { removalAdvice } from '../../../base/removal-notice.ts';
+import { removalAdvice } from '../../../network/transport/removal-notice.ts';
 import type { RpcServer } from '../../../network/rpc/server.ts';
 import { isRemoved } from '../lifecycle/exclusions.ts';
 import type { WiredServices } from './services.ts';

@@ -1,5 +1,5 @@
 /** Builds the subsystems that serve peers, one layer per function. `composeNode` calls them in this order. */
-import { Quotas } from '../../../base/quotas.ts';
+import { Quotas } from '../../../cluster/scheduler/quotas.ts';
 import { Announcements } from '../../../cluster/addresses/announcements.ts';
 import type { EventLog } from '../../../cluster/admin/event-log.ts';
 import { HistoryBuffer } from '../../../cluster/admin/history-buffer.ts';

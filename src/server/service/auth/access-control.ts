@@ -3,7 +3,7 @@
  * in the current one, so a revocation also reaches requests that are still reading their body.
  */
 import { asBuffer } from '../../../base/bytes.ts';
-import { redactTokens } from '../../../base/tokens.ts';
+import { redactTokens } from '../../../api/tokens.ts';
 import type { PolicyCache } from '../../../cluster/auth/policy-cache.ts';
 import {
   allRoles,

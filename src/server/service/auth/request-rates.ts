@@ -2,7 +2,7 @@
  * Limits each token to the rate of its roles, on this node. A token bucket holds one second of operations. A larger
  * request needs a full bucket and leaves a debt, so that it is neither refused forever nor cheaper.
  */
-import type { Quotas } from '../../../base/quotas.ts';
+import type { Quotas } from '../../../cluster/scheduler/quotas.ts';
 import { idOf, type Policy } from '../../../cluster/map/policy.ts';
 import type { Clock } from '../../../base/clock.ts';
 import type { Principal } from '../access.ts';

@@ -5,7 +5,7 @@
  * Writes are kept in lanes by caller and by top folder, and the longest lane loses its oldest writes first. A single
  * write to `config/` therefore outlasts any number of another caller's, or of those to `sessions/`.
  */
-import { textHash } from '../../../base/key-hash.ts';
+import { textHash } from '../../../core/kv/key-hash.ts';
 import { callerText, type CallerId } from './caller.ts';
 
 /** Identifies a change. Two changes with one revision have the same hash with a probability of 2^-30. */

@@ -6,7 +6,7 @@
  * first in the copy, no earlier key exists or will exist. Whether the key itself still exists needs a read.
  */
 import { asBuffer } from '../../../base/bytes.ts';
-import { isQuotaRefusal } from '../../../base/quotas.ts';
+import { isQuotaRefusal } from '../../../cluster/scheduler/quotas.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import { anonymous } from '../access.ts';
 import type { ServicePorts } from '../backend.ts';

@@ -17,7 +17,7 @@
  * revisions and watch cursors show too. Safety: the client controls it, so authorize the decoded range.
  */
 import { asBuffer, prefixEnd } from '../../../base/bytes.ts';
-import { throughTag } from '../../../base/key-hash.ts';
+import { throughTag } from '../../../core/kv/key-hash.ts';
 import { pushVarint, readVarints } from '../../../base/varints.ts';
 import type { PartitionDescriptor } from '../../../cluster/map/descriptors.ts';
 import { ByteReader, CommandFormatError } from '../../../core/kv/byte-reader.ts';

@@ -7,7 +7,7 @@
  *
  * A retry may take this path or two-phase commit. Both record the result under the same name in the same partition.
  */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';

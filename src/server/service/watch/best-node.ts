@@ -1,5 +1,5 @@
 /** Finds the node at which a watch gets its events soonest. A follower learns of a commit one message after the leader. */
-import { throughTag } from '../../../base/key-hash.ts';
+import { throughTag } from '../../../core/kv/key-hash.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { KvBackend } from '../backend.ts';
 import type { WatchTarget } from './cursor.ts';

@@ -16,7 +16,7 @@
 import { createHash } from 'node:crypto';
 import { prefixEnd, successor, writeBytes, writeU32 } from '../../../base/bytes.ts';
 import { pushVarint, readVarints } from '../../../base/varints.ts';
-import { cursorVersions, isTransactionsCursor } from '../../../base/watch-cursor.ts';
+import { cursorVersions, isTransactionsCursor } from '../../../api/watch-cursor.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 

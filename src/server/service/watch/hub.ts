@@ -25,8 +25,8 @@
  * - A cursor is all that any node needs to resume a watch, so the hub stores nothing on disk. A watch continues through
  *   elections, replica moves and restarts of other nodes.
  */
-import { keyHash } from '../../../base/key-hash.ts';
-import { Usage, type Quotas } from '../../../base/quotas.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
+import { Usage, type Quotas } from '../../../cluster/scheduler/quotas.ts';
 import type { WatchConfig } from '../../../config/config.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { Clock } from '../../../base/clock.ts';

@@ -1,5 +1,5 @@
 /** Selects the partitions in which a watch starts. */
-import { keyHash, throughTag } from '../../../base/key-hash.ts';
+import { keyHash, throughTag } from '../../../core/kv/key-hash.ts';
 import { rootOf, type PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import { containsHash } from '../../../core/kv/range-record.ts';

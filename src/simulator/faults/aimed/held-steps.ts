@@ -7,7 +7,7 @@
  * A late step does harm only if the rest of the cluster moves on meanwhile. So one step at a time is the target, for which a
  * whole node may wait and whose partition changes. Any other is only delayed, refused or abandoned.
  */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import { writeStages } from '../../../cluster/replica/write/pipeline.ts';
 import type { Happened } from '../../report.ts';
 import type { Place } from '../../world/holds.ts';

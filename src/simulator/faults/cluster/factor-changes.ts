@@ -2,7 +2,7 @@
  * Changes the replication factor through the admin interface, even while an earlier change is in progress. Some
  * shrinking groups lose a node that is to stay, and nodes are asked whether they would quarantine their directory.
  */
-import { replicationFactors } from '../../../base/replication.ts';
+import { replicationFactors } from '../../../topology/replication.ts';
 import { checkOnlyCopies } from '../../checkers/only-copy-check.ts';
 import type { Swarm } from '../../swarm.ts';
 import type { Fault } from '../fault.ts';

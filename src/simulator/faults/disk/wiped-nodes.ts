@@ -5,7 +5,7 @@
  * This fault wipes one node at a time: every group must have removed the replicas of the previous one, and must keep a
  * majority. The checkers treat the wiped replicas as permanently down. `protocols/lost-disks/` wipes several at once.
  */
-import { findRemovalNotice } from '../../../base/removal-notice.ts';
+import { findRemovalNotice } from '../../../network/transport/removal-notice.ts';
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Happened } from '../../report.ts';

@@ -4,7 +4,7 @@
  * says that its limit or a horizon has cut them off. It never names a wrong caller, and it names the caller of a write
  * that a reporting node has acknowledged since its start.
  */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangesReport, LoggedChange } from '../../../server/service/changes/types.ts';
 import { callerText } from '../../../server/service/diagnosis/caller.ts';

@@ -2,7 +2,7 @@
  * A dry run changes nothing, whatever happens to its request. The dry runs here include changes that nothing else in
  * the run asks for, so a directory record of such a change must come from one of them.
  */
-import { replicationFactors } from '../../../base/replication.ts';
+import { replicationFactors } from '../../../topology/replication.ts';
 import type { ClusterChange } from '../../../cluster/admin/change-types.ts';
 import type { MetadataRecord } from '../../../cluster/map/records.ts';
 import type { Simulation } from '../../build-world.ts';

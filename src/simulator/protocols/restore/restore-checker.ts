@@ -10,7 +10,7 @@
  * - A restore succeeds only if its backup is served. Once the last call has succeeded, no partition is closed.
  */
 import type { BackupRecord } from '../../../api/backup/format.ts';
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { PartitionMap } from '../../../cluster/map/partition-map.ts';
 import type { RestorePhase, RestoreRecord } from '../../../core/kv/restore-record.ts';

@@ -4,7 +4,7 @@
  * A replica is catching up if it says so. Whatever it says, it is catching up if it has acknowledged a heartbeat that
  * named an index, and still had not applied that index when it acknowledged one that arrived over two seconds later.
  */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import { fieldsOf } from '../../../base/shapes.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';

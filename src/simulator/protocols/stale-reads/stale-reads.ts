@@ -4,7 +4,7 @@
  * available: a node with a replica serves an unbounded one without a leader, and after the faults every ready node serves
  * the latest value within a bound.
  */
-import { keyHash } from '../../../base/key-hash.ts';
+import { keyHash } from '../../../core/kv/key-hash.ts';
 import { ownsKey } from '../../../core/kv/range-record.ts';
 import { unconditional } from '../../../core/kv/types.ts';
 import type { KeyOutcome, KvService } from '../../../server/service/kv-service.ts';

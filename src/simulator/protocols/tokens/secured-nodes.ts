@@ -1,5 +1,5 @@
 /** Gives the nodes of a run their settings and ports for authentication. */
-import { newToken, tokenHash, type SecretBytes } from '../../../base/tokens.ts';
+import { newToken, tokenHash, type SecretBytes } from '../../../api/tokens.ts';
 import type { AuthConfig } from '../../../config/config.ts';
 import { principalOf, type Principal } from '../../../server/service/access.ts';
 import type { AccessControl } from '../../../server/service/auth/access-control.ts';

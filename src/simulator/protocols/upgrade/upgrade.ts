@@ -5,7 +5,7 @@
  * `level-checker.ts` states what must hold meanwhile. Once the faults have ended and all nodes are upgraded, finalizing
  * must succeed, and every member must enable the new level.
  */
-import { supportedLevel } from '../../../base/feature-levels.ts';
+import { supportedLevel } from '../../../core/feature-levels.ts';
 import type { Simulation } from '../../build-world.ts';
 import type { FaultContext } from '../../faults/fault.ts';
 import type { Random } from '../../random.ts';

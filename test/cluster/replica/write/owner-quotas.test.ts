@@ -1,6 +1,6 @@
 /** The parts of the leader's quota accounting that whole nodes cannot reach cheaply. */
 import { expect, test } from 'vitest';
-import { Quotas, Usage } from '../../../../src/base/quotas.ts';
+import { Quotas, Usage } from '../../../../src/cluster/scheduler/quotas.ts';
 import { encodeCommand } from '../../../../src/core/kv/command.ts';
 import { leaseRecordsMax } from '../../../../src/core/kv/leases.ts';
 import { emptyMachineState } from '../../../../src/core/kv/machine.ts';

@@ -1,6 +1,6 @@
 /** A restarting node first asks its peers whether they have seen a later start than its disk knows. */
 import { describe, expect, test } from 'vitest';
-import { supportedLevel } from '../../../../src/base/feature-levels.ts';
+import { supportedLevel } from '../../../../src/core/feature-levels.ts';
 import { hostAndPort } from '../../../../src/base/addresses.ts';
 import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';

@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { encodeHeader, type BackupCredentials } from '../../../../src/api/backup/format.ts';
 import { readBackup } from '../../../../src/api/backup/reader.ts';
-import { newToken, tokenHash, tokenIdOf } from '../../../../src/base/tokens.ts';
+import { newToken, tokenHash, tokenIdOf } from '../../../../src/api/tokens.ts';
 import { connect, type Store } from '../../../../src/client/connect.ts';
 import { open } from '../../../../src/embedded/open.ts';
 import { backupOf, record, sampleHeader } from '../../../api/backup/support.ts';

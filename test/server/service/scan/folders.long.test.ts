@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { prefixEnd, Scratch } from '../../../../src/base/bytes.ts';
-import { keyHash, throughTag } from '../../../../src/base/key-hash.ts';
+import { keyHash, throughTag } from '../../../../src/core/kv/key-hash.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { anonymous } from '../../../../src/server/service/access.ts';

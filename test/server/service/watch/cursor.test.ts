@@ -10,7 +10,7 @@ import {
   type WatchPosition,
   type WatchTarget,
 } from '../../../../src/server/service/watch/cursor.ts';
-import { isListingCursor } from '../../../../src/base/watch-cursor.ts';
+import { isListingCursor } from '../../../../src/api/watch-cursor.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 
 const orders: WatchTarget = { type: 'prefix', bytes: Buffer.from('orders/') };

@@ -1,6 +1,6 @@
 /**
  * Hashes keys to partitions. This function is frozen, because a change would make every stored key unreachable.
- * `test/base/key-hash.test.ts` has golden vectors.
+ * `test/core/kv/key-hash.test.ts` has golden vectors.
  *
  * It is 32-bit FNV-1a (Fowler, Noll, Vo; draft-eastlake-fnv), finished with murmur3's `fmix32` (Appleby). FNV-1a alone
  * gives short, sequential keys similar upper bits, and the upper bits select the partition.

@@ -1,5 +1,5 @@
 /** Describes a cluster change that waits, for the command line and the console. */
-import { nameGroup } from './replication.ts';
+import { nameGroup } from '../../topology/replication.ts';
 
 interface Waiting {
   readonly subject: string;

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { asBuffer } from './bytes.ts';
+import { asBuffer } from '../base/bytes.ts';
 
 const charactersMax = 200;
 

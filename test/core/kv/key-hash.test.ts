@@ -1,6 +1,6 @@
 /** The key hash is a stored format: these vectors were computed by another program and never change. */
 import { expect, test } from 'vitest';
-import { keyHash, textHash } from '../../src/base/key-hash.ts';
+import { keyHash, textHash } from '../../../src/core/kv/key-hash.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

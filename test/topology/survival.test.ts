@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Voters } from '../../src/base/group-survival.ts';
-import { describeSurvival, survivalOf, type Layout } from '../../src/base/survival.ts';
+import type { Voters } from '../../src/topology/group-survival.ts';
+import { describeSurvival, survivalOf, type Layout } from '../../src/topology/survival.ts';
 
 /** A node's zone is the letter of its name, and `n` stands for none. The first group is the metadata group. */
 function layout(groups: readonly string[], down: readonly string[] = []): Layout {

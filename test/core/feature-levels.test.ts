@@ -1,6 +1,6 @@
 /** A released node that supports a level knows only the features that the level had then. */
 import { expect, test } from 'vitest';
-import { featureLevels, supportedLevel } from '../../src/base/feature-levels.ts';
+import { featureLevels, supportedLevel } from '../../src/core/feature-levels.ts';
 
 /** Add a level when it is released. Never change one. */
 const closedLevels = {

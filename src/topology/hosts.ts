@@ -1,5 +1,5 @@
 /** Which nodes share a machine. The planner and `flotilla doctor` must agree on that. */
-import { hostAndPort } from './addresses.ts';
+import { hostAndPort } from '../base/addresses.ts';
 
 export interface HostedNode {
   readonly nodeId: string;

@@ -1,6 +1,6 @@
 /** The failures that one group survives, compared with a search through all sets of nodes. */
 import { expect, test } from 'vitest';
-import { lossesTolerated, spareVoters, survives, type Voters } from '../../src/base/group-survival.ts';
+import { lossesTolerated, spareVoters, survives, type Voters } from '../../src/topology/group-survival.ts';
 import { Random } from '../../src/simulator/random.ts';
 
 const three = ['a', 'b', 'c'];
