@@ -130,7 +130,7 @@ const modules = {
       'base/bytes',
       'base/edit-distance',
       'base/real-timers',
-      'base/turns',
+      'base/event-loop-turns',
     ],
     packages: ['node:', 'abstract-level', 'express-session'],
   },

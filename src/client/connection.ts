@@ -5,7 +5,7 @@
  *
  * A call on keys goes down through these layers:
  *
- * - `Operations` (`batching/`) decides whether the call can share a request. If so, `Batcher` queues it in a `Lane`,
+ * - `Operations` (`batching/`) decides whether the call can share a request. If so, `Batcher` queues it in a `CallLane`,
  *   and `SharedRequest` sends it once. A call that is alone, cannot share or needs a retry goes to `Sender` (`keys/`).
  *   A transaction passes `TransactionGates` before either path.
  * - `Sessions` (`calls/`) gives both paths the idempotency keys for their writes.

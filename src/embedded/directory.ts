@@ -19,7 +19,7 @@ export interface ClaimedDirectory {
  * Creates the directory if it is missing. Rejects with a DataDirectoryError.
  *
  * Safety: a second store of this process must not even try the node's lock. Closing a descriptor of the lock file drops
- * the process's fcntl lock, and admits other processes. `claimInProcess` refuses such a store. Version 0.2 makes no
+ * the process's fcntl lock, and lets other processes in. `claimInProcess` refuses such a store. Version 0.2 makes no
  * claim but locks the guard, which refuses it if it shares this LevelDB and its table of locked paths.
  */
 export async function claimDirectory(directory: string): Promise<ClaimedDirectory> {

@@ -12,7 +12,7 @@ import { failureOf, readyTimeoutMs, type Failure, type Opening } from './message
 import { NodeThread } from './node-thread.ts';
 import { PinnedStore } from './pinned-store.ts';
 import { livingHost, processIdentity, readHost, runPath, type Host } from './rendezvous.ts';
-import { takeTurn } from './turn.ts';
+import { takeHostTurn } from './host-turn.ts';
 
 const pollMs = 10;
 
@@ -189,7 +189,7 @@ export class EmbeddedLink {
   /** `replaced` is the command that is the host, if any. */
   async #contendInTurn(replaced: Host | undefined): Promise<Failure | 'resigned' | undefined> {
     const { directory } = this.opening;
-    const endTurn = await takeTurn(directory);
+    const endTurn = await takeHostTurn(directory);
     if (endTurn === undefined) return 'resigned';
     try {
       // The last holder of the turn may have just become the host.
@@ -203,7 +203,7 @@ export class EmbeddedLink {
   async #succeed(predecessor: string): Promise<Failure | undefined> {
     // A store that is closing declines.
     if (this.insteadOfTakeover !== undefined) return undefined;
-    const endTurn = await takeTurn(this.opening.directory);
+    const endTurn = await takeHostTurn(this.opening.directory);
     const outcome = await this.#contend(predecessor).finally(endTurn);
     return outcome === 'resigned' ? undefined : outcome;
   }

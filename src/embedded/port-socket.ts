@@ -5,7 +5,7 @@
 import { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import { setImmediate } from '../base/real-timers.ts';
-import { isTurnOver } from '../base/turns.ts';
+import { isEventLoopTurnOver } from '../base/event-loop-turns.ts';
 
 /**
  * Data, as Latin-1 if it is short, the number of bytes that the reader has taken, null for the end of the data,
@@ -126,7 +126,7 @@ export class PortSocket extends Duplex {
 
   /** A port delivers up to 1,000 messages in one turn of the event loop, if each arrives before the last is handled. */
   #handleInOrder(handle: () => void): void {
-    if (this.#deferredEvents === 0 && !(this.#limitsTurns && isTurnOver())) return handle();
+    if (this.#deferredEvents === 0 && !(this.#limitsTurns && isEventLoopTurnOver())) return handle();
     this.#deferredEvents += 1;
     setImmediate(() => {
       this.#deferredEvents -= 1;

@@ -11,7 +11,7 @@ import { systemPorts } from '../../src/archive/ports.ts';
 import { listPoints } from '../../src/archive/read/list.ts';
 import { ArchiveContents } from '../../src/archive/read/contents.ts';
 import { savePoint } from '../../src/archive/read/save-point.ts';
-import { ArchiveRetention, horizonOf } from '../../src/archive/write/retention.ts';
+import { ArchiveRetention, retentionHorizonOf } from '../../src/archive/write/retention.ts';
 import { dayMs, scratchDirectory, TestArchive } from './fake-cluster.ts';
 
 /** A base with a=0, and increments with a=1 to a=3. */
@@ -497,7 +497,7 @@ describe('retention', () => {
         files.map(({ name }) => name),
         undefined,
       );
-      return horizonOf(
+      return retentionHorizonOf(
         catalog,
         catalog.files.findLast(({ kind }) => kind === 'base')!,
       ).order;

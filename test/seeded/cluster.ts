@@ -7,7 +7,7 @@ import type { NodeId } from '../../src/core/ports/ids.ts';
 import type { ReplicaId } from '../../src/core/raft/types.ts';
 import { openMemoryStorage } from '../../src/simulator/memory-storage.ts';
 import { AnnouncementWorld, n2 } from '../cluster/addresses/world.ts';
-import { AdmissionWorld } from '../cluster/controller/admission-world.ts';
+import { JoinsWorld } from '../cluster/controller/joins-world.ts';
 import { fourNodes } from '../cluster/controller/controller-world.ts';
 import { FakeGroup, promotionLagMax, viewOf } from '../cluster/controller/move-world.ts';
 import { moveRecord, names, withFactor } from '../cluster/metadata/samples.ts';
@@ -86,12 +86,12 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'emptied-let-in-unpurged',
-    title: 'a wiped node is admitted while it is still a voter',
+    title: 'a wiped node rejoins while it is still a voter',
     run: async () => {
-      const world = await AdmissionWorld.start();
+      const world = await JoinsWorld.start();
       const joiner = await world.asked('n3');
       await world.step();
-      return joiner.admissions.length > 0 && world.group(1).hosts().includes('n3');
+      return joiner.approvals.length > 0 && world.group(1).hosts().includes('n3');
     },
     without: false,
     planted: true,
@@ -112,10 +112,10 @@ export const stories: readonly Story[] = [
   },
   {
     bug: 'emptied-not-buried',
-    title: 'a readmitted node does not know which of its replicas are dead',
+    title: 'a rejoined node does not know which of its replicas are dead',
     run: async () => {
       const world = await JoinWorld.start();
-      await world.admit();
+      await world.approve();
       return (await world.storage.crash({ automatic: true })).dead(joined).through;
     },
     without: 5,

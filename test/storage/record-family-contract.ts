@@ -116,9 +116,11 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
     });
 
     test('the commit horizon is kept', async () => {
-      expect(storage.state(p1).transactions().horizon).toBe(0);
+      expect(storage.state(p1).transactions().commitHorizon).toBe(0);
       apply([expiring(0, 0), { type: 'commit_horizon', revision: 2 ** 44 + 7 }], {});
-      await inEveryPhase(() => Promise.resolve(expect(storage.state(p1).transactions().horizon).toBe(2 ** 44 + 7)));
+      await inEveryPhase(() =>
+        Promise.resolve(expect(storage.state(p1).transactions().commitHorizon).toBe(2 ** 44 + 7)),
+      );
     });
 
     test('the locks of every slot are kept, and a released one stays released', async () => {

@@ -65,7 +65,7 @@ export class ArchiveRetention {
     const forSpace = isFull ? this.#baseThatFreesSpace(usable, nodeMs) : undefined;
     const expiredBase = usable.files.findLast((file) => file === forSpace || this.#ages.hasReached(file, keepMs));
     if (expiredBase === undefined) return;
-    const horizon = horizonOf(usable, expiredBase);
+    const horizon = retentionHorizonOf(usable, expiredBase);
     const expired = catalog.files.filter((file) => file.order < horizon.order && file !== marker?.file);
     const announced = marker?.chain.keptFrom ?? 0;
     const needsCheck = expired.length > 0 && horizon.order > Math.max(announced, this.keptFrom);
@@ -86,7 +86,7 @@ export class ArchiveRetention {
     const cutoffMs = Math.min(nodeMs, clock.wallMs()) - keepMs;
     // Unlike its time, the order of a base is not set back by a slow clock.
     const expired = catalog.files.filter(({ kind, order }) => kind === 'base' && order <= cutoffMs);
-    return expired.find((base) => horizonOf(catalog, base) !== catalog.files[0]);
+    return expired.find((base) => retentionHorizonOf(catalog, base) !== catalog.files[0]);
   }
 
   /** Safety: if the oldest base that stays is corrupt, its points need the chain before it. */
@@ -132,7 +132,7 @@ export class ArchiveRetention {
  *
  * Safety: `base` stays with everything after it, and so does the route to every point that stays.
  */
-export function horizonOf(catalog: Catalog, base: ArchiveFile): ArchiveFile {
+export function retentionHorizonOf(catalog: Catalog, base: ArchiveFile): ArchiveFile {
   let horizon = base;
   for (const file of catalog.files.toReversed()) {
     if (file.order < horizon.order) break;

@@ -13,7 +13,7 @@ export function callerCell(caller: ReportedCallers | undefined): string {
 }
 
 /** The caller with the largest share, and that share. */
-export function shareCells([first]: readonly ReportedShare[]): string[] {
+export function callerShareCells([first]: readonly ReportedShare[]): string[] {
   return [callerCell(first), first === undefined ? '' : `${Math.round(100 * first.share)}%`];
 }
 

@@ -4,7 +4,7 @@ import { refusePattern, type LiteralFlags } from '../keys/pattern.ts';
 import { printLines, printNotice, withStore, type ClientFlags } from '../session/session.ts';
 import { fittedTable, outputWidth } from '../terminal/fitting.ts';
 import { ProgressBar } from '../terminal/progress.ts';
-import { bytesCell, missingLines, shareCells, targetCell } from './cells.ts';
+import { bytesCell, missingLines, callerShareCells, targetCell } from './cells.ts';
 
 export interface DuFlags extends ClientFlags, LiteralFlags {
   readonly delimiter: string;
@@ -36,7 +36,7 @@ export function duLines(report: SizesReport, width = Infinity): string[] {
 
 function rowsOf({ keys, bytes, entries }: SizesReport): string[][] {
   const rows = entries.map((entry) => {
-    const writes = [bytesCell(entry.writtenBytesPerSecond), ...shareCells(entry.writers)];
+    const writes = [bytesCell(entry.writtenBytesPerSecond), ...callerShareCells(entry.writers)];
     return [bytesCell(entry.bytes), String(entry.keys), ...writes, targetCell(entry)];
   });
   const otherKeys = entries.reduce((rest, entry) => rest - entry.keys, keys);

@@ -1,7 +1,7 @@
 /** The text of `flotilla top`. */
 import type { ReportedLoad, TopReport, TopRow } from '../../client/connect.ts';
 import { fittedTable } from '../terminal/fitting.ts';
-import { bytesCell, callerCell, missingLines, shareCells, targetCell } from './cells.ts';
+import { bytesCell, callerCell, missingLines, callerShareCells, targetCell } from './cells.ts';
 
 const loadHeading = ['COST/S', 'CALLS/S', 'READ/S', 'WRITTEN/S', 'REFUSED/S', 'MOSTLY'];
 const sortedColumns = { cost: 'COST/S', calls: 'CALLS/S', read: 'READ/S', written: 'WRITTEN/S', refusals: 'REFUSED/S' };
@@ -20,7 +20,7 @@ export function topLines(report: TopReport, { limit, sort }: TopLayout, width = 
   const fit = { width, callers: 'CALLER', optional };
   const section = (heading: string[], rows: readonly string[][]): string[] =>
     rows.length === 0 ? [] : ['', ...fittedTable([heading, ...rows.slice(0, limit)], fit)];
-  const rowOf = (row: TopRow): string[] => [...loadCells(row), ...shareCells(row.callers), nameCell(row)];
+  const rowOf = (row: TopRow): string[] => [...loadCells(row), ...callerShareCells(row.callers), nameCell(row)];
   const callers = tables.callers.map((row) => [
     ...loadCells(row),
     `${row.watches}`,
@@ -28,7 +28,7 @@ export function topLines(report: TopReport, { limit, sort }: TopLayout, width = 
     callerCell(row),
   ]);
   const watches = tables.watches.map((row) => {
-    return [`${row.watches}`, bytesCell(row.readBytesPerSecond), ...shareCells(row.callers), nameCell(row)];
+    return [`${row.watches}`, bytesCell(row.readBytesPerSecond), ...callerShareCells(row.callers), nameCell(row)];
   });
   return [
     `last ${lastMs / 1000} s${sampled ? ', sampled' : ''}: ${rate(total.callsPerSecond)} calls/s, ` +

@@ -19,7 +19,7 @@ export interface Ticket {
   readonly release: () => void;
 }
 
-interface Slot {
+interface RetrySlot {
   readonly number: number;
   sequence: number;
 }
@@ -29,7 +29,7 @@ interface Issued {
   readonly renewAtMs: number;
   readonly endsAtMs: number;
   /** Free slots by partition. A slot has a record in every partition that it writes to, so it stays with one. */
-  readonly pools: Map<number | undefined, Slot[]>;
+  readonly pools: Map<number | undefined, RetrySlot[]>;
   slots: number;
 }
 
@@ -57,11 +57,11 @@ export class Sessions {
   }
 
   take(): Ticket {
-    return this.isOpen ? this.takeSlot(undefined) : { key: randomUUID(), release: () => undefined };
+    return this.isOpen ? this.takeRetrySlot(undefined) : { key: randomUUID(), release: () => undefined };
   }
 
   /** Always a session's key, which a shared request needs. The caller has just seen that the session is open. */
-  takeSlot(partition: number | undefined): Ticket {
+  takeRetrySlot(partition: number | undefined): Ticket {
     const issued = this.#issued;
     if (issued === undefined) throw new Error('no session is open');
     const pool = issued.pools.get(partition) ?? [];

@@ -1,7 +1,7 @@
 /** Reads a streamed response at the consumer's pace, as chunks or as lines. */
 import { finished, type Readable } from 'node:stream';
 import { clearTimeout, setTimeout } from '../../base/real-timers.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import { clientLimits } from '../limits.ts';
 import { reasonOf } from './attempt.ts';
 
@@ -36,7 +36,7 @@ export class BodyReader {
         if (chunk === undefined) return;
         let from = 0;
         for (let end = chunk.indexOf(lineEnd); end !== -1; end = chunk.indexOf(lineEnd, from)) {
-          if (isTurnOver()) await waitForTurn();
+          if (isEventLoopTurnOver()) await waitForEventLoopTurn();
           yield partialBytes === 0
             ? chunk.toString('utf8', from, end)
             : Buffer.concat([...partial.splice(0), chunk.subarray(from, end)]).toString();
@@ -56,7 +56,7 @@ export class BodyReader {
     this.#start(silenceMs);
     try {
       for (let chunk; (chunk = await this.#next()) !== undefined;) {
-        if (isTurnOver()) await waitForTurn();
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         yield chunk;
       }
     } finally {

@@ -15,7 +15,7 @@ import type { Mirror } from '../watch/mirror.ts';
 import type { LockFollower, SharedQueue } from './idle-locks.ts';
 import { leaseLimits } from './limits.ts';
 import { holderIn } from './queue-watch.ts';
-import { pause } from './slots.ts';
+import { pause } from './keyed-semaphore.ts';
 
 export interface ObservationSource {
   readonly follower: LockFollower;

@@ -17,7 +17,7 @@ import { leaseLimits } from './limits.ts';
 import type { LockName } from './lock-names.ts';
 import { holderIn, type QueueCopy } from './queue-watch.ts';
 import { read } from './requests.ts';
-import { pause } from './slots.ts';
+import { pause } from './keyed-semaphore.ts';
 
 export class Parking {
   readonly #connection: LeaseConnection;

@@ -6,7 +6,7 @@ import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import type { LockHolder } from '../options/leases.ts';
 import type { WatchChange, WatchEvent } from '../options/watch.ts';
 import { leaseLimits } from './limits.ts';
-import { pause } from './slots.ts';
+import { pause } from './keyed-semaphore.ts';
 
 /** Starts a watch with `initial` and `bookmarks`. */
 export type WatchPrefix = (prefix: Buffer, signal: AbortSignal) => AsyncIterable<WatchEvent>;

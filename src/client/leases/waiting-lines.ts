@@ -5,7 +5,7 @@
  * Nothing here affects who gets the lock, because a resting contender keeps its key in the cluster's queue.
  */
 import { leaseLimits } from './limits.ts';
-import { pause, Slots } from './slots.ts';
+import { pause, KeyedSemaphore } from './keyed-semaphore.ts';
 
 interface Place {
   readonly revision: number;
@@ -22,9 +22,9 @@ export class WaitingLines {
   /** The requests in flight that wait for a lock. */
   openRequests = 0;
   /** By partition. A burst of contenders starts a few at a time, and reuses the leases of those that have finished. */
-  readonly starts = new Slots(leaseLimits.concurrentStartsMax);
+  readonly starts = new KeyedSemaphore(leaseLimits.concurrentStartsMax);
   /** By lock, for requests that only join the queue. The waiters of a stuck lock must not use up the connections. */
-  readonly joins = new Slots(leaseLimits.concurrentJoinsMax);
+  readonly joins = new KeyedSemaphore(leaseLimits.concurrentJoinsMax);
   readonly #lines = new Map<string, Line>();
 
   /** Call `leave` on the ticket when the wait ends. */

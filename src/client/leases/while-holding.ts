@@ -4,7 +4,7 @@ import { FlotillaError, hasCode } from '../flotilla-error.ts';
 import type { Contender } from './contender.ts';
 import { leaseLimits } from './limits.ts';
 import { contenders, type Lock, type LockWork } from './lock.ts';
-import { pause } from './slots.ts';
+import { pause } from './keyed-semaphore.ts';
 
 /** A function that releases the lock itself declares that the rest of its work needs none. */
 export async function whileHolding<Result>(lock: Lock, work: LockWork<Result>): Promise<Result> {

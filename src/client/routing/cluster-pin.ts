@@ -102,13 +102,13 @@ export class ClusterPin {
     const startedAtMs = performance.now();
     const isVerified = this.#exchanger.pooled.sessionWith(node)?.verified === true && this.#guard.allows(node);
     // Like a stream, an upload has its own connection.
-    const admitted = isVerified && request.upload === undefined ? request : await this.#admit(request);
-    if ('type' in admitted) {
+    const identified = isVerified && request.upload === undefined ? request : await this.#awaitIdentity(request);
+    if ('type' in identified) {
       // Deferred, so that the caller records the failure before a queued call chooses its node.
       if (request.unqueued !== true) setImmediate(() => this.#exchanger.connections.giveBack(node));
-      return this.#markOwnStall(admitted, startedAtMs);
+      return this.#markOwnStall(identified, startedAtMs);
     }
-    const sent = this.#timeoutLimit.apply(admitted);
+    const sent = this.#timeoutLimit.apply(identified);
     const response = await this.#exchanger.send(this.#pinned(sent));
     return this.#markOwnStall(this.#checkResponse(sent, response) ?? response, startedAtMs);
   }
@@ -116,9 +116,9 @@ export class ClusterPin {
   /** Like `openLines`. Always checks: a stream has its own connection, so it would not notice dead pooled ones. */
   async openLines(request: HttpRequest, signal: AbortSignal): Promise<LineStream | NodeResponse | HttpFailure> {
     const startedAtMs = performance.now();
-    const admitted = await this.#admit(request, signal);
-    if ('type' in admitted) return this.#markOwnStall(admitted, startedAtMs);
-    const sent = this.#timeoutLimit.apply(admitted);
+    const identified = await this.#awaitIdentity(request, signal);
+    if ('type' in identified) return this.#markOwnStall(identified, startedAtMs);
+    const sent = this.#timeoutLimit.apply(identified);
     const response = await openLines(this.#pinned(sent), this.#exchanger.pooled.dialerFor(request.node), signal);
     const failure = this.#checkResponse(sent, response);
     if (failure !== undefined && response.type === 'stream') response.close();
@@ -187,7 +187,7 @@ export class ClusterPin {
   }
 
   /** Waits for the identity check of the address, and returns the request with the time that it has left. */
-  async #admit(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
+  async #awaitIdentity(request: HttpRequest, signal?: AbortSignal): Promise<HttpRequest | Rejection> {
     const { node } = request;
     let { timeoutMs } = request;
     if (!this.#guard.allows(node)) return { ...failureOf('is not a member of the cluster'), noEffect: true };

@@ -65,7 +65,7 @@ export class MapLoader {
     this.#parts.leaders.setMap(partitions as readonly PartitionStatus[], urls);
   }
 
-  /** By node id. A joining node is not trusted with the token until the cluster has admitted it. */
+  /** By node id. A joining node is not trusted with the token until the cluster has approved it. */
   #usableUrls(members: readonly NodeStatus[]): Map<string, string> {
     const { nodes, guard } = this.#parts;
     const present = members.flatMap(({ nodeId, http, state }) => {

@@ -158,7 +158,7 @@ export class Nodes {
     return this.isUsable(node) && this.distances.isShortcut(node, leader);
   }
 
-  randomizeTurn(): void {
+  randomizeRoundRobin(): void {
     this.#turn = Math.floor(Math.random() * this.count);
   }
 

@@ -1,7 +1,7 @@
 /** One run of a transaction's function: what it has read, and the writes that it has buffered. */
 import { isUint8Array } from 'node:util/types';
 import { operationsMax } from '../../api/limits.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import { optionCheckers, withAmount, withPrefix, type Overloaded } from '../arguments/arguments.ts';
 import type { OptionChecker } from '../arguments/option-checker.ts';
 import { bytesOf, keyBytes } from '../calls/request-parts.ts';
@@ -67,7 +67,7 @@ export class TransactionAttempt implements Tx {
     try {
       const entry = await this.#lookUp(name);
       // A key that was read or written before needs no request.
-      if (isTurnOver()) await waitForTurn();
+      if (isEventLoopTurnOver()) await waitForEventLoopTurn();
       return entry;
     } finally {
       this.#inFlight.end();
@@ -101,7 +101,7 @@ export class TransactionAttempt implements Tx {
       keys: this.#keys,
       buffer: this.#buffer,
       fetch: (whole, part, request) => this.#inFlight.count(this.#fetch(whole, part, request)),
-      waitForTurn: () => this.#inFlight.count(waitForTurn()),
+      waitForEventLoopTurn: () => this.#inFlight.count(waitForEventLoopTurn()),
       checkOpen: () => this.#checkOpen(),
     });
     return this.#ranges.scan(range) as AsyncIterable<never>;

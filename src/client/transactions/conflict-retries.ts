@@ -13,7 +13,7 @@ export interface ConflictRetriesOptions {
   /** The application's `timeoutMs`, if it set one. */
   readonly timeoutMs: number | undefined;
   readonly limits: CallLimits;
-  readonly turns: KeyTurns;
+  readonly keyTurns: KeyTurns;
 }
 
 /** Keys and ranges are named as in `key-names.ts`. */
@@ -77,10 +77,10 @@ export class ConflictRetries {
   /** Queues for the keys that are busy. An attempt queues only once, so it never waits while holding a turn. */
   willRead(names: readonly string[]): void {
     if (this.#ticket !== undefined) return;
-    const busy = [...new Set(names)].filter((name) => this.#options.turns.isBusy(name));
+    const busy = [...new Set(names)].filter((name) => this.#options.keyTurns.isBusy(name));
     if (busy.length === 0) return;
     this.#lastConflict ??= { suspects: busy };
-    this.#hasQueuedLate = this.#readWithoutTicket.some((name) => this.#options.turns.isBusy(name));
+    this.#hasQueuedLate = this.#readWithoutTicket.some((name) => this.#options.keyTurns.isBusy(name));
     this.#waiting = this.#waitForTurn(busy, false);
     // The reads report its failure, if the function gets as far as making one.
     this.#waiting.catch(() => undefined);
@@ -113,12 +113,12 @@ export class ConflictRetries {
    * of this store has the turn on one of them: the attempt has then lost, without a request. Throws after the deadline.
    */
   maybeWrite(names: readonly string[], timeoutMsMax?: number): CallLimits | undefined {
-    const { turns } = this.#options;
+    const { keyTurns } = this.#options;
     const limits = this.#limits(requestMsMin, timeoutMsMax);
     this.#written = names;
     if (this.#ticket?.state !== 'holding' && names.length > 0) {
-      if (names.some((name) => turns.isBusy(name))) return undefined;
-      if (!names.some((name) => turns.hasQueue(name))) this.#ticket = this.#join(names, true, () => undefined);
+      if (names.some((name) => keyTurns.isBusy(name))) return undefined;
+      if (!names.some((name) => keyTurns.hasQueue(name))) this.#ticket = this.#join(names, true, () => undefined);
     }
     this.#writeAtMs = performance.now();
     return limits;
@@ -126,7 +126,7 @@ export class ConflictRetries {
 
   /** Resolves when the next attempt may start. Throws if that attempt could not finish in time. */
   async retry(conflict: Conflict): Promise<void> {
-    const { turns } = this.#options;
+    const { keyTurns } = this.#options;
     const tookMs = performance.now() - this.#attemptAtMs;
     this.#conflicts += 1;
     this.#lastConflict = conflict;
@@ -135,7 +135,7 @@ export class ConflictRetries {
 
     const [lost, written] = [this.#ticket, this.#written];
     // A key that calls only read needs no queue.
-    const queued = conflict.read.filter((name) => turns.hasQueue(name));
+    const queued = conflict.read.filter((name) => keyTurns.hasQueue(name));
     const names = [...new Set([...written, ...queued, ...(conflict.shared ?? [])])];
     this.#ticket = this.#waiting = this.#writeAtMs = undefined;
     this.#written = [];
@@ -143,14 +143,14 @@ export class ConflictRetries {
     this.#hasQueuedLate = false;
     // Joining before leaving keeps a queue, and its count of losses, alive.
     const waiting = this.#waitForTurn(names, true);
-    if (lost !== undefined) turns.finish(lost, { tookMs, written, succeeded: false });
+    if (lost !== undefined) keyTurns.finish(lost, { tookMs, written, succeeded: false });
     await waiting;
   }
 
   /** Call it once, however the call ends. */
   end(succeeded: boolean): void {
     const attempt = { tookMs: performance.now() - this.#attemptAtMs, written: this.#written, succeeded };
-    if (this.#ticket !== undefined) this.#options.turns.finish(this.#ticket, attempt);
+    if (this.#ticket !== undefined) this.#options.keyTurns.finish(this.#ticket, attempt);
   }
 
   /** The error to throw for a failed write. A timeout after conflicts is attributed to the conflicts. */
@@ -178,7 +178,7 @@ export class ConflictRetries {
     const nowMs = performance.now();
     const spanMs =
       this.#ticket?.state === 'holding'
-        ? 2 * (nowMs - writeAtMs) * 2 ** this.#options.turns.lose(this.#ticket)
+        ? 2 * (nowMs - writeAtMs) * 2 ** this.#options.keyTurns.lose(this.#ticket)
         : (nowMs - this.#attemptAtMs) * 2 ** this.#conflicts;
     const waitMs = Math.random() * Math.min(backOffMsMax, spanMs, this.#spareMs());
     return pause(waitMs, this.#options.limits.signal);
@@ -186,7 +186,7 @@ export class ConflictRetries {
 
   /** Ends early on an abort, which the next request then reports. */
   async #waitForTurn(names: readonly string[], isRetry: boolean): Promise<void> {
-    const { turns, limits } = this.#options;
+    const { keyTurns, limits } = this.#options;
     let wake = (): void => undefined;
     const ticket = names.length === 0 ? undefined : this.#join(names, isRetry, () => wake());
     this.#ticket = ticket;
@@ -196,14 +196,14 @@ export class ConflictRetries {
       if (this.#spareMs() <= 0) break;
     }
     const isLate = this.#spareMs() <= 0 && limits.signal?.aborted !== true;
-    if (ticket !== undefined && (isLate || ticket.state === 'waiting')) turns.leave(ticket);
+    if (ticket !== undefined && (isLate || ticket.state === 'waiting')) keyTurns.leave(ticket);
     if (isLate) throw this.#outOfTime();
     if (ticket?.state !== 'ended') this.#turns += 1;
     this.#attemptAtMs = performance.now();
   }
 
   #join(names: readonly string[], isRetry: boolean, wake: () => void): Ticket {
-    return this.#options.turns.join({
+    return this.#options.keyTurns.join({
       names,
       isRetry,
       isInFunction: () => this.#isRunning && this.#reading === 0,

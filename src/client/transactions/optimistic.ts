@@ -38,12 +38,12 @@ export async function runOptimistic<Result>(
     );
   }
   const { timeoutMs } = options;
-  const turns = KeyTurns.of(source.connection.operations);
+  const keyTurns = KeyTurns.of(source.connection.operations);
   const retries = new ConflictRetries({
     call: 'transaction',
     timeoutMs,
     limits: source.connection.limits(options),
-    turns,
+    keyTurns,
   });
   let succeeded = false;
   try {

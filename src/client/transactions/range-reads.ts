@@ -8,7 +8,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { rangesMax } from '../../api/limits.ts';
-import { isTurnOver } from '../../base/turns.ts';
+import { isEventLoopTurnOver } from '../../base/event-loop-turns.ts';
 import { invalidArgument } from '../flotilla-error.ts';
 import { contains, folderOf, partAfter, partThrough } from '../keys/key-range.ts';
 import type { KeySpace } from '../keys/key-space.ts';
@@ -34,7 +34,7 @@ export interface RangeSource {
   /** Fetches a page of `range`, which is a part of the scan `whole`. Keys are relative to the namespace. */
   readonly fetch: (whole: Listing, range: Listing, request: PageRequest) => Promise<FetchedPage>;
   /** Lets the event loop run. The scan counts as a read in flight meanwhile. */
-  readonly waitForTurn: () => Promise<void>;
+  readonly waitForEventLoopTurn: () => Promise<void>;
   /** Throws once the function has returned. */
   readonly checkOpen: () => void;
 }
@@ -82,7 +82,7 @@ export class TransactionScans {
       const last = [...stored.keys()].at(-1);
       const covered = cursor === undefined ? own : own.filter((name) => last !== undefined && order(name, last) <= 0);
       for (const name of [...new Set([...stored.keys(), ...own.splice(0, covered.length)])].sort(order)) {
-        if (isTurnOver()) await this.#source.waitForTurn();
+        if (isEventLoopTurnOver()) await this.#source.waitForEventLoopTurn();
         this.#source.checkOpen();
         scan.through = name;
         const isFolder = folderOf(range, bytesNamed(name)) !== undefined;

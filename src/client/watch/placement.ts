@@ -69,7 +69,7 @@ export class WatchPlacement {
 
   avoid(leader: string): void {
     // Otherwise, clients that have one watch each would all continue with the same node.
-    if (!this.#isAvoided(leader)) this.#nodes.randomizeTurn();
+    if (!this.#isAvoided(leader)) this.#nodes.randomizeRoundRobin();
     this.#avoidedUntilMs.set(leader, performance.now() + avoidMs);
     this.#routing.probeAll();
   }

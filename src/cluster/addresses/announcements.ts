@@ -114,7 +114,7 @@ export class Announcements {
     });
   }
 
-  /** A node that rejoins without its data has a later membership, and its admission records its address. */
+  /** A node that rejoins without its data has a later membership, and its join records its address. */
   #isCurrent(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): boolean {
     const { identity, map } = this.#ports;
     const newest = identity.peer(nodeId);

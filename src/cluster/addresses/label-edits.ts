@@ -25,7 +25,7 @@ export function editedLabels(labels: Labels, edits: Labels = {}): Labels | undef
 }
 
 /** A wiped member keeps the labels that its request omits. A removed one does so only at the same address. */
-export function labelsAtAdmission(node: NodeDescriptor, known: MapNode | undefined): Labels {
+export function labelsAtJoin(node: NodeDescriptor, known: MapNode | undefined): Labels {
   const isReturning = known !== undefined && (known.standing !== 'removed' || known.peer === node.peer);
   const labels = trimmedLabels({ ...(isReturning && known.labels), ...node.labels });
   return filterLabels(labels, (name, value) => value !== '' || (name !== 'zone' && name !== 'host'));

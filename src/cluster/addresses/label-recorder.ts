@@ -8,7 +8,7 @@ import { memberNodes } from '../map/partition-map.ts';
 import type { NodeRecord, Revised } from '../map/records.ts';
 import type { RecordChange } from '../metadata/writer.ts';
 import { editedLabels, labelsSettleMs } from './label-edits.ts';
-import { admittedRecord, type RecordAddressesPorts } from './record-addresses.ts';
+import { joinedNodeRecord, type RecordAddressesPorts } from './record-addresses.ts';
 
 export interface LabelRecorderPorts extends RecordAddressesPorts {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -46,7 +46,7 @@ export class LabelRecorder {
   #changedRecords(): Revised<NodeRecord>[] {
     const { map } = this.#ports;
     return map.nodes.flatMap(({ nodeId }) => {
-      const known = admittedRecord(this.#ports, nodeId);
+      const known = joinedNodeRecord(this.#ports, nodeId);
       if (known === undefined) return [];
       const labels = editedLabels(known.record.labels, map.announced(nodeId)?.labelEdits);
       return labels === undefined ? [] : { record: { ...known.record, labels }, revision: known.revision };

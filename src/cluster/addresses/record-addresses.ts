@@ -22,7 +22,7 @@ export async function recordAddresses(
   for (const { nodeId } of map.nodes) {
     // Read for each node, because the map may change during a write.
     const node = map.announced(nodeId);
-    const known = admittedRecord({ map, state }, nodeId);
+    const known = joinedNodeRecord({ map, state }, nodeId);
     if (node === undefined || known === undefined || haveSameAddresses(node, known.record) || !isUp(nodeId)) continue;
     const { http, peer } = node;
     // The membership does not change: the node has kept its data and its votes.
@@ -34,7 +34,7 @@ export async function recordAddresses(
 }
 
 /** Undefined for a joining or removed node. An initial member that has no record yet gets one with revision 0. */
-export function admittedRecord(
+export function joinedNodeRecord(
   { map, state }: Pick<RecordAddressesPorts, 'map' | 'state'>,
   nodeId: NodeId,
 ): Revised<NodeRecord> | undefined {

@@ -99,7 +99,7 @@ export class EventLog {
   }
 
   peerDown(node: NodeId): void {
-    // An admitted node closes its port and reopens it as a member. The map may list it as up before that.
+    // A node that has joined closes its port and reopens it as a member. The map may list it as up before that.
     if (this.#newcomers.has(node) || !this.#isExpected(node)) return;
     const loss = this.#record({ type: 'node_down', node, detail: `${node} became unreachable` });
     this.#lostPeers.set(node, { loss, isGone: false });

@@ -48,7 +48,7 @@ export function missingConnections(
   map: Pick<PartitionMap, 'nodes'>,
   peers: readonly Connections[],
 ): NodeMeasurements['missingConnections'] {
-  // A joining node connects to the others only once it has been admitted.
+  // A joining node connects to the others only once it has been approved.
   const members = new Set(memberNodes(map).flatMap(({ nodeId, standing }) => (standing === 'joining' ? [] : nodeId)));
   const lacking = (direction: 'connected' | 'inbound'): NodeId[] =>
     peers.filter((peer) => !peer[direction] && !peer.isOutside && members.has(peer.nodeId)).map(({ nodeId }) => nodeId);

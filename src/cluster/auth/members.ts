@@ -50,7 +50,7 @@ export class AuthMembers {
   }
 
   register(server: RpcRegistry): void {
-    // A node that is not a member yet gets its promise from bootstrap or admission.
+    // A node that is not a member yet gets its promise from bootstrap or its join approval.
     const isMember = (): boolean => this.#ports.identity.identity().formation.phase === 'formed';
     server.register(authSyncRpc, () => (isMember() ? this.#refreshAndReport() : null));
   }

@@ -1,9 +1,9 @@
 /** Checks, plans and records the changes that operators request. The controller's passes then carry them out. */
 import type { Clock } from '../../base/clock.ts';
 import { autoFactor } from '../../topology/replication.ts';
-import { labelsAtAdmission } from '../addresses/label-edits.ts';
+import { labelsAtJoin } from '../addresses/label-edits.ts';
 import type { ChangeOptions, ClusterChange, ClusterChangeOutcome, NodeAddition } from '../admin/change-types.ts';
-import type { Admission } from './members/admission.ts';
+import type { Joins } from './members/joins.ts';
 import { autoFactorRaise, factorAfterJoin, isRaiseDue } from './members/auto-factor.ts';
 import type { MoveStarter } from './moves/move-starter.ts';
 import type { PartitioningGoal } from './splits/partitioning-goal.ts';
@@ -21,7 +21,7 @@ import type { ClusterView } from './cluster-view.ts';
 
 export interface RequestedChangesPorts extends ControllerPorts {
   readonly view: ClusterView;
-  readonly admission: Admission;
+  readonly joins: Joins;
   readonly removals: Removals;
   readonly moveStarter: MoveStarter;
   readonly teams: TeamsGoal;
@@ -90,9 +90,9 @@ export class RequestedChanges {
   }
 
   async #add(given: NodeAddition, { dryRun, deadlineAt }: ChangeOptions): Promise<ClusterChangeOutcome> {
-    const { map, admission, partitioning, view } = this.#ports;
-    const node = { ...given, labels: labelsAtAdmission(given, map.node(given.nodeId)) };
-    const found = await admission.check(node, deadlineAt);
+    const { map, joins, partitioning, view } = this.#ports;
+    const node = { ...given, labels: labelsAtJoin(given, map.node(given.nodeId)) };
+    const found = await joins.check(node, deadlineAt);
     if ('refused' in found) {
       const { refused: detail, mayPass } = found;
       return { type: 'refused', detail, ...(mayPass && { mayPass }) };
@@ -112,7 +112,7 @@ export class RequestedChanges {
       ],
     };
     if (dryRun) return { type: 'accepted', plan };
-    const begun = await admission.begin(node, found, deadlineAt);
+    const begun = await joins.begin(node, found, deadlineAt);
     return begun ? { type: 'accepted', plan } : notWritten;
   }
 

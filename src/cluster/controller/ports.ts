@@ -3,7 +3,7 @@ import type { Config } from '../../config/config.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { StatusReports } from '../admin/status.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';
-import type { AdmissionPorts } from './members/admission.ts';
+import type { JoinsPorts } from './members/joins.ts';
 import type { PartitioningPorts } from './splits/partitioning.ts';
 import type { MovesPorts } from './moves/moves.ts';
 import type { Revocations } from './members/revocations.ts';
@@ -13,14 +13,14 @@ import type { LevelRaiserPorts } from '../features/level-raiser.ts';
 
 export interface ControllerPorts
   extends
-    Omit<AdmissionPorts, 'limits'>,
+    Omit<JoinsPorts, 'limits'>,
     Omit<MovesPorts, 'limits' | 'confirm' | 'isUp' | 'map'>,
     Pick<TeamsGoalPorts, 'hasBootstrapped'>,
     Pick<PartitioningPorts, 'largeTags' | 'splitDelay' | 'spaceOf'> {
-  readonly transport: AdmissionPorts['transport'] & Pick<Transport, 'linked'>;
+  readonly transport: JoinsPorts['transport'] & Pick<Transport, 'linked'>;
   readonly config: Pick<Config, 'placement' | 'raft' | 'storage'>;
   readonly splitHost: SplitsPorts['splitHost'];
-  readonly levels: AdmissionPorts['levels'] & LevelRaiserPorts['levels'];
+  readonly levels: JoinsPorts['levels'] & LevelRaiserPorts['levels'];
   readonly levelExchange: LevelRaiserPorts['levelExchange'];
   readonly revocations: Pick<Revocations, 'revoke'>;
   readonly replicas: Pick<LocalReplicas, 'leader' | 'execute'>;

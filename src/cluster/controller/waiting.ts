@@ -81,7 +81,7 @@ function unplannable(cluster: Cluster, id: PartitionId): BlockReason | undefined
   const held = placementOf(cluster, id);
   if (held.length === replicationFactor && !held.some((nodeId) => isLeaving(cluster, nodeId))) return undefined;
   const staying = memberNodes(map).filter(({ standing }) => standing !== 'draining');
-  // A node that is about to be admitted may take the replica. If it is not admitted, its join is listed.
+  // A node that is about to join may take the replica. If it is not approved, its join is listed.
   if (staying.some(({ nodeId, standing }) => standing === 'joining' && isUp(nodeId))) return undefined;
   const nodes = staying.map(({ nodeId }) => nodeId);
   const others = nodes.filter((nodeId) => !held.includes(nodeId));

@@ -7,13 +7,13 @@ import { levelReportSchema } from './level-report.ts';
 
 /** The state that a prospective member reports. */
 const joinStateSchema = v.variant('phase', [
-  /** The node has no data and waits to be admitted. */
+  /** The node has no data and waits to join. */
   v.object({
     phase: v.literal('joining'),
     nonce: v.string(),
     clusterName: v.string(),
     levels: levelReportSchema,
-    /** Only a version before 0.8 omits it, which admission refuses. */
+    /** Only a version before 0.8 omits it, and such a node may not join. */
     space: field.lenient(nodeSpaceSchema),
   }),
   v.object({ phase: v.literal('member'), clusterId: v.string(), incarnation: field.count, levels: levelReportSchema }),

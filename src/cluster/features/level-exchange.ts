@@ -49,7 +49,7 @@ export class LevelExchange {
 
   register(server: RpcRegistry): void {
     server.register(levelRaiseRpc, ({ clusterId, levels }) => {
-      // A node that is not yet a member gets its levels from bootstrap or admission.
+      // A node that is not yet a member gets its levels from bootstrap or its join approval.
       if (this.#mayStore(clusterId)) this.#ports.levels.raise(levels);
       return this.#ports.levels.report();
     });

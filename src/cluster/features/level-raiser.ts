@@ -7,7 +7,7 @@
  *
  * Safety: once a level is active, no build below it can host a replica, where it would stop at an unknown command.
  * - Only durable promises count. A node that merely runs a new build could be downgraded afterwards.
- * - A node that is added after step 1 promises the level as part of its admission. One that was checked before step 1
+ * - A node that is added after step 1 promises the level as part of its join. One that was checked before step 1
  *   is either a member by then, or its addition fails, because that write compares the revision of the level record.
  * - A member that has not promised yet may run an old build, lead the metadata group and add nodes without any check.
  *   So the members are read linearizably after the promises have arrived, when no such controller can exist any more.

@@ -45,7 +45,7 @@ export interface GroupHostOptions {
   readonly config: Config;
   readonly replicaLimits: ReplicaOptions['limits'];
   readonly map: LiveMap;
-  readonly history?: WatchedLogs;
+  readonly logHolds?: WatchedLogs;
   readonly nodeId: NodeId;
   /** The node's start counter. */
   readonly incarnation: number;
@@ -125,7 +125,7 @@ export class GroupHost {
 
   constructor(options: GroupHostOptions) {
     const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
-    const { disks, history, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
+    const { disks, logHolds, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
     const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
     const replicas = (): readonly Replica[] => this.replicas.all();
     const wake = (driven: Driven): void => this.#loop.wake(driven);
@@ -245,14 +245,14 @@ export class GroupHost {
         diskWaitMs: () => options.admission.waitMs,
         holdWrite: options.holdWrite,
         rangeSlots: this.scheduler.ranges,
-        takeTurn: this.scheduler.requests.takeTurn,
+        takeSchedulerTurn: this.scheduler.requests.takeSchedulerTurn,
         quotas: options.quotas,
         onLeasesDue,
         onTransactionOverdue,
         onFailure,
       },
       snapshots: this.#snapshots,
-      history,
+      logHolds,
       metadata,
     });
     this.replication = new ReplicationWatch({

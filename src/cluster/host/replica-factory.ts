@@ -23,7 +23,7 @@ type SharedOptions = Pick<
   | 'diskWaitMs'
   | 'holdWrite'
   | 'rangeSlots'
-  | 'takeTurn'
+  | 'takeSchedulerTurn'
   | 'quotas'
   | 'onLeasesDue'
   | 'onTransactionOverdue'
@@ -45,7 +45,7 @@ export interface ReplicaFactoryOptions {
   readonly firstLeader: NodeId | undefined;
   readonly shared: SharedOptions;
   readonly snapshots: Pick<SnapshotHost, 'due' | 'pinnedIndex'>;
-  readonly history: WatchedLogs | undefined;
+  readonly logHolds: WatchedLogs | undefined;
   readonly metadata: StateObserver;
 }
 
@@ -66,7 +66,7 @@ export class ReplicaFactory {
     replicaId: ReplicaId,
     { onLeader, onRemoved, onSplitStep }: Pick<ReplicaOptions, 'onLeader' | 'onRemoved' | 'onSplitStep'>,
   ): Replica {
-    const { nodeId, firstLeader, shared, snapshots, history, metadata } = this.#options;
+    const { nodeId, firstLeader, shared, snapshots, logHolds, metadata } = this.#options;
     const { storage, transport, clock, random, wake, stamps, lowDisks, onLeasesDue, onFailure } = shared;
     const isMetadata = partition.id === metadataPartition;
     const isChild = partition.parent !== undefined;
@@ -93,15 +93,15 @@ export class ReplicaFactory {
       diskWaitMs: shared.diskWaitMs,
       holdWrite: shared.holdWrite,
       rangeSlots: shared.rangeSlots,
-      takeTurn: shared.takeTurn,
+      takeSchedulerTurn: shared.takeSchedulerTurn,
       quotas: shared.quotas,
       observer: isMetadata ? metadata : undefined,
       pinnedIndex: (id) => {
         const snapshot = snapshots.pinnedIndex(id);
-        return history?.pinnedIndex(id, snapshot) ?? snapshot;
+        return logHolds?.pinnedIndex(id, snapshot) ?? snapshot;
       },
       catchUps: shared.catchUps,
-      watchedBy: (host) => (isMetadata ? undefined : history?.watchedBy(host)),
+      watchedBy: (host) => (isMetadata ? undefined : logHolds?.watchedBy(host)),
       onSnapshotDue: (due) => snapshots.due(due),
       onRole: (role) => {
         if (role === 'candidate') this.elections.started += 1;

@@ -25,7 +25,7 @@ import type { ResponseBody } from '../../api/schemas.ts';
 export const metadataPartition = 0 as PartitionId;
 
 /**
- * `joining`: registered, but not admitted yet. `draining`: its replicas are being moved away. `removed`: no longer a
+ * `joining`: registered, but not approved yet. `draining`: its replicas are being moved away. `removed`: no longer a
  * member. Reachability is not recorded.
  */
 export type NodeStanding = 'joining' | 'up' | 'draining' | 'removed';
@@ -40,7 +40,7 @@ export interface NodeRecord extends NodeDescriptor {
    * copy of its directory, or the reverse.
    */
   readonly stay: number;
-  /** The start that may be admitted: its nonce while `joining`, `anyStart` or empty while `removed`, else empty. */
+  /** The start that may be approved: its nonce while `joining`, `anyStart` or empty while `removed`, else empty. */
   readonly nonce: string;
 }
 

@@ -1,6 +1,6 @@
 /** Finds the teams of a placement, and measures how scattered it is. */
 import type { NodeIndex } from './draft.ts';
-import type { Members } from './shares.ts';
+import type { Members } from './team-shares.ts';
 
 /** The holders of each partition, in the order of `Draft.partitions`. The first is the metadata group. */
 export type Layout = readonly Members[];

@@ -16,7 +16,7 @@ import {
   type Layout,
   type Team,
 } from './layout.ts';
-import { TeamShares, type Members } from './shares.ts';
+import { TeamShares, type Members } from './team-shares.ts';
 
 /** The most copies for a ring, as a multiple of those for separate teams. */
 const ringCostMax = 1.5;

@@ -28,7 +28,7 @@ import type { Entry, LogIndex } from '../../core/raft/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import { lineageOf, type Lineage } from './lineage.ts';
-import { ShareSpans } from './share-spans.ts';
+import { TransactionShareSpans } from './transaction-share-spans.ts';
 import type { WatchedEvents } from './subscriptions.ts';
 
 /** A position in the history of a partition. */
@@ -122,11 +122,11 @@ const fingerprintedBytes = 256;
 
 export class ChangeLog {
   readonly #options: ChangeLogOptions;
-  readonly #shares: ShareSpans;
+  readonly #shares: TransactionShareSpans;
 
   constructor(options: ChangeLogOptions) {
     this.#options = options;
-    this.#shares = new ShareSpans(options.now().index);
+    this.#shares = new TransactionShareSpans(options.now().index);
   }
 
   /** Call it for each entry that is applied. The events of a share have the revision of its prepare. */

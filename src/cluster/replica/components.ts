@@ -56,7 +56,7 @@ export interface Components {
   readonly transactionIds: TransactionIds;
   readonly applier: Applier;
   readonly reads: LinearizableReads;
-  readonly gate: PrefetchGate;
+  readonly prefetchGate: PrefetchGate;
   readonly pipeline: WritePipeline;
   readonly freshness: Freshness;
   readonly commitLag: CommitLag;
@@ -200,7 +200,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
   const split: SplitAccess = new SplitAccess({
     state: reader,
     totals: () => applier.state,
-    isHeaderCold: (key) => gate.isHeaderCold(key),
+    isHeaderCold: (key) => prefetchGate.isHeaderCold(key),
     onFailure,
     proposals,
     leases,
@@ -245,7 +245,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
   });
   const subscriptions = new Subscriptions({ appliedIndex: () => applier.state.appliedIndex, limits });
   const notices = new CommitNotices({ raft, hosts, watchedBy: options.watchedBy, wake });
-  const largeValues = new LargeValues(reader, options.takeTurn);
+  const largeValues = new LargeValues(reader, options.takeSchedulerTurn);
   const responder = new ReadResponder({
     outcomes,
     largeValues,
@@ -280,7 +280,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     onDue: (read) => responder.answer(read),
   });
   const { prefetcher } = storage;
-  const gate = new PrefetchGate({
+  const prefetchGate = new PrefetchGate({
     outcomes,
     partition,
     prefetcher,
@@ -306,7 +306,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     catchUp,
     writes: options.writes,
     holdWrite: options.holdWrite,
-    gate,
+    prefetchGate,
     locks,
     proposals,
   });
@@ -351,7 +351,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     transactionIds,
     applier,
     reads,
-    gate,
+    prefetchGate,
     pipeline,
     freshness,
     commitLag,

@@ -75,7 +75,7 @@ export class ReplicaDriver {
   }
 
   stop(detail: string): void {
-    const { subscriptions, sweeper, leases, quotas, locks, proposals, reads, gate } = this.#parts;
+    const { subscriptions, sweeper, leases, quotas, locks, proposals, reads, prefetchGate } = this.#parts;
     this.#stopped = true;
     this.#options.stamps?.termEntered();
     subscriptions.stop();
@@ -87,7 +87,7 @@ export class ReplicaDriver {
     locks.clear();
     proposals.stop(detail);
     reads.stop();
-    gate.stop();
+    prefetchGate.stop();
     this.#parts.catchUp.reset();
   }
 
@@ -252,13 +252,13 @@ export class ReplicaDriver {
   }
 
   #persist(persist: Persist): void {
-    const { compactor, logClock, applier, gate, leadership } = this.#parts;
+    const { compactor, logClock, applier, prefetchGate, leadership } = this.#parts;
     const { partition, storage } = this.#options;
     const { install, hardState, truncateFrom, entries, compactThrough } = persist;
     compactor.written(persist);
     // A leader stamped these entries from its own clock and learns nothing from them.
     if (!leadership.leads) logClock.stored(entries);
-    if (!leadership.leads) gate.appended(entries);
+    if (!leadership.leads) prefetchGate.appended(entries);
     const onInstalled = install === undefined ? undefined : applier.onInstalled;
     storage.appendLog({ partition, install, hardState, truncateFrom, entries, compactThrough }, () => {
       this.#durable = appended(this.#durable, persist);

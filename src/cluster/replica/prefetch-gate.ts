@@ -15,7 +15,7 @@ import { EntryKind, type Entry } from '../../core/raft/types.ts';
 import type { Outcomes, ReplicaOutcome } from './outcomes.ts';
 import type { ReadQuery, Waiting, WaitingRead } from './pending.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
-import { slotsFor } from './write/key-queues.ts';
+import { queueSlotsFor } from './write/key-queues.ts';
 
 export interface PrefetchGateOptions {
   readonly outcomes: Outcomes;
@@ -98,7 +98,7 @@ export class PrefetchGate {
     if (isReady && this.#writes.length === 0) return proceed(write);
     const cancelTimer = clock.after(this.#halfTimeMs(deadlineAt), () => this.#releaseWrites(held));
     const admit = (): void => proceed(write);
-    const held: HeldWrite = { deadlineAt, answer, admit, cancelTimer, slots: slotsFor(body), isReady };
+    const held: HeldWrite = { deadlineAt, answer, admit, cancelTimer, slots: queueSlotsFor(body), isReady };
     this.#writes.push(held);
     this.#writeSlots += held.slots;
     this.#releaseWrites();

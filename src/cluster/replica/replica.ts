@@ -96,12 +96,12 @@ export class Replica implements Driven {
 
   /** A linearizable read. */
   read(query: ReadQuery, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void, failOnStall?: boolean): void {
-    this.#parts.gate.read({ query, deadlineAt, answer, failOnStall });
+    this.#parts.prefetchGate.read({ query, deadlineAt, answer, failOnStall });
   }
 
   /** Like `read`, but runs at once if `stamp` confirms this leader. It then throws a StorageCorruption. */
   readWithStamp(read: WaitingRead<ReplicaOutcome>, stamp?: PeerStamp): void {
-    this.#parts.gate.read(read, stamp);
+    this.#parts.prefetchGate.read(read, stamp);
   }
 
   isConfirmableBy(nodeId: NodeId): boolean {
@@ -120,10 +120,11 @@ export class Replica implements Driven {
 
   /** See `PrefetchGate.beforeStaleRead` and `LargeValues`. Throws a StorageCorruption. */
   beforeStaleRead(key: Uint8Array, deadlineAt: number): Promise<unknown> | undefined {
-    const { gate, largeValues } = this.#parts;
-    const prefetching = gate.beforeStaleRead(key, deadlineAt);
+    const { prefetchGate, largeValues } = this.#parts;
+    const prefetching = prefetchGate.beforeStaleRead(key, deadlineAt);
     return (
-      prefetching ?? (largeValues.areRead && !this.isStopped ? largeValues.takeTurn([key], { deadlineAt }) : undefined)
+      prefetching ??
+      (largeValues.areRead && !this.isStopped ? largeValues.takeSchedulerTurn([key], { deadlineAt }) : undefined)
     );
   }
 
@@ -136,9 +137,9 @@ export class Replica implements Driven {
 
   /** The versions of keys as applied here, in any role, unless they are cold. Throws a StorageCorruption. */
   observe(keys: readonly Uint8Array[]): Observation | undefined {
-    const { raft, applier, gate } = this.#parts;
+    const { raft, applier, prefetchGate } = this.#parts;
     const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
-    if (this.isStopped || point.index === 0 || keys.some((key) => gate.isHeaderCold(key))) return undefined;
+    if (this.isStopped || point.index === 0 || keys.some((key) => prefetchGate.isHeaderCold(key))) return undefined;
     // Safety: what a child holds before it opens was never the state of its keys.
     if (!keys.every((key) => ownsKey(this.range(), key))) return undefined;
     return observe(this.#options.storage.state(this.partition), point, keys);
@@ -325,9 +326,9 @@ export class Replica implements Driven {
   }
 
   queues(): ReplicaQueues {
-    const { proposals, reads, gate } = this.#parts;
+    const { proposals, reads, prefetchGate } = this.#parts;
     const messages = this.#driver.queuedMessages;
-    return { messages, writes: proposals.size + gate.heldWrites, reads: reads.size + gate.heldReads };
+    return { messages, writes: proposals.size + prefetchGate.heldWrites, reads: reads.size + prefetchGate.heldReads };
   }
 
   /** The configuration in force, and whether it is known to be committed. */

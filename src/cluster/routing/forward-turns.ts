@@ -16,8 +16,12 @@ export interface ForwardTurnPorts {
 
 const holdsNothing: EndForward = () => undefined;
 
-/** Returns the end of the request's turn if it may be sent now. Otherwise call `waitForTurn`. */
-export function maybeTakeTurn({ links }: ForwardTurnPorts, state: RoutingState, peer: NodeId): EndForward | undefined {
+/** Returns the end of the request's turn if it may be sent now. Otherwise call `waitForForwardTurn`. */
+export function maybeTakeForwardTurn(
+  { links }: ForwardTurnPorts,
+  state: RoutingState,
+  peer: NodeId,
+): EndForward | undefined {
   const { request } = state;
   if (request.type === 'write' && request.body.length >= queuedForwardBytesMin) return undefined;
   if (request.type === 'write' && ignoresLoad(request.body)) return holdsNothing;
@@ -25,7 +29,7 @@ export function maybeTakeTurn({ links }: ForwardTurnPorts, state: RoutingState, 
 }
 
 /** Resolves with the end of the turn, with a refusal, or with 'again' if another leader has become known meanwhile. */
-export async function waitForTurn(
+export async function waitForForwardTurn(
   ports: ForwardTurnPorts,
   state: RoutingState,
   hint: LeaderHint,

@@ -21,7 +21,7 @@ import { bestHint, findDetour, guessLeader, noTerm, willLearnLeader, type Leader
 import { withinGrace } from './calls-in-flight.ts';
 import { Deadlines } from './deadlines.ts';
 import { keyHash } from '../../core/kv/key-hash.ts';
-import { maybeTakeTurn, waitForTurn, type ForwardTurnPorts } from './forward-turns.ts';
+import { maybeTakeForwardTurn, waitForForwardTurn, type ForwardTurnPorts } from './forward-turns.ts';
 import { childOf, forwardRpc, type ForwardedRequest } from './forwarding.ts';
 import { beginRouting, giveUp, type RoutingState } from './routing-state.ts';
 import {
@@ -307,10 +307,10 @@ export class Router {
   }
 
   #forwardTo(state: RoutingState, hint: LeaderHint, isDetour?: true): Promise<KvOutcome | Next> {
-    const endTurn = maybeTakeTurn(this.#ports, state, hint.nodeId);
+    const endTurn = maybeTakeForwardTurn(this.#ports, state, hint.nodeId);
     if (endTurn !== undefined) return this.#send(state, hint, endTurn, isDetour);
     // Safety: a refusal is truthful, because a write is forwarded only while no attempt of `state` may be applied.
-    return waitForTurn(this.#ports, state, hint).then((turn) =>
+    return waitForForwardTurn(this.#ports, state, hint).then((turn) =>
       typeof turn === 'function' ? this.#send(state, hint, turn, isDetour) : turn,
     );
   }

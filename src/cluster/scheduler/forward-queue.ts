@@ -8,7 +8,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { Account } from './account.ts';
 import type { Pace } from './pace.ts';
-import { Shares } from './shares.ts';
+import { CallerSteps } from './caller-steps.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
 import { lastStartOf, WriteWindow } from './write-window.ts';
 
@@ -30,7 +30,7 @@ export class ForwardQueue {
   readonly #clock: Clock;
   readonly #queue: StepQueue;
   readonly #window: WriteWindow;
-  readonly #shares = new Shares();
+  readonly #callerSteps = new CallerSteps();
 
   constructor({ clock, pace, farthestMs }: ForwardQueueOptions) {
     this.#clock = clock;
@@ -42,7 +42,7 @@ export class ForwardQueue {
       turnCostMax: Infinity,
       hasRoom: () => this.#window.hasRoom(clock.monotonicMs()),
       explain: (account) =>
-        `too many large writes wait to be forwarded, and ${this.#shares.describe(account, 'forwarded writes')}`,
+        `too many large writes wait to be forwarded, and ${this.#callerSteps.describe(account, 'forwarded writes')}`,
       wake: () => undefined,
     });
   }
@@ -50,11 +50,11 @@ export class ForwardQueue {
   /** Resolves when the write may be sent, or with a reason once too little of its time is left. */
   take(account: Account, bytes: number, deadlineAt: number): Promise<EndForward | string> {
     const cost = Math.ceil(bytes / bytesPerCost);
-    this.#shares.add(account, 1);
+    this.#callerSteps.add(account, 1);
     return new Promise((resolve) => {
       const start = (): void => resolve(this.#start(account, cost));
       const refuse = (reason: string): void => {
-        this.#shares.add(account, -1);
+        this.#callerSteps.add(account, -1);
         resolve(reason);
       };
       if (this.#queue.maybeStart(cost, false)) return start();
@@ -76,7 +76,7 @@ export class ForwardQueue {
     return (isCommitted) => {
       if (isCommitted) this.#window.measure(place, this.#clock.monotonicMs(), this.#queue.size > 0);
       this.#window.release(place);
-      this.#shares.add(account, -1);
+      this.#callerSteps.add(account, -1);
       this.#queue.advance();
     };
   }

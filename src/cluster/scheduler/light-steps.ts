@@ -8,10 +8,10 @@
  */
 import type { Account } from './account.ts';
 import type { Pace } from './pace.ts';
-import type { Shares } from './shares.ts';
+import type { CallerSteps } from './caller-steps.ts';
 
 export interface LightStepsOptions {
-  readonly shares: Shares;
+  readonly callerSteps: CallerSteps;
   readonly pace: Pick<Pace, 'hasSeveralOwners'>;
   /** A caller is light if its steps and one more would cost no more than this, if all were like that one. */
   readonly costMax: number;
@@ -34,9 +34,9 @@ export class LightSteps {
 
   /** Returns undefined if the step is not light. */
   maybeBegin(account: Account, cost: number): EndLightStep | undefined {
-    const { shares, pace, costMax, ownerCostMax } = this.#options;
-    if (cost * (shares.of(account) + 1) > costMax) return undefined;
-    if (!pace.hasSeveralOwners || cost * (shares.ofOwner(account) + 1) <= costMax) return uncounted;
+    const { callerSteps, pace, costMax, ownerCostMax } = this.#options;
+    if (cost * (callerSteps.of(account) + 1) > costMax) return undefined;
+    if (!pace.hasSeveralOwners || cost * (callerSteps.ofOwner(account) + 1) <= costMax) return uncounted;
     const { owner } = account;
     if ((this.#costByOwner.get(owner) ?? 0) >= ownerCostMax) return undefined;
     this.#add(owner, cost);

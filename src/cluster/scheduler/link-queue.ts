@@ -14,7 +14,7 @@ import type { NodeId } from '../../core/ports/ids.ts';
 import type { Account } from './account.ts';
 import { LightSteps } from './light-steps.ts';
 import type { Pace } from './pace.ts';
-import { Shares } from './shares.ts';
+import { CallerSteps } from './caller-steps.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
 import { lastStartOf } from './write-window.ts';
 
@@ -88,7 +88,7 @@ class Link {
   readonly #queue: StepQueue;
   readonly #reserveMax: number;
   /** Counts only the requests that wait or use the reserve, so that a link with free places keeps no accounts. */
-  readonly #shares = new Shares();
+  readonly #callerSteps = new CallerSteps();
   readonly #lightSteps: LightSteps;
   #common = 0;
   #reserved = 0;
@@ -97,7 +97,7 @@ class Link {
     const commonMax = commonShare * limits.requestsMax;
     this.#reserveMax = reserveShare * limits.requestsMax;
     this.#lightSteps = new LightSteps({
-      shares: this.#shares,
+      callerSteps: this.#callerSteps,
       pace,
       costMax: lightRequestsMax,
       ownerCostMax: lightRequestsMax,
@@ -109,7 +109,7 @@ class Link {
       turnCostMax: Infinity,
       hasRoom: () => this.#common < commonMax,
       explain: (account) =>
-        `too many requests wait to be forwarded to ${peer}, and ${this.#shares.describe(account, 'waiting requests')}`,
+        `too many requests wait to be forwarded to ${peer}, and ${this.#callerSteps.describe(account, 'waiting requests')}`,
       wake: () => undefined,
     });
   }
@@ -119,10 +119,10 @@ class Link {
   }
 
   wait(account: Account, cost: number, giveUpAt: number): Promise<LeaveLink | string> {
-    this.#shares.add(account, 1);
+    this.#callerSteps.add(account, 1);
     return new Promise((resolve) => {
       const end = (result: LeaveLink | string): void => {
-        this.#shares.add(account, -1);
+        this.#callerSteps.add(account, -1);
         resolve(result);
       };
       this.#queue.wait({ account, cost, giveUpAt, start: () => end(this.#takeCommon(cost)), refuse: end });
@@ -145,10 +145,10 @@ class Link {
     const endLight = this.#reserved < this.#reserveMax ? this.#lightSteps.maybeBegin(account, 1) : undefined;
     if (endLight === undefined) return undefined;
     this.#reserved += cost;
-    this.#shares.add(account, 1);
+    this.#callerSteps.add(account, 1);
     return () => {
       this.#reserved -= cost;
-      this.#shares.add(account, -1);
+      this.#callerSteps.add(account, -1);
       endLight();
     };
   }

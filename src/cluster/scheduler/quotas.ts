@@ -31,7 +31,10 @@ export class Quotas {
   }
 
   /** Returns a message if `owner` may not add `count` items. It already has `own` of the table's `total`. */
-  checkShare(name: keyof typeof sharedTables, { owner, own, total, count, capacity }: Share): string | undefined {
+  checkOwnerShare(
+    name: keyof typeof sharedTables,
+    { owner, own, total, count, capacity }: OwnerShare,
+  ): string | undefined {
     if (owner === '' || own + count <= shareOf(capacity, total - own) || !this.areEnforced) return undefined;
     const { what, advice } = sharedTables[name];
     const limit = `may have ${shareOf(capacity, total - own)}, which is 90% of what other tokens leave of ${capacity}`;
@@ -39,7 +42,7 @@ export class Quotas {
   }
 }
 
-export interface Share {
+export interface OwnerShare {
   readonly owner: string;
   readonly own: number;
   readonly total: number;

@@ -11,7 +11,7 @@ import { operationsIn } from '../../core/kv/command.ts';
 import type { Account } from './account.ts';
 import { LightSteps, type EndLightStep } from './light-steps.ts';
 import type { Pace } from './pace.ts';
-import { Shares } from './shares.ts';
+import { CallerSteps } from './caller-steps.ts';
 import { StepQueue, type QueueReadings } from './step-queue.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import { lastStartOf, WriteWindow, type WindowPlace } from './write-window.ts';
@@ -58,7 +58,7 @@ export class WriteQueue {
   readonly #options: WriteQueueOptions;
   readonly #queue: StepQueue;
   readonly #window: WriteWindow;
-  readonly #shares = new Shares();
+  readonly #callerSteps = new CallerSteps();
   readonly #lightSteps: LightSteps;
   #waitingBytes = 0;
   /** When the current stall was first seen. */
@@ -68,7 +68,7 @@ export class WriteQueue {
     const { clock, pace, wake, farthestMs } = options;
     this.#options = options;
     this.#lightSteps = new LightSteps({
-      shares: this.#shares,
+      callerSteps: this.#callerSteps,
       pace,
       costMax: lightCostMax,
       ownerCostMax: lightCostMax,
@@ -98,7 +98,7 @@ export class WriteQueue {
     const endLight = this.#lightSteps.maybeBegin(account, cost);
     const isLight = endLight !== undefined;
     if (this.#queue.maybeStart(cost, isLight)) {
-      this.#shares.add(account, 1);
+      this.#callerSteps.add(account, 1);
       return write.start(this.#admit(account, cost, endLight, isLight && isCallerLight));
     }
     endLight?.();
@@ -114,7 +114,7 @@ export class WriteQueue {
   /** The reason for which any write of this caller would be refused now, if there is one. */
   refusal(account: Account): string | undefined {
     const isFull = this.#isStalled ? this.#waitingBytes >= this.#options.limits.stalledBytesMax : this.#excess() >= 0;
-    return isFull && this.#shares.isHeavy(account) ? this.#explain(account) : undefined;
+    return isFull && this.#callerSteps.isHeavy(account) ? this.#explain(account) : undefined;
   }
 
   /** Called at the start of each turn. Starts the writes that fit, and refuses those that will not in time. */
@@ -157,7 +157,7 @@ export class WriteQueue {
   #wait(write: ClientWrite, cost: number, giveUpAt: number): void {
     const { account } = write;
     const bytes = write.body.length + bytesPerWrite;
-    this.#shares.add(account, 1);
+    this.#callerSteps.add(account, 1);
     this.#waitingBytes += bytes;
     const start = (): void => {
       this.#waitingBytes -= bytes;
@@ -165,7 +165,7 @@ export class WriteQueue {
     };
     const refuse = (reason: string): void => {
       this.#waitingBytes -= bytes;
-      this.#shares.add(account, -1);
+      this.#callerSteps.add(account, -1);
       write.refuse(reason);
     };
     this.#queue.wait({ account, cost, giveUpAt, start, refuse });
@@ -196,7 +196,7 @@ export class WriteQueue {
           if (setsPace) pace.waited(waitMs);
         }
         admission.end();
-        this.#shares.add(account, -1);
+        this.#callerSteps.add(account, -1);
         leaveWindow();
       },
     };
@@ -207,7 +207,7 @@ export class WriteQueue {
     if (this.#excess() <= 0) return;
     for (const waiting of this.#queue.steps().toReversed()) {
       const { account } = waiting.step;
-      if (this.#excess() > 0 && this.#shares.isHeavy(account)) this.#queue.refuse(waiting, this.#explain(account));
+      if (this.#excess() > 0 && this.#callerSteps.isHeavy(account)) this.#queue.refuse(waiting, this.#explain(account));
     }
   }
 
@@ -225,6 +225,6 @@ export class WriteQueue {
     const isDiskFull = admission.isFull || this.#excess() >= 0;
     const waitsFor = isStateLagging() ? 'for the disk' : 'to be replicated';
     const cause = isDiskFull ? admission.reason() : `too many writes are waiting ${waitsFor}`;
-    return `${cause}, and ${this.#shares.describe(account, 'writes')}`;
+    return `${cause}, and ${this.#callerSteps.describe(account, 'writes')}`;
   }
 }

@@ -3,7 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { TransferLimits } from './send-window.ts';
 import { SnapshotReception, type ReceptionOptions } from './snapshot-reception.ts';
-import { hasFreeSlot } from './transfer-slots.ts';
+import { hasFreeTransferSlot } from './transfer-slots.ts';
 
 export interface ReceptionsOptions {
   readonly clock: Clock;
@@ -58,12 +58,12 @@ export class Receptions {
   }
 
   /** A transfer that has been idle for longer than the sender's chunk timeout is interrupted, and holds no slot. */
-  hasSlot(node: NodeId, partition: PartitionId): boolean {
+  hasTransferSlot(node: NodeId, partition: PartitionId): boolean {
     const { limits, isBusy } = this.#options;
     const holders = this.#beside(partition)
       .filter((other) => isBusy(other.begin.partition) || other.idleMs() < limits.chunkTimeoutMs)
       .map((other) => ({ peer: other.node, isCrawling: other.throughput.isCrawling }));
-    return hasFreeSlot(holders, node, limits.transfersMax);
+    return hasFreeTransferSlot(holders, node, limits.transfersMax);
   }
 
   #beside(partition: PartitionId): readonly SnapshotReception[] {

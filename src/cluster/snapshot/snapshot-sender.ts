@@ -12,7 +12,7 @@ import type { SnapshotProgress } from '../../core/ports/snapshot.ts';
 import type { StateSnapshot } from '../../core/ports/storage.ts';
 import { SnapshotTransfer } from './snapshot-transfer.ts';
 import type { SnapshotOutcome, SnapshotTarget, TransferPorts } from './transfer-link.ts';
-import { crawlMs, hasFreeSlot, type SlotHolder } from './transfer-slots.ts';
+import { crawlMs, hasFreeTransferSlot, type TransferSlotHolder } from './transfer-slots.ts';
 
 export interface SnapshotSenderOptions extends Omit<TransferPorts, 'rate' | 'onStaged'> {
   /** Opens a consistent view of the durable state. The sender closes it. */
@@ -158,7 +158,10 @@ export class SnapshotSender {
     for (const sending of this.#sendings.values()) {
       const { target, state } = sending;
       if (this.#stopped || state.type !== 'queued') continue;
-      if (this.#kept.peek(target) !== undefined || hasFreeSlot(holders, target.to.nodeId, limits.transfersMax)) {
+      if (
+        this.#kept.peek(target) !== undefined ||
+        hasFreeTransferSlot(holders, target.to.nodeId, limits.transfersMax)
+      ) {
         this.#start(sending);
         holders = this.#slotHolders();
       } else isAnyQueued = true;
@@ -179,7 +182,7 @@ export class SnapshotSender {
     }
   }
 
-  #slotHolders(): readonly SlotHolder[] {
+  #slotHolders(): readonly TransferSlotHolder[] {
     const holders = this.#kept.all().map(({ target }) => ({ peer: target.to.nodeId, isCrawling: true }));
     for (const { target, state } of this.#sendings.values()) {
       if (state.type !== 'sending') continue;

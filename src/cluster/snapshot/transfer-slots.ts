@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { TransferLimits } from './send-window.ts';
 
-export interface SlotHolder {
+export interface TransferSlotHolder {
   readonly peer: NodeId;
   readonly isCrawling: boolean;
 }
@@ -16,7 +16,11 @@ export interface SlotHolder {
 const crawlShare = 1 / 4;
 export const crawlMs = 2000;
 
-export function hasFreeSlot(holders: readonly SlotHolder[], peer: NodeId, transfersMax: number): boolean {
+export function hasFreeTransferSlot(
+  holders: readonly TransferSlotHolder[],
+  peer: NodeId,
+  transfersMax: number,
+): boolean {
   if (holders.length < transfersMax) return true;
   if (holders.some((holder) => holder.peer === peer)) return false;
   return holders.filter(({ isCrawling }) => !isCrawling).length < transfersMax;

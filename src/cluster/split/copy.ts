@@ -2,7 +2,7 @@
  * One attempt to fill a child through its log, while the parent keeps serving. It reads the rows that exist when it
  * begins, and sends each row that an entry changes meanwhile. It works in rounds, whose loads are in flight together.
  *
- * Safety: changes are followed from the moment at which the scan begins. The child applies loads in the order of their
+ * Safety: changes are observed from the moment at which the scan begins. The child applies loads in the order of their
  * numbers, and no change is taken between reading rows and numbering them. So the last load of a row is its latest
  * version, and whenever no changed row is waiting after a round, the child has exactly the parent's applied state.
  */
@@ -47,7 +47,7 @@ export class Copy {
   loads = 0;
   readonly #parent: Parent;
   readonly #changed: ChangedRows;
-  #unfollow: (() => void) | undefined;
+  #stopObserving: (() => void) | undefined;
 
   constructor(parent: Parent, child: CopyTarget, attempt: number) {
     this.#parent = parent;
@@ -67,7 +67,7 @@ export class Copy {
     const { leadership, status } = this.#parent;
     const { storage, partition } = leadership;
     await this.empty();
-    this.#follow();
+    this.#observe();
     const scan = new OldRows(this.#parent);
     const issuedAt = storage.state(partition).sessionHorizon();
     if (issuedAt >= 0) await this.#load([{ table: 'horizon', issuedAt }]);
@@ -127,12 +127,12 @@ export class Copy {
   }
 
   end(): void {
-    this.#unfollow?.();
+    this.#stopObserving?.();
     this.meter.turnOff();
   }
 
-  #follow(): void {
-    this.#unfollow = this.#parent.leadership.replica.split.follow({
+  #observe(): void {
+    this.#stopObserving = this.#parent.leadership.replica.split.observe({
       applied: (writes) => {
         this.#changed.add(writes);
         if (!this.meter.isOn && this.#changed.loads > backlogLoadsMax) this.meter.allow(0);

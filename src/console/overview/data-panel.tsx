@@ -8,7 +8,7 @@ import { joinKey, slash, type Key } from '../keys/key.ts';
 import { prefixOf } from '../queues/queues.ts';
 import { folderHref, queueHref, type QueueName } from '../route.ts';
 import { Empty, ErrorNote, Panel, Table } from '../ui/parts.tsx';
-import { inTurn, useRepeated } from '../ui/use-poll.ts';
+import { withPollLimit, useRepeated } from '../ui/use-poll.ts';
 
 interface Folder {
   readonly row: Listing['rows'][number];
@@ -74,7 +74,7 @@ const atLeast = (count: number): string => (count > countMax ? 'over ' : '');
 async function readFolders(signal: AbortSignal): Promise<{ folders: Folder[]; hasMore: boolean }> {
   const { rows, cursor } = await listKeys({ prefix: root, delimiter: slash, flat: false, cursor: undefined }, signal);
   const sorted = rows.toSorted((one, other) => Number(one.version !== undefined) - Number(other.version !== undefined));
-  const count = (prefix: Key): Promise<number> => inTurn(() => boundedCount(prefix, signal));
+  const count = (prefix: Key): Promise<number> => withPollLimit(() => boundedCount(prefix, signal));
   const folders = sorted.slice(0, rowsMax).map(async (row) => {
     if (row.version !== undefined) return { row, keys: 0, records: 0 };
     const [keys, records] = await Promise.all([count(row.key), count(recordsOf(row.key))]);

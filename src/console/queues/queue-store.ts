@@ -7,14 +7,14 @@ import type { KeyRange, PageRequest, QueueStore, StoredEntry } from '../../libra
 import { nodeNow, requestJson } from '../api/http.ts';
 import { scanPage } from '../api/scan.ts';
 import { bytesOf, keyFromBase64, keyFromJson, keyFromText, type Key } from '../keys/key.ts';
-import { inTurn } from '../ui/use-poll.ts';
+import { withPollLimit } from '../ui/use-poll.ts';
 import { BatchedReads } from './batched-reads.ts';
 import { runTransaction } from './transaction.ts';
 
 export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
   const reads = new BatchedReads(signal);
   const storedKey = (key: string): Key => (namespace + key.replaceAll(/[^\0-\xff]/gu, keyFromText)) as Key;
-  const read = <Body>(path: string): Promise<Body> => inTurn(() => requestJson<Body>(path, { signal }));
+  const read = <Body>(path: string): Promise<Body> => withPollLimit(() => requestJson<Body>(path, { signal }));
 
   function queryOf(range: KeyRange & { readonly after?: string; readonly delimiter?: string }): URLSearchParams {
     const query = new URLSearchParams();
@@ -32,7 +32,7 @@ export function queueStore(namespace: Key, signal?: AbortSignal): QueueStore {
     query.set('keys_only', String(keysOnly));
     const entries: StoredEntry[] = [];
     for (;;) {
-      const page = await inTurn(() => scanPage(query.toString(), request.limit - entries.length, signal));
+      const page = await withPollLimit(() => scanPage(query.toString(), request.limit - entries.length, signal));
       entries.push(...entriesOf(page).map((entry) => ({ ...entry, keyText: entry.keyText.slice(namespace.length) })));
       if (page.cursor === undefined || entries.length >= request.limit) return entries;
       query.set('cursor', page.cursor);

@@ -30,7 +30,7 @@ export function usePoll<T>(
   options: PollOptions & { readonly timeoutMs?: number } = {},
 ): Polled<T> {
   const limits = options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs };
-  return useRepeated(path, (signal) => inTurn(() => requestJson<T>(path ?? '', { ...limits, signal })), options);
+  return useRepeated(path, (signal) => withPollLimit(() => requestJson<T>(path ?? '', { ...limits, signal })), options);
 }
 
 /** Repeats `read`, one call at a time. It starts again when `subject` changes, and does nothing without one. */
@@ -83,7 +83,7 @@ const pollsInFlightMax = 3;
 let pollsInFlight = 0;
 const waiting: (() => void)[] = [];
 
-export async function inTurn<T>(send: () => Promise<T>): Promise<T> {
+export async function withPollLimit<T>(send: () => Promise<T>): Promise<T> {
   if (pollsInFlight < pollsInFlightMax) pollsInFlight += 1;
   else await new Promise<void>((resolve) => waiting.push(resolve));
   try {

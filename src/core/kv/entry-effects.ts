@@ -154,7 +154,7 @@ export class EntryEffects {
 
   /** At most once in an entry. Returns whether the horizon was below `revision`. */
   maybeRaiseCommitHorizon(revision: number): boolean {
-    if (revision <= this.transactions.horizon) return false;
+    if (revision <= this.transactions.commitHorizon) return false;
     (this.#tableWrites ??= []).push({ type: 'commit_horizon', revision });
     return true;
   }

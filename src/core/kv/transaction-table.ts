@@ -14,7 +14,7 @@ export type ReadonlyTransactionTable = Readonly<Omit<TransactionTable, 'set'>>;
 
 export class TransactionTable {
   /** A commit whose id has this revision or a lower one is refused (`commands/commit.ts`). */
-  horizon: number;
+  commitHorizon: number;
   readonly #slots: (TransactionRecord | undefined)[] = [];
   readonly #slotsById = new Map<string, number>();
   /** By `lockName`. */
@@ -22,8 +22,8 @@ export class TransactionTable {
   #intentBytes = 0;
 
   /** `slots` has an element for every slot that was ever used. */
-  constructor(slots: readonly (TransactionRecord | undefined)[] = [], horizon = 0) {
-    this.horizon = horizon;
+  constructor(slots: readonly (TransactionRecord | undefined)[] = [], commitHorizon = 0) {
+    this.commitHorizon = commitHorizon;
     for (const [slot, record] of slots.entries()) this.set(slot, record);
   }
 

@@ -43,7 +43,7 @@ export interface IdentityStore {
   map(): unknown;
   saveMap(map: object): void;
   /** Records that this node has become a member, and raises its incarnation to at least `incarnation`. */
-  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void;
+  recordJoin(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void;
   /** Stores the levels, if given, in the same write. */
   saveFormation(state: FormationState, levels?: StoredLevels): void;
   levels(): StoredLevels;

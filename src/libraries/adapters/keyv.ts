@@ -10,7 +10,7 @@
  */
 import { EventEmitter } from 'node:events';
 import { ttlMsMax } from '../../api/ttl.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import { setImmediate } from '../../base/real-timers.ts';
 import type { ConnectOptions } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
@@ -181,7 +181,7 @@ export class KeyvFlotilla extends EventEmitter {
       return: () => entries.return(undefined),
     };
     for await (const entry of steps) {
-      if (isTurnOver()) await waitForTurn();
+      if (isEventLoopTurnOver()) await waitForEventLoopTurn();
       if (!hasExpired(entry[1])) yield entry;
     }
   }

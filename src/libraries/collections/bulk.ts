@@ -1,6 +1,6 @@
 /** Writes many records. Outside a transaction that takes several commits, so an error says how far the call came. */
 import { operationsMax } from '../../api/limits.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import { isRecord } from '../../client/arguments/option-checker.ts';
 import type { CallOptions } from '../../client/connect.ts';
 import { FlotillaError, invalidArgument, type FlotillaErrorDetails } from '../../client/flotilla-error.ts';
@@ -127,9 +127,9 @@ async function sweepAll(definition: Definition, index: IndexKeys, call: CallOpti
 
 /** A value that has to wait is copied, because the caller may change it as soon as the call has returned. */
 async function encodeInTurn<Value>(definition: Definition<Value>, id: string, value: unknown): Promise<Encoded<Value>> {
-  if (!isTurnOver() || !isPlainData(value)) return encodeRecord(definition, id, value);
+  if (!isEventLoopTurnOver() || !isPlainData(value)) return encodeRecord(definition, id, value);
   const copy = structuredClone(value);
-  await waitForTurn();
+  await waitForEventLoopTurn();
   return encodeRecord(definition, id, copy);
 }
 

@@ -1,5 +1,5 @@
 /** A declared collection, and the conversion between its values and their stored JSON. */
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { Store } from '../../client/connect.ts';
 import { hasCode } from '../../client/flotilla-error.ts';
 import { decode, encode, type Encoded } from '../common/codec.ts';
@@ -53,7 +53,7 @@ export async function decodeRecord<Value>(
   { schema, records }: Definition<Value>,
   record: StoredRecord,
 ): Promise<Value> {
-  if (isTurnOver()) await waitForTurn();
+  if (isEventLoopTurnOver()) await waitForEventLoopTurn();
   return decode(schema, records.keyOf(record.id), record.text);
 }
 

@@ -1,5 +1,5 @@
 /** Lists and counts records, by id or by an index. */
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { CallOptions, ScanEntry } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
@@ -90,7 +90,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
         const found = await recordsOf(selection, entries);
         if (lookup !== undefined && !scope.isTransaction) sizeMax = grownSize(found);
         for (const record of found) {
-          if (isTurnOver()) await waitForTurn();
+          if (isEventLoopTurnOver()) await waitForEventLoopTurn();
           const item = await maybeItemOf(definition, record, options, new Deadline(selection.call));
           if (item === undefined) continue;
           yield item;
@@ -113,7 +113,7 @@ export function listings<Value>(definition: Definition<Value>, scope: Scope, loo
       const rest = lookup === undefined ? call : deadline.rest();
       const items: Item<Value>[] = [];
       for (const record of await recordsOf({ ...selection, reader: scope.reader(rest) }, entries)) {
-        if (isTurnOver()) await waitForTurn();
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         const item = await maybeItemOf(definition, record, options, deadline);
         if (item !== undefined) items.push(item);
       }

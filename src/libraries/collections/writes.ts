@@ -17,7 +17,7 @@ import { encodeRecord, withListedIndexes, type Definition } from './definition.t
 import { WriteDraft } from './draft.ts';
 import { updateCall, writeCall } from './options.ts';
 import type { Scope } from './scope.ts';
-import { holdRecord, inTurn } from './turns.ts';
+import { holdRecord, inWriteTurn } from './write-turns.ts';
 import type { RecordOptions, Records, UpdateOptions } from './types.ts';
 import { checkFunctionOptions, givenFields, withFields, type Fields } from './update-fields.ts';
 import { encodeUpdate, oldRecordOf, type OldRecord } from './updated-record.ts';
@@ -105,7 +105,7 @@ export function writeRecords<Result>(
 ): Promise<Result[]> {
   const keys = writes.map(({ key }) => key);
   const reading = Promise.allSettled(writes.map(({ read }) => read(tx)));
-  return inTurn({ tx, keys, deadline, reading }, async () => {
+  return inWriteTurn({ tx, keys, deadline, reading }, async () => {
     const draft = new WriteDraft(tx);
     const results: Result[] = [];
     for (const { write } of writes) results.push(await deadline.wait(write(draft)));
@@ -188,7 +188,7 @@ async function updateRecord<Value>(
   });
   const turn = { tx, keys: [key], deadline, reading };
   // The result is wrapped, so that the turn ends without waiting for an asynchronous function.
-  const { result } = await inTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
+  const { result } = await inWriteTurn(turn, async (): Promise<{ result?: Value | Promise<Value> }> => {
     const stored = await deadline.wait(tx.get(key));
     if (stored === undefined && create === undefined) return {};
     const old = stored === undefined ? undefined : await oldOf(stored);

@@ -5,7 +5,7 @@
  */
 import { isDate } from 'node:util/types';
 import { errorMessage } from '../../base/errors.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import { isLossy } from '../../client/keys/json-text.ts';
 import { invalid } from './errors.ts';
 import { isObject, isThenable } from './json.ts';
@@ -55,7 +55,7 @@ export async function decode<Value>(schema: Schema<unknown, Value>, key: string,
 
 /** Undefined if the text does not fit the schema. */
 export async function maybeDecode<Value>(schema: Schema<unknown, Value>, text: string): Promise<Value | undefined> {
-  if (isTurnOver()) await waitForTurn();
+  if (isEventLoopTurnOver()) await waitForEventLoopTurn();
   const result = await parse(schema, text);
   return result.issues === undefined ? result.value : undefined;
 }

@@ -2,7 +2,7 @@
 import { BackupError } from '../../api/backup/backup-error.ts';
 import { decompress, type ByteSource } from '../../api/backup/decompress.ts';
 import { decodeStream, EncodingError } from '../../base/text-encoding.ts';
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { DumpParser, ImportRecord } from './dump-parser.ts';
 import { InputError, unknownFormat } from './input-error.ts';
 import { JsonSplitter } from './json-splitter.ts';
@@ -20,7 +20,7 @@ export async function* readDump(read: Rereadable, parser: DumpParser): AsyncGene
       isBlank &&= text.trim() === '';
       hasJson ||= /[{[]/.test(text);
       for (const object of splitter.push(text)) {
-        if (isTurnOver()) await waitForTurn();
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         const record = parser.parse(object);
         if (record instanceof InputError && parser.format === undefined) throw record;
         if (record !== undefined) yield record;

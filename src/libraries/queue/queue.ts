@@ -1,5 +1,5 @@
 /** The entry point of `flotilla/queue`: a work queue on any store. */
-import { isTurnOver, waitForTurn } from '../../base/turns.ts';
+import { isEventLoopTurnOver, waitForEventLoopTurn } from '../../base/event-loop-turns.ts';
 import type { CallOptions, Store } from '../../client/connect.ts';
 import { invalidArgument } from '../../client/flotilla-error.ts';
 import { checkedId, checkOwner, durationMs, plainCall } from '../common/arguments.ts';
@@ -110,7 +110,7 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
     },
     async *list(given) {
       for await (const job of bulkAdminOf(declaration, check.list(given)).list(given.state)) {
-        if (isTurnOver()) await waitForTurn();
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         yield job;
       }
     },
@@ -123,7 +123,7 @@ function readsOf<Data>(declaration: Declaration<Data>): Reads<Data> {
     async *deadLetters(given = {}) {
       const letters = bulkAdminOf(declaration, plainCall(given)).deadLetters('oldest');
       for await (const job of letters) {
-        if (isTurnOver()) await waitForTurn();
+        if (isEventLoopTurnOver()) await waitForEventLoopTurn();
         yield deadLetterOf(job);
       }
     },

@@ -1,6 +1,6 @@
 /** A peer call: its declaration, which both ends share, and the functions that make one. */
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Lane, Transport } from '../../core/ports/transport.ts';
+import type { PeerLane, Transport } from '../../core/ports/transport.ts';
 
 /**
  * `defineRpc` in `schema.ts` derives the decoders from schemas. Only `forward` and `read.many` write them by hand,
@@ -13,7 +13,7 @@ export interface Rpc<Request, Response> {
   /** The request kind on the wire. A released name never changes. */
   readonly name: string;
   /** Default: main. The bytes of a bulk request are valid only until its handler settles. */
-  readonly lane?: Lane;
+  readonly lane?: PeerLane;
   readonly encodeRequest?: (request: Request) => unknown;
   readonly decodeRequest: (payload: unknown) => Request | undefined;
   readonly encodeResponse?: (response: Response) => unknown;

@@ -1,7 +1,7 @@
 /** Dispatches the requests of peers to the handlers that subsystems have registered. */
 import { assert } from '../../base/assert.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Lane } from '../../core/ports/transport.ts';
+import type { PeerLane } from '../../core/ports/transport.ts';
 import { unknownCallReason } from '../../core/ports/failure-reasons.ts';
 import type { Rpc } from './rpc.ts';
 
@@ -12,7 +12,7 @@ export interface RpcRegistry {
 }
 
 interface Route {
-  readonly lane: Lane | undefined;
+  readonly lane: PeerLane | undefined;
   readonly serve: (payload: unknown, from: NodeId) => unknown;
 }
 
@@ -43,7 +43,7 @@ export class RpcServer implements RpcRegistry {
   }
 
   /** Implements `TransportHandlers.onRequest`. Rejects an unknown kind, which a newer peer may send. */
-  async onRequest(from: NodeId, kind: string, payload: unknown, lane: Lane): Promise<unknown> {
+  async onRequest(from: NodeId, kind: string, payload: unknown, lane: PeerLane): Promise<unknown> {
     this.#inFlight += 1;
     try {
       return await this.dispatch(from, kind, payload, lane);
@@ -54,7 +54,7 @@ export class RpcServer implements RpcRegistry {
   }
 
   /** Returns the encoded response, or a promise of it if the handler is asynchronous. `drain` does not wait for it. */
-  dispatch(from: NodeId, kind: string, payload: unknown, lane: Lane): unknown {
+  dispatch(from: NodeId, kind: string, payload: unknown, lane: PeerLane): unknown {
     const route = this.#routes.get(kind);
     // Safety: the bulk lane reuses a request's memory, which only the handlers of bulk calls expect.
     if (lane === 'bulk' && route?.lane !== 'bulk') {

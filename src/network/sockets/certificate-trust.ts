@@ -1,4 +1,4 @@
-/** Which CAs a node trusts, and which signed its certificate. For diagnosis only: it admits no connection. */
+/** Which CAs a node trusts, and which signed its certificate. For diagnosis only: it authorizes no connection. */
 import { createHash, type X509Certificate } from 'node:crypto';
 
 /** A CA is named by a hash of its public key, because its subject may be reused and its certificate renewed. */

@@ -5,7 +5,7 @@
  *
  * Safety: a process that cannot read the file lacks the caller's secret, so the listener sends it nothing. Windows lets
  * no other user add an instance to an open pipe, so an impostor can get that secret only once the listener has closed,
- * when it admits to nothing. The impostor still lacks the listener's secret, so it gets no data and is never believed.
+ * when it opens nothing. The impostor still lacks the listener's secret, so it gets no data and is never believed.
  *
  * The listener keeps the file open, and Windows closes it with the process. A file that is not open is never dialed,
  * so an impostor cannot even pass for a listener that is frozen.

@@ -2,7 +2,7 @@
 import { assert } from '../../base/assert.ts';
 import { writeU64 } from '../../base/bytes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Hello, Lane } from '../../core/ports/transport.ts';
+import type { Hello, PeerLane } from '../../core/ports/transport.ts';
 import { WireError, type WireReader } from './wire.ts';
 
 /** "FLOT". It follows the first frame's header in every protocol version. */
@@ -11,7 +11,7 @@ const magic = 0x46_4c_4f_54;
 const protocolVersion = 4;
 
 /** These numbers are sent, so they must never change. */
-const laneNumbers = { main: 1, bulk: 2 } as const satisfies Record<Lane, number>;
+const laneNumbers = { main: 1, bulk: 2 } as const satisfies Record<PeerLane, number>;
 const idBytes = 16;
 const nodeIdPattern = /^[A-Za-z0-9._-]{1,64}$/;
 const hexPattern = /^[0-9a-f]{32}$/;
@@ -103,7 +103,7 @@ export function decodeHello(reader: WireReader): Hello {
   };
 }
 
-function decodeLane(reader: WireReader): Lane {
+function decodeLane(reader: WireReader): PeerLane {
   const number = reader.u8();
   if (number === laneNumbers.main) return 'main';
   if (number === laneNumbers.bulk) return 'bulk';

@@ -8,7 +8,7 @@ import { listen } from '../sockets/listen.ts';
 import { readInPlace } from '../sockets/read-in-place.ts';
 import type { TlsAcceptor } from '../sockets/tls-acceptor.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Hello, Lane } from '../../core/ports/transport.ts';
+import type { Hello, PeerLane } from '../../core/ports/transport.ts';
 import { PeerConnection } from './connection.ts';
 import { carriesRaft, helloTo, maybeReportOtherCluster, refusalOf, type TransportContext } from './context.ts';
 import type { Frame } from './frames.ts';
@@ -40,7 +40,7 @@ type ReceivedRequest = Extract<Frame, { type: 'request' }>;
 /** A connection from `peer`, past its handshake. */
 interface Inbound {
   readonly peer: NodeId;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
   readonly incarnation: number;
   readonly clusterId: string | undefined;
   readonly connection: PeerConnection;

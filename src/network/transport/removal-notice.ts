@@ -3,7 +3,7 @@
 export interface Removal {
   readonly nodeId: string;
   readonly clusterId: string;
-  /** The revision of the node's record. A node that has a newer one was admitted again. */
+  /** The revision of the node's record. A node that has a newer one has rejoined. */
   readonly revision: number;
 }
 

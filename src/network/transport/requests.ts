@@ -1,6 +1,6 @@
 /** Encodes requests, and tracks those that wait for a response. */
 import type { Clock } from '../../base/clock.ts';
-import type { Lane, RequestFailure } from '../../core/ports/transport.ts';
+import type { PeerLane, RequestFailure } from '../../core/ports/transport.ts';
 import { remoteFailureKind } from '../../core/ports/failure-reasons.ts';
 import { encodeInPlace, encodePayload, type EncodedPayload } from './payloads.ts';
 import { receiptId } from './wire.ts';
@@ -17,7 +17,7 @@ export interface EncodedRequest {
 const noTail = Buffer.alloc(0);
 
 /** Throws a RequestFailure if the request cannot be encoded. */
-export function encodeRequest(kind: string, payload: unknown, lane: Lane): EncodedRequest {
+export function encodeRequest(kind: string, payload: unknown, lane: PeerLane): EncodedRequest {
   const kindText = Buffer.from(kind);
   if (kindText.length > kindBytesMax) throw requestFailure({ sent: false, reason: 'the kind is too long' });
   try {

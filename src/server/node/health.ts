@@ -1,8 +1,8 @@
 /** Decides whether the node is ready, and explains why not. */
 import { tooOldVersion } from '../../network/transport/oldest-peer.ts';
 import type { Readiness, ReadinessScope } from '../../cluster/admin/status-types.ts';
-import type { DiskWatch } from './admission/disk-watch.ts';
-import type { DiskStall } from './admission/storage-watch.ts';
+import type { DiskWatch } from './disk/disk-watch.ts';
+import type { DiskStall } from './disk/storage-watch.ts';
 import type { GroupHost } from '../../cluster/host/group-host.ts';
 
 export interface NodeHealthOptions {

@@ -63,7 +63,7 @@ import {
   reviewQuarantined,
   unquarantineCommand,
 } from './lifecycle/rejoin.ts';
-import { StorageWatch } from './admission/storage-watch.ts';
+import { StorageWatch } from './disk/storage-watch.ts';
 import { asError } from '../../base/errors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
 import { poolThreads } from '../../storage/leveldb/thread-pool.ts';
@@ -80,7 +80,7 @@ export interface NodeOptions {
   readonly certificates?: Certificates | undefined;
   /** HTTP addresses of members, through which a node with an empty directory joins. Undefined for an initial member. */
   readonly joinAt: readonly string[] | undefined;
-  /** Asks the members to admit this node, which is listening. Rejects on a final refusal. */
+  /** Asks the members to let this node join. It is listening. Rejects on a final refusal. */
   readonly askToJoin: (request: JoinRequest) => Promise<void>;
   /** A former member cannot start until its peers or an operator act. `reason` says what to do. */
   readonly onWaiting: (reason: string) => void;
@@ -424,7 +424,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
   const { addresses, advice, isQuarantined } = plan;
   noteEmpty(config.dataDir, systemClock.wallMs(), advice === undefined ? undefined : addresses);
   if (advice !== undefined) options.onWaiting(advice);
-  const { awaitAdmission } = await import('./lifecycle/join-phase.ts');
+  const { awaitJoinApproval } = await import('./lifecycle/join-phase.ts');
   let announced: readonly string[] = [];
   const request = {
     own: advertisedOf(options, identity).addresses,
@@ -432,7 +432,7 @@ async function joinIfNeeded(options: NodeOptions, { identity, storage, listen }:
     announced: advice === undefined && addresses.length === 0 ? undefined : () => announced,
     isQuarantined,
   };
-  await awaitAdmission({
+  await awaitJoinApproval({
     config,
     supportedLevel,
     identity,

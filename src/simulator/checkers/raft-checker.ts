@@ -113,7 +113,7 @@ export class RaftChecker {
   #retiredThrough = 0;
   #plannedThrough = 0;
   readonly #partitions = new Map<PartitionId, PartitionRecord>();
-  /** The nodes that were wiped, and have not been admitted again. */
+  /** The nodes that were wiped, and have not rejoined. */
   readonly #wiped = new Set<NodeId>();
   readonly #abandoned = new Set<PartitionId>();
   readonly #tally = {

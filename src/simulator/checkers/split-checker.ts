@@ -13,7 +13,7 @@ import { Violation } from '../violation.ts';
 import { isIn, textOf } from './watch-checker.ts';
 
 /** A checker that keeps keys by partition. */
-export interface SplitFollower {
+export interface SimSplitObserver {
   /** The parent's entry at `child.index` has given up the child's range. */
   split(parent: PartitionId, child: ChildRecord, logTime: number): void;
 }
@@ -54,13 +54,13 @@ export class SplitChecker {
   readonly abandoned = new Map<PartitionId, AbandonCause>();
   /** The partition count that the controller was last told to reach, and the entry that says so. */
   #wanted = { count: 0, index: 0 };
-  readonly #followers: readonly SplitFollower[];
+  readonly #observers: readonly SimSplitObserver[];
   readonly #partitions = new Map<PartitionId, PartitionModel>();
   readonly #handed = new Map<PartitionId, Handed>();
 
-  constructor(initial: PartitionMap, followers: readonly SplitFollower[]) {
+  constructor(initial: PartitionMap, observers: readonly SimSplitObserver[]) {
     this.map = new LiveMap(initial);
-    this.#followers = followers;
+    this.#observers = observers;
   }
 
   /** The splits that have passed their point of no return. */
@@ -171,7 +171,7 @@ export class SplitChecker {
       logTime,
     });
     this.map.learnSplits([child]);
-    for (const follower of this.#followers) follower.split(parent, child, logTime);
+    for (const observer of this.#observers) observer.split(parent, child, logTime);
     this.#reached(child.partition as PartitionId, 'narrowed');
   }
 

@@ -16,15 +16,15 @@ export const clusterMutants = {
   },
   'emptied-let-in-unpurged': {
     description:
-      'A wiped node is admitted as new while its old replicas are still members, so they vote again with no record ' +
+      'A wiped node joins as new while its old replicas are still members, so they vote again with no record ' +
       'of their earlier votes.',
     edits: [
       {
-        file: 'cluster/controller/members/admission',
+        file: 'cluster/controller/members/joins',
         find: 'const wasHere = stay > 0;',
         replace: 'const wasHere = false;',
       },
-      { file: 'cluster/controller/members/admission', find: 'node.record.stay > 0', replace: 'false' },
+      { file: 'cluster/controller/members/joins', find: 'node.record.stay > 0', replace: 'false' },
     ],
   },
   'emptied-not-buried': {

@@ -82,7 +82,7 @@ export const readMutants = {
       {
         file: 'cluster/replica/components',
         find: 'const freshness =',
-        replace: 'gate.serve = (read) => responder.answer(read); $&',
+        replace: 'prefetchGate.serve = (read) => responder.answer(read); $&',
       },
     ],
   },

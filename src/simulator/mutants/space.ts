@@ -45,6 +45,6 @@ export const spaceMutants = {
   },
   'staged-chunks-uncounted': {
     description: 'Until its next measurement, a node takes the space of the chunks that it has staged to be free.',
-    edits: [{ file: 'server/node/admission/disk-watch', find: 'this.#receivedBytes += bytes;', replace: '' }],
+    edits: [{ file: 'server/node/disk/disk-watch', find: 'this.#receivedBytes += bytes;', replace: '' }],
   },
 } satisfies Record<string, Mutant>;

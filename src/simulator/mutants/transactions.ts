@@ -24,7 +24,7 @@ export const transactionMutants = {
   },
   'late-commit': {
     description: 'The home applies a commit that arrives after a participant has given up and released its intent.',
-    edits: [{ file: 'core/kv/commands/commit', find: 'id.revision <= transactions.horizon', replace: 'false' }],
+    edits: [{ file: 'core/kv/commands/commit', find: 'id.revision <= transactions.commitHorizon', replace: 'false' }],
   },
   'forget-early': {
     description: 'The home forgets a commit before every participant has confirmed that it finished.',

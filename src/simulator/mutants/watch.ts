@@ -127,7 +127,7 @@ export const watchMutants = {
   'whole-backlog-before-finish': {
     description: 'A watch that lags sends a write before an earlier transaction whose share is in a later page.',
     storyOnly: true,
-    edits: [{ file: 'cluster/replica/share-spans', find: 'next === undefined', replace: 'true' }],
+    edits: [{ file: 'cluster/replica/transaction-share-spans', find: 'next === undefined', replace: 'true' }],
   },
   'whole-commit-after-finish': {
     description:

@@ -11,7 +11,7 @@ import type { StorageObserver } from '../world/world.ts';
 
 export interface Protocol {
   /** The share of the suitable seeds that run it. */
-  readonly share: number;
+  readonly seedShare: number;
   /** Whether it can run with a seed's other parameters. By default it can. */
   suits?(swarm: Swarm): boolean;
   /** Returns the settings of a run with this protocol. */

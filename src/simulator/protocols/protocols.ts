@@ -28,7 +28,7 @@ export const protocols: Readonly<Record<string, Protocol>> = {
 export function drawProtocols(seed: number, swarm: Swarm): readonly string[] {
   if (swarm.isBasic === true) return [];
   return Object.entries(protocols)
-    .filter(([name, { share }]) => new Random(seed, `selects ${name}`).chance(share))
+    .filter(([name, { seedShare }]) => new Random(seed, `selects ${name}`).chance(seedShare))
     .filter(([, protocol]) => protocol.suits?.(swarm) ?? true)
     .map(([name]) => name);
 }

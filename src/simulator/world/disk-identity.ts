@@ -89,7 +89,7 @@ export class SimIdentity implements IdentityStore {
     this.#change({ map: JSON.stringify(map) });
   }
 
-  admit(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
+  recordJoin(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
     this.#change({ formation, levels, authPromised, incarnation: Math.max(incarnation, this.#content.incarnation) });
   }
 

@@ -2,7 +2,7 @@
 import { errorMessage } from '../../base/errors.ts';
 import { asBuffer } from '../../base/bytes.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { Lane, PeerMessage } from '../../core/ports/transport.ts';
+import type { PeerLane, PeerMessage } from '../../core/ports/transport.ts';
 import { decodeFrame } from '../../network/transport/frames.ts';
 import { FrameInbox } from '../../network/transport/inbox.ts';
 import { messageBytes } from '../../network/transport/messages.ts';
@@ -30,7 +30,7 @@ interface LinkRequest {
   readonly kind: string;
   readonly payload: unknown;
   readonly timeoutMs: number;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
 }
 
 interface ArrivedRequest {
@@ -38,7 +38,7 @@ interface ArrivedRequest {
   readonly kind: string;
   readonly payload: EncodedPayload;
   readonly epoch: number;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
 }
 
 export class Link {

@@ -8,7 +8,7 @@ import type { TransportConfig } from '../../config/config.ts';
 import type { NodeTransport, TransportBinding } from '../../server/node/composition.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { Lane } from '../../core/ports/transport.ts';
+import type { PeerLane } from '../../core/ports/transport.ts';
 import { Attachment } from './network-attachment.ts';
 import type { Random } from '../random.ts';
 import type { SimScheduler } from './scheduler.ts';
@@ -66,14 +66,14 @@ export interface Endpoint {
 interface FrameRoute {
   readonly from: NodeId;
   readonly to: NodeId;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
   /** Neither lost nor duplicated. */
   readonly reliable: boolean;
 }
 
 export class Network {
   readonly options: NetworkOptions;
-  readonly #frames: Readonly<Record<Lane, Random>>;
+  readonly #frames: Readonly<Record<PeerLane, Random>>;
   readonly #dials: Random;
   readonly #endpoints = new Map<NodeId, Attachment>();
   readonly #blocked = new Set<string>();

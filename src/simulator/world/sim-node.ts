@@ -39,7 +39,7 @@ export interface SimNodeOptions {
   readonly disk: SimDisk;
   readonly random: Random;
   readonly clock: ClockSetting;
-  /** It is not an initial member, so it waits to be admitted. */
+  /** It is not an initial member, so it waits to join. */
   readonly joins: boolean;
   /** Whether the disk was corrupted on purpose, so that the node is right to report it. */
   readonly corruptionExpected: () => boolean;
@@ -149,7 +149,7 @@ export class SimNode {
     return this.identity()?.identity().formation.phase === 'formed';
   }
 
-  /** The HTTP addresses at which the node asks to be admitted. Empty unless it is waiting for that. */
+  /** The HTTP addresses at which the node asks to join. Empty unless it is waiting for that. */
   joinAddresses(): readonly string[] {
     return (this.#life.state === 'starting' ? this.#life.current.joinAddresses : undefined) ?? [];
   }
@@ -223,7 +223,7 @@ export class SimNode {
     return this.admin()?.locate(key).leader === this.nodeId;
   }
 
-  /** With `joins`, a node that belongs to no cluster waits to be admitted. */
+  /** With `joins`, a node that belongs to no cluster waits to join. */
   start(joins = this.#options.joins): void {
     this.#life.start(joins);
   }

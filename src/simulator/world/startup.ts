@@ -3,7 +3,7 @@ import type { Logger } from '../../base/logger.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
 import { composeNode, type NodeParts, type NodeTransport } from '../../server/node/composition.ts';
-import { awaitAdmission, type JoinPhaseOptions } from '../../server/node/lifecycle/join-phase.ts';
+import { awaitJoinApproval, type JoinPhaseOptions } from '../../server/node/lifecycle/join-phase.ts';
 import { addressesOfOthers } from '../../server/node/quarantine/quarantined-directory.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
@@ -67,7 +67,7 @@ export async function startUp(startup: Startup): Promise<void> {
     await waitToJoin(startup, { ...common, config, storage });
     if (ended()) return;
   }
-  // A wiped initial member hosts nothing until it is readmitted, and thereby learns that its replicas are dead.
+  // A wiped initial member hosts nothing until it has rejoined, and thereby learns that its replicas are dead.
   if (!life.wiped || isMember()) reportReplicas(startup, storage);
   const parts: NodeParts = {
     ...common,
@@ -131,7 +131,7 @@ function waitToJoin(startup: Startup, parts: Omit<JoinPhaseOptions, 'onListening
   const { world, nodeId, life, start } = startup;
   const { identity } = parts;
   const configured = addressesOfOthers({ config: { ...world.config, nodeId }, identity, joinAt: undefined });
-  return awaitAdmission({
+  return awaitJoinApproval({
     ...parts,
     onListening: () => {
       start.joinAddresses = configured;

@@ -283,7 +283,7 @@ export class GroupState implements StateReader {
         if (write.type === 'range') this.#rangeRecord = write.record;
         if (write.type === 'transaction') this.#transactions?.set(write.slot, write.record);
         if (write.type === 'commit_horizon' && this.#transactions !== undefined)
-          this.#transactions.horizon = write.revision;
+          this.#transactions.commitHorizon = write.revision;
         const rowWrite = rowWriteOf(write);
         this.#tables.stage(ordinal, rowWrite, machineState);
         rowWrites = appended(rowWrites, rowWrite);

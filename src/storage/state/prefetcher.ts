@@ -8,7 +8,7 @@
 import type { KeyRead } from '../../core/kv/key-reads.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Prefetcher } from '../../core/ports/storage.ts';
-import { slotHash } from './slot-hash.ts';
+import { cacheHash } from './cache-hash.ts';
 
 export interface PrefetchOptions {
   /** Reads a record of the state database on a pool thread. */
@@ -74,7 +74,7 @@ export class StatePrefetcher implements Prefetcher {
     const value = get(() => (stoppedAt = clock()));
     const nowMs = stoppedAt ?? clock();
     if (nowMs < this.#activeUntil) {
-      const hash = slotHash(0, stored);
+      const hash = cacheHash(0, stored);
       this.#recentHashes[hash % recentSlots] = hash;
       this.#recentUntil[hash % recentSlots] = nowMs + recentMs;
       return value;
@@ -136,7 +136,7 @@ export class StatePrefetcher implements Prefetcher {
   #coldKey(partition: PartitionId, read: KeyRead): Buffer | undefined {
     const stored = this.#uncachedKey(partition, read);
     if (stored === undefined) return undefined;
-    const hash = slotHash(0, stored);
+    const hash = cacheHash(0, stored);
     const slot = hash % recentSlots;
     const recentUntil = this.#recentHashes[slot] === hash ? (this.#recentUntil[slot] as number) : -Infinity;
     return (this.#options as PrefetchOptions).nowMs() < recentUntil ? undefined : stored;

@@ -11,7 +11,7 @@
  */
 import { copyOfBytes, viewOf, writeBytes } from '../../base/bytes.ts';
 import type { RecordHeader, ValueRecord } from '../../core/kv/types.ts';
-import { slotHash } from './slot-hash.ts';
+import { cacheHash } from './cache-hash.ts';
 
 /** The index has one slot for this many bytes of the buffer. */
 const bytesPerSlot = 128;
@@ -126,6 +126,6 @@ export class ValueCache {
 
   /** The first slot of the key's set. */
   #setOf(group: number, key: Uint8Array): number {
-    return Math.floor((slotHash(group, key) * this.#sets) / 2 ** 32) * setBytes;
+    return Math.floor((cacheHash(group, key) * this.#sets) / 2 ** 32) * setBytes;
   }
 }

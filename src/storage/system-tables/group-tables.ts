@@ -153,7 +153,7 @@ export class GroupTables {
   }
 
   #overlayOf<Row>(table: SystemTable<Row>): Overlay<Row> | undefined {
-    // `putRow` admits only rows of the table's type.
+    // `putRow` accepts only rows of the table's type.
     return this.#overlays?.get(table) as Overlay<Row> | undefined;
   }
 }

@@ -6,7 +6,13 @@ import { attachmentTable, leaseCountName, leaseCountTable, leaseTable } from './
 import { rangeRowName, rangeTable } from './range.ts';
 import { restoreRowName, restoreTable } from './restore.ts';
 import { deleteRow, putRow, type RowWrite, type SystemTable } from './system-table.ts';
-import { commitHorizonTable, onlyRowName, slotCountTable, slotName, transactionRecordTable } from './transactions.ts';
+import {
+  commitHorizonTable,
+  onlyRowName,
+  transactionSlotCountTable,
+  transactionSlotName,
+  transactionRecordTable,
+} from './transactions.ts';
 
 export const systemTables: readonly SystemTable[] = [
   idempotencyTable,
@@ -16,7 +22,7 @@ export const systemTables: readonly SystemTable[] = [
   leaseCountTable,
   restoreTable,
   transactionRecordTable,
-  slotCountTable,
+  transactionSlotCountTable,
   commitHorizonTable,
   rangeTable,
 ];
@@ -38,9 +44,9 @@ export function rowWriteOf(write: Exclude<StateWrite, { type: 'put' | 'delete' }
     case 'attachment':
       return putOrDelete(attachmentTable, write.key, write.attachment, write.previous);
     case 'transaction':
-      return putOrDelete(transactionRecordTable, slotName(write.slot), write.record);
+      return putOrDelete(transactionRecordTable, transactionSlotName(write.slot), write.record);
     case 'slot_count':
-      return putRow(slotCountTable, onlyRowName, write.count);
+      return putRow(transactionSlotCountTable, onlyRowName, write.count);
     case 'commit_horizon':
       return putRow(commitHorizonTable, onlyRowName, write.revision);
     case 'lease_count':

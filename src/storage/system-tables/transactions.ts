@@ -13,7 +13,7 @@ export const transactionRecordTable: SystemTable<TransactionRecord> = {
 };
 
 /** Has at most one row, a u16: the number of slots that were ever used. */
-export const slotCountTable: SystemTable<number> = {
+export const transactionSlotCountTable: SystemTable<number> = {
   name: 'transaction slot count',
   prefix: Buffer.of(4, 13),
   encode: (count) => new ByteWriter().u16(count).finish(),
@@ -31,14 +31,14 @@ export const commitHorizonTable: SystemTable<number> = {
 /** The name of the row in either table. */
 export const onlyRowName = Buffer.alloc(0);
 
-export function slotName(slot: number): Buffer {
+export function transactionSlotName(slot: number): Buffer {
   return Buffer.of(slot >> 8, slot & 0xff);
 }
 
 export function loadTransactions(rows: {
   get<Row>(table: SystemTable<Row>, name: Uint8Array): Row | undefined;
 }): TransactionTable {
-  const length = rows.get(slotCountTable, onlyRowName) ?? 0;
-  const slots = Array.from({ length }, (_, slot) => rows.get(transactionRecordTable, slotName(slot)));
+  const length = rows.get(transactionSlotCountTable, onlyRowName) ?? 0;
+  const slots = Array.from({ length }, (_, slot) => rows.get(transactionRecordTable, transactionSlotName(slot)));
   return new TransactionTable(slots, rows.get(commitHorizonTable, onlyRowName));
 }

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { problem, type ErrorCode } from '../../../src/api/errors.ts';
 import { connect, type ConnectOptions, type FlotillaError, type Store } from '../../../src/client/connect.ts';
-import { Lane } from '../../../src/client/batching/lane.ts';
+import { CallLane } from '../../../src/client/batching/call-lane.ts';
 import { labelledError } from '../../../src/client/calls/outcome.ts';
 import { clientLimits } from '../../../src/client/limits.ts';
 import { keyHash } from '../../../src/core/kv/key-hash.ts';
@@ -414,7 +414,7 @@ describe("writes with the application's idempotency keys", () => {
 
   it('report why the calls ahead of them have failed, if they expire in the queue', () => {
     const full = { code: 'disk_full', detail: 'The disk is full.', outcome: 'not_applied', retryable: true } as const;
-    const lane = new Lane(1, 0);
+    const lane = new CallLane(1, 0);
     lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, true));
     expect(lane.recentRefusal).toBeUndefined();
     lane.failed(labelledError(full, { idempotencyKey: 'a', keySupplied: true }, false));

@@ -48,7 +48,7 @@ test('a scan that stops early makes no second request', async () => {
     buffer: new WriteBuffer(),
     fetch,
     checkOpen: () => undefined,
-    waitForTurn: () => Promise.resolve(),
+    waitForEventLoopTurn: () => Promise.resolve(),
   });
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [markOf(['n/\0', 'n/a\0'])] }]);
@@ -76,7 +76,7 @@ test.each([
     buffer: new WriteBuffer(),
     fetch,
     checkOpen: () => undefined,
-    waitForTurn: () => Promise.resolve(),
+    waitForEventLoopTurn: () => Promise.resolve(),
   });
   await reads.scan({}).next();
   expect(await reads.end()).toMatchObject([{ marks: [mark] }]);
@@ -100,7 +100,7 @@ test.each([
     buffer: new WriteBuffer(),
     fetch,
     checkOpen: () => undefined,
-    waitForTurn: () => Promise.resolve(),
+    waitForEventLoopTurn: () => Promise.resolve(),
   });
   for await (const { key } of reads.scan({})) if (String(key) === 'c') break;
   expect(await reads.end()).toMatchObject([{ marks }]);

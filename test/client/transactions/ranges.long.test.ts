@@ -336,7 +336,7 @@ describe('tx.scan', () => {
     expect((await space.get('count'))?.text()).toBe('1');
   });
 
-  it('admits three of ten callers of two stores to a team of three', async () => {
+  it('adds three of ten callers of two stores to a team of three', async () => {
     const { space, outside } = await spaceWith([]);
     const admitted = await Promise.all(
       Array.from({ length: 10 }, (_, n) =>

@@ -16,8 +16,8 @@ function withoutToken(world: AuthWorld): string[] {
   return [...new Set(world.nodes.all.map(({ nodeId }) => world.decision(nodeId, undefined)))];
 }
 
-/** Adds the node, and returns its decision on a request without a token right after admission. */
-async function admit(world: AuthWorld, name: string): Promise<string> {
+/** Adds the node, and returns its decision on a request without a token right after it joins. */
+async function addAndProbe(world: AuthWorld, name: string): Promise<string> {
   const { nodes } = world;
   const admin = nodes.node(world.leader).admin() ?? expect.unreachable();
   const node = { nodeId: name as NodeId, http: `http://${name}:1`, peer: `${name}:1`, labels: {}, weight: 1 };
@@ -95,7 +95,7 @@ describe('enabling', () => {
     expect(withoutToken(world)).toEqual(['unauthenticated']);
   });
 
-  test('binds the controller as soon as it has applied the first step, since it may admit a node next', async () => {
+  test('binds the controller as soon as it has applied the first step, since it may approve a join next', async () => {
     const world = await AuthWorld.start({});
     const { nodes, leader } = world;
     await world.pass(2000);
@@ -124,7 +124,7 @@ describe('enabling', () => {
     const world = await AuthWorld.start({});
     await world.must(enable);
     world.nodes.addMachine('n4').start();
-    expect(await admit(world, 'n4')).toBe('unauthenticated');
+    expect(await addAndProbe(world, 'n4')).toBe('unauthenticated');
   });
 
   test('holds on a wiped initial member, which forwards nothing before it has rejoined', async () => {
@@ -144,7 +144,7 @@ describe('enabling', () => {
       return nodes.node(at).starts > starts;
     });
     expect(nodes.asked.filter((call) => call.startsWith(at) && !/ (formation|disk)\./.test(call))).toEqual([]);
-    expect(await admit(world, at)).toBe('unauthenticated');
+    expect(await addAndProbe(world, at)).toBe('unauthenticated');
   });
 });
 
@@ -176,7 +176,7 @@ describe('a bootstrap token', () => {
     await world.revoke(world.admin);
     const [at = ''] = world.followers;
     world.nodes.replaceMachine(at).start();
-    await admit(world, at);
+    await addAndProbe(world, at);
     await world.pass(10_000);
     await world.nodes.restart(world.leader);
     await world.pass(3000);

@@ -14,7 +14,7 @@ import type {
 import type { LeaderHint, NodeId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';
-import { addition } from './admission-world.ts';
+import { addition } from './joins-world.ts';
 import { id, names } from '../metadata/samples.ts';
 import { serve } from '../../network/rpc/serve.ts';
 

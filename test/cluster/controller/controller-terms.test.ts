@@ -8,7 +8,7 @@ import { fourNodes } from './controller-world.ts';
 import { id, moveRecord, nodeRecord } from '../metadata/samples.ts';
 
 describe('a controller that does not lead', () => {
-  /** A drain, a move and an admission are pending, and the controller was deposed before its first pass. */
+  /** A drain, a move and a join are pending, and the controller was deposed before its first pass. */
   async function busy(): Promise<ControllerWorld> {
     const world = await fourNodes();
     world.join('n5');

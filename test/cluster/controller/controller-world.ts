@@ -12,7 +12,7 @@ import { defaults } from '../../../src/config/config.ts';
 import type { SplitStatus } from '../../../src/cluster/split/split-host.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { LogIndex, ReplicaId } from '../../../src/core/raft/types.ts';
-import { addition } from './admission-world.ts';
+import { addition } from './joins-world.ts';
 import { MetadataWorld } from '../metadata/metadata-world.ts';
 import { partitionRecord } from '../metadata/samples.ts';
 

@@ -7,7 +7,7 @@ import { Joiner } from '../metadata/metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
 
 describe('a node is added', () => {
-  test('it is admitted and gets its share of replicas and leaderships, after which the controller is idle', async () => {
+  test('it joins and gets its share of replicas and leaderships, after which the controller is idle', async () => {
     const world = new ControllerWorld();
     world.join('n4');
     const outcome = await world.add('n4');
@@ -56,16 +56,16 @@ describe('a node is added', () => {
     expect(world.written).toEqual([]);
   });
 
-  test('a wiped member is purged, admitted, and gets its replicas back under new ids', async () => {
+  test('a wiped member is purged, approved, and gets its replicas back under new ids', async () => {
     const world = await fourNodes();
     const before = new Map([...world.groups].map(([partition, group]) => [partition, [...group.voters.keys()]]));
     const joiner = world.join('n3', new Joiner('emptied'));
     await world.add('n3');
     await world.rest();
     expect([world.standing('n3'), world.astray(), world.failures]).toEqual(['up', [], []]);
-    expect(joiner.admissions).toMatchObject([{ stay: 1 }]);
+    expect(joiner.approvals).toMatchObject([{ stay: 1 }]);
     expect(Object.values(world.loads()).toSorted()).toEqual([3, 4, 4, 4]);
-    const tombstones = new Map(joiner.admissions[0]?.tombstones.map((one) => [one.partition, one.configuration]));
+    const tombstones = new Map(joiner.approvals[0]?.tombstones.map((one) => [one.partition, one.configuration]));
     for (const [partition, group] of world.groups) {
       const [back] = [...group.voters].filter(([, host]) => host === 'n3').map(([replicaId]) => replicaId);
       if (back === undefined) continue;
@@ -101,7 +101,7 @@ describe('a node is removed', () => {
     world.mute.add('n3');
     const joiner = world.join('n3', new Joiner('emptied'));
     await world.rest();
-    expect([world.standing('n3'), world.loads(), joiner.admissions]).toEqual(['removed', { n1: 5, n2: 5, n4: 5 }, []]);
+    expect([world.standing('n3'), world.loads(), joiner.approvals]).toEqual(['removed', { n1: 5, n2: 5, n4: 5 }, []]);
   });
 
   test('a node that is lost meanwhile is not waited for', async () => {
@@ -154,13 +154,13 @@ describe('a node is removed', () => {
     expect(world.written).toEqual([]);
   });
 
-  test('a joining node is no longer admitted', async () => {
+  test('a joining node is no longer approved', async () => {
     const world = new ControllerWorld();
     const joiner = world.join('n4');
     await world.add('n4');
     expect(await world.remove('n4')).toMatchObject({ type: 'accepted' });
     await world.rest();
-    expect([world.standing('n4'), joiner.admissions]).toEqual(['removed', []]);
+    expect([world.standing('n4'), joiner.approvals]).toEqual(['removed', []]);
   });
 
   test('the replicas of a wiped, rejoining node are rebuilt elsewhere immediately, although it is reachable', async () => {
@@ -170,7 +170,7 @@ describe('a node is removed', () => {
     expect(await world.remove('n3')).toMatchObject({ type: 'accepted' });
     await world.rest();
     expect(world.loads()).toEqual({ n1: 5, n2: 5, n4: 5 });
-    expect([world.standing('n3'), world.astray(), joiner.admissions]).toEqual(['removed', [], []]);
+    expect([world.standing('n3'), world.astray(), joiner.approvals]).toEqual(['removed', [], []]);
   });
 });
 

@@ -32,8 +32,8 @@ function moveLeadersToN1(world: ControllerWorld): void {
   }
 }
 
-/** n4 has been admitted, and `interrupt` ran before the controller could plan its share. */
-async function admitted(interrupt: (world: ControllerWorld) => unknown): Promise<ControllerWorld> {
+/** n4 has joined, and `interrupt` ran before the controller could plan its share. */
+async function afterJoin(interrupt: (world: ControllerWorld) => unknown): Promise<ControllerWorld> {
   const world = new ControllerWorld();
   const joiner = world.join('n4');
   world.onWrite = () => {
@@ -47,15 +47,15 @@ async function admitted(interrupt: (world: ControllerWorld) => unknown): Promise
 }
 
 describe('a member without its share of replicas receives it', () => {
-  test('after it was unreachable just after admission', async () => {
-    const world = await admitted(({ up }) => up.delete('n4'));
+  test('after it was unreachable just after it joined', async () => {
+    const world = await afterJoin(({ up }) => up.delete('n4'));
     world.up.add('n4');
     await world.rest();
     expectBalanced(world);
   });
 
-  test('after its disk was low at admission', async () => {
-    const world = await admitted(({ low }) => low.add('n4'));
+  test('after its disk was low when it joined', async () => {
+    const world = await afterJoin(({ low }) => low.add('n4'));
     world.written.length = 0;
     await world.rest();
     expect(world.written, 'nothing is written while nothing can move').toEqual([]);
@@ -73,7 +73,7 @@ describe('a member without its share of replicas receives it', () => {
   });
 
   test('while another node is still down', async () => {
-    const world = await admitted(({ up }) => up.delete('n4'));
+    const world = await afterJoin(({ up }) => up.delete('n4'));
     world.up.add('n4').delete('n3');
     await world.rest();
     expect(world.loads()['n4']).toBeGreaterThan(0);

@@ -11,7 +11,7 @@ import { Splits } from '../../../src/cluster/controller/splits/splits.ts';
 import type { MetadataRecord } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { upper } from '../../core/kv/split-partition.ts';
-import { AdmissionWorld } from './admission-world.ts';
+import { JoinsWorld } from './joins-world.ts';
 import { ControllerWorld } from './controller-world.ts';
 import { FakeGroup } from './move-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
@@ -133,7 +133,7 @@ test.each<[string, MetadataRecord]>([
   ['its parent starts to move', { type: 'move', record: moveRecord(1, ['n1', 'n2']) }],
   ['its parent has moved', { type: 'partition', record: partitionRecord(1, 2, ['n1', 'n2']) }],
 ])('a split is not recorded if %s right after the checks', async (_, record) => {
-  const world = await AdmissionWorld.start();
+  const world = await JoinsWorld.start();
   const ports = world.ports();
   const splits = new Splits({ ...ports, goal: new PartitioningGoal(ports) } as never);
   const cluster = { map: world.map, moves: world.state.moves, isUp: () => true, isLow: () => false };

@@ -148,7 +148,7 @@ describe('a group without a leader slows no other move', () => {
     expect([moving(world), world.loads()['n3']]).toEqual([[1], 8]);
   });
 
-  test('through the admission of a wiped node', async () => {
+  test('through the rejoin of a wiped node', async () => {
     const world = new ControllerWorld(8);
     await world.record({ type: 'move', record: moveRecord(1, ['n1', 'n2', 'n3'], { reason: 'repair' }) });
     leaderless(world, 1);

@@ -3,9 +3,9 @@ import { describe, expect, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { LevelRaiser, type LevelRaiserPorts } from '../../../src/cluster/features/level-raiser.ts';
 import type { LevelReport } from '../../../src/cluster/features/level-report.ts';
-import type { CheckedNode } from '../../../src/cluster/controller/members/admission.ts';
+import type { CheckedNode } from '../../../src/cluster/controller/members/joins.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { addition, AdmissionWorld } from '../controller/admission-world.ts';
+import { addition, JoinsWorld } from '../controller/joins-world.ts';
 import type { Joiner } from '../metadata/metadata-world.ts';
 import { nodeRecord } from '../metadata/samples.ts';
 
@@ -22,7 +22,7 @@ function downgrade(joiner: Joiner): Joiner {
 
 /** The phase of the level record after one step in which the members respond with these reports. */
 async function phaseAfterStep(
-  world: AdmissionWorld,
+  world: JoinsWorld,
   reports: Readonly<Record<string, LevelReport>>,
   confirm: LevelRaiserPorts['confirm'] = () => Promise.resolve(true),
 ): Promise<string | undefined> {
@@ -44,13 +44,13 @@ async function phaseAfterStep(
 
 describe('the level becomes active', () => {
   test('only with a durable promise of every member, not because they support it', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     expect(await phaseAfterStep(world, { ...founders, n3: { ...promised, promised: 1 } })).toBe('raising');
     expect(await phaseAfterStep(world, founders)).toBe('active');
   });
 
   test('only with the promise of a joining node, but without that of a removed one', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     await world.record(joining);
     expect(await phaseAfterStep(world, founders)).toBe('raising');
     await world.record({ type: 'node', record: nodeRecord('n4', { standing: 'removed' }) });
@@ -58,7 +58,7 @@ describe('the level becomes active', () => {
   });
 
   test('only after a read that begins once the promises have arrived', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     const calls: string[] = [];
     const raiseAll = async () => {
       await world.clock.advance(10);
@@ -72,63 +72,63 @@ describe('the level becomes active', () => {
   });
 
   test('only if the records are loaded after that read, because the members may be outdated otherwise', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     vi.spyOn(world.state, 'loaded', 'get').mockReturnValue(false);
     expect(await phaseAfterStep(world, founders)).toBe('raising');
   });
 
   test('only if no higher raise was recorded meanwhile', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     const higher = { ...raising, record: { ...raising.record, level: 3 } };
     await phaseAfterStep(world, founders, () => world.record(higher).then(() => true));
     expect(world.state.level?.record).toEqual(higher.record);
   });
 
   test('only after a linearizable read, which shows a node that another controller added meanwhile', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     expect(await phaseAfterStep(world, founders, () => Promise.resolve(false))).toBe('raising');
     expect(await phaseAfterStep(world, founders, () => world.record(joining).then(() => true))).toBe('raising');
   });
 });
 
-describe('admission', () => {
+describe('joining', () => {
   test('refuses an older build once the raise is recorded', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     await world.record(raising);
     downgrade(world.join('n4'));
     expect(await world.check(addition('n4'))).toBe(tooOld);
   });
 
   test('refuses an older build after a forced recovery has lost the record', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     world.levels.raise({ promised: 2, active: 1 });
     downgrade(world.join('n4'));
     expect(await world.check(addition('n4'))).toBe(tooOld);
   });
 
   test('does not add an older build that was checked before the raise began', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     downgrade(world.join('n4'));
-    const found = await world.admission.check(addition('n4'), Infinity);
+    const found = await world.joins.check(addition('n4'), Infinity);
     expect(found).not.toHaveProperty('refused');
     await world.record(raising);
-    expect(await world.admission.begin(addition('n4'), found as CheckedNode, Infinity)).toBe(false);
+    expect(await world.joins.begin(addition('n4'), found as CheckedNode, Infinity)).toBe(false);
     expect(world.known()).toBeUndefined();
   });
 
-  test('does not admit a joining node that has been downgraded', async () => {
-    const world = await AdmissionWorld.start();
+  test('does not approve a joining node that has been downgraded', async () => {
+    const world = await JoinsWorld.start();
     await world.record(raising);
     const joiner = downgrade(await world.asked());
     await world.step();
-    expect(joiner.admissions).toEqual([]);
+    expect(joiner.approvals).toEqual([]);
   });
 
   test('makes a node promise the level that is being raised', async () => {
-    const world = await AdmissionWorld.start();
+    const world = await JoinsWorld.start();
     const joiner = await world.asked();
     await world.record(raising);
     await world.step();
-    expect(joiner.admissions).toMatchObject([{ levels: { promised: 2, active: 1 } }]);
+    expect(joiner.approvals).toMatchObject([{ levels: { promised: 2, active: 1 } }]);
   });
 });

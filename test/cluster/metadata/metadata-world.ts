@@ -1,6 +1,6 @@
 /**
  * The controller's environment: the metadata group's real state machine, fake groups that apply every change, and nodes
- * that wait for admission. It runs on n1, which leads everything. The initial members are n1, n2 and n3.
+ * that wait to join. It runs on n1, which leads everything. The initial members are n1, n2 and n3.
  */
 import { GroupMembers } from '../../../src/cluster/admin/group-members.ts';
 import type { ReplicaOutcome } from '../../../src/cluster/replica/outcomes.ts';
@@ -8,7 +8,7 @@ import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import { LiveMap } from '../../../src/cluster/map/live-map.ts';
-import { joinAdmitRpc, type Admission } from '../../../src/cluster/controller/members/join-messages.ts';
+import { joinApprovalRpc, type JoinApproval } from '../../../src/cluster/controller/members/join-messages.ts';
 import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
 import type { JoinState } from '../../../src/cluster/features/join-state.ts';
 import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
@@ -37,11 +37,11 @@ export const clusterId = 'c'.repeat(32);
 export const levels: LevelReport = { supported: 2, promised: 1, active: 1 };
 const n1 = 'n1' as NodeId;
 
-/** A node that waits for admission, and is a member afterwards. */
+/** A node that waits to join, and is a member afterwards. */
 export class Joiner {
   state: JoinState;
-  readonly admissions: Admission[] = [];
-  /** The node accepts its admission, but the response is lost. */
+  readonly approvals: JoinApproval[] = [];
+  /** The node accepts its approval, but the response is lost. */
   answersLost = false;
 
   constructor(nonce: string, clusterName = 'demo') {
@@ -50,17 +50,17 @@ export class Joiner {
 
   answer(kind: string, payload: unknown): unknown {
     if (kind === 'join.state') return this.state;
-    const admission = joinAdmitRpc.decodeRequest(payload);
-    if (kind !== 'join.admit' || admission === undefined) throw new Error(`unexpected request ${kind}`);
-    this.admissions.push(admission);
-    if (this.state.phase !== 'joining' || admission.nonce !== this.state.nonce) {
+    const approval = joinApprovalRpc.decodeRequest(payload);
+    if (kind !== 'join.admit' || approval === undefined) throw new Error(`unexpected request ${kind}`);
+    this.approvals.push(approval);
+    if (this.state.phase !== 'joining' || approval.nonce !== this.state.nonce) {
       return { type: 'refused', reason: 'the request was sent before this node restarted' };
     }
     this.state = {
       phase: 'member',
-      clusterId: admission.clusterId,
-      incarnation: incarnationOf(admission.stay) + 1,
-      levels: { ...this.state.levels, ...admission.levels },
+      clusterId: approval.clusterId,
+      incarnation: incarnationOf(approval.stay) + 1,
+      levels: { ...this.state.levels, ...approval.levels },
     };
     if (this.answersLost) throw failure(true);
     return { type: 'admitted' };
@@ -174,7 +174,7 @@ export class MetadataWorld {
     return group;
   }
 
-  /** Starts a node that waits for admission. */
+  /** Starts a node that waits to join. */
   join(name: string, joiner = new Joiner(`nonce of ${name}`)): Joiner {
     this.joiners.set(name, joiner);
     this.up.add(name);

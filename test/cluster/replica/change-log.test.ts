@@ -1,6 +1,6 @@
 /** What watchers learn of a log: only applied entries, and never with a silent gap. */
 import { describe, expect, test } from 'vitest';
-import { ShareSpans } from '../../../src/cluster/replica/share-spans.ts';
+import { TransactionShareSpans } from '../../../src/cluster/replica/transaction-share-spans.ts';
 import { Subscriptions } from '../../../src/cluster/replica/subscriptions.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { Command } from '../../../src/core/kv/commands/table.ts';
@@ -82,11 +82,11 @@ describe('the shares in a change log', () => {
   });
 
   test('nothing is known of the shares that were applied before the replica started', () => {
-    expect([9, 10].map((index) => new ShareSpans(10).finishedThrough(index))).toEqual([0, 10]);
+    expect([9, 10].map((index) => new TransactionShareSpans(10).finishedThrough(index))).toEqual([0, 10]);
   });
 
   test('the earliest prepare of all later shares counts', () => {
-    const spans = new ShareSpans(0);
+    const spans = new TransactionShareSpans(0);
     for (const [preparedAt, appliedAt] of [
       [5, 7],
       [3, 9],

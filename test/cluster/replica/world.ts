@@ -17,7 +17,7 @@ import { Replica } from '../../../src/cluster/replica/replica.ts';
 import { nodeAccount } from '../../../src/cluster/scheduler/account.ts';
 import { Pace } from '../../../src/cluster/scheduler/pace.ts';
 import { RangeQueue, type RangeSlot } from '../../../src/cluster/scheduler/range-queue.ts';
-import type { TakeTurn } from '../../../src/cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../src/cluster/scheduler/request-queue.ts';
 import { SnapshotReceiver } from '../../../src/cluster/snapshot/snapshot-receiver.ts';
 import { SnapshotSender } from '../../../src/cluster/snapshot/snapshot-sender.ts';
 import {
@@ -68,7 +68,7 @@ export class World {
   leasesDue = 0;
   /** The replicas that are hosted from now on belong to the child of a split. */
   isChild = false;
-  takeTurn: TakeTurn = () => undefined;
+  takeTurn: TakeSchedulerTurn = () => undefined;
   readonly #limits: Partial<Limits>;
   readonly #rangeSlots = new Map<NodeId, RangeQueue>();
   readonly #snapshotLimits: SnapshotLimits;
@@ -146,7 +146,7 @@ export class World {
       writes: { add: ({ start }) => start({ suspend: ignore, resume: ignore, end: ignore }) },
       diskWaitMs: () => 0,
       rangeSlots,
-      takeTurn: (cost, request) => this.takeTurn(cost, request),
+      takeSchedulerTurn: (cost, request) => this.takeTurn(cost, request),
       partition,
       epoch: 1,
       isChild: this.isChild,

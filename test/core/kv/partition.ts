@@ -122,7 +122,7 @@ export class Partition {
       case 'slot_count':
         break;
       case 'commit_horizon':
-        this.transactions.horizon = write.revision;
+        this.transactions.commitHorizon = write.revision;
         break;
       case 'lease_count':
         this.leaseCount = write.count;

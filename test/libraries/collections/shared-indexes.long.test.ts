@@ -226,7 +226,7 @@ it('concurrent writes share one read of the list, also among declarations', asyn
   expect(scan.mock.calls.length).toBeLessThan(10);
 });
 
-it('refuses no valid write and admits no duplicate while indexes are added and removed', async () => {
+it('refuses no valid write and accepts no duplicate while indexes are added and removed', async () => {
   await plain.insertMany(range(300).map((n) => ({ id: `old${n}`, value: { email: `old${n}` } })));
   const stores = clients.map((client) => client.namespace(prefix));
   const writers = stores.map(plainOf);

@@ -2,7 +2,7 @@
 import { statusRpc } from '../../../src/cluster/admin/status.ts';
 import { transferRpc } from '../../../src/cluster/admin/transfer-messages.ts';
 import { formationPrepareRpc } from '../../../src/cluster/bootstrap/formation-messages.ts';
-import { joinAdmitRpc } from '../../../src/cluster/controller/members/join-messages.ts';
+import { joinApprovalRpc } from '../../../src/cluster/controller/members/join-messages.ts';
 import { forwardRpc } from '../../../src/cluster/routing/forwarding.ts';
 import { LeaderCalls } from '../../../src/cluster/routing/leader-calls.ts';
 import * as digest from '../../../src/cluster/scrub/digest-messages.ts';
@@ -41,7 +41,7 @@ const configuration = {
   hosts: new Map([[1, 'n1']]),
 };
 const record = { id: 1, epoch: 2, incarnation: 1, replicas: [{ replicaId: 1, nodeId: 'n1' }], preferredLeader: 'n1' };
-const admission = {
+const approval = {
   ...{ nonce: hex, clusterId: hex, founding: 'list', stay: 1, levels: { promised: 2, active: 2 }, authPromised: true },
   map: { nodes: [], partitions: [{ record, revision: 1 }] },
   tombstones: [{ partition, configuration }],
@@ -69,7 +69,7 @@ export const samples: readonly Sample[] = [
     { type: 'not_leader', partition, hint, http: 'http://n2' },
   ),
   samplesOf(statusRpc, null, [replica]),
-  samplesOf(joinAdmitRpc, admission, { type: 'admitted' }, refused),
+  samplesOf(joinApprovalRpc, approval, { type: 'admitted' }, refused),
   samplesOf(
     formationPrepareRpc,
     { clusterId: hex, founding: 'list', nonce: hex, level: 2 },

@@ -3,7 +3,7 @@ import { asBuffer } from '../../../src/base/bytes.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import { errorMessage } from '../../../src/base/errors.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import type { Lane, PeerMessage, TransportHandlers } from '../../../src/core/ports/transport.ts';
+import type { PeerLane, PeerMessage, TransportHandlers } from '../../../src/core/ports/transport.ts';
 import { decodeFrame } from '../../../src/network/transport/frames.ts';
 import { FrameInbox } from '../../../src/network/transport/inbox.ts';
 import { messageBytes } from '../../../src/network/transport/messages.ts';
@@ -47,14 +47,14 @@ export interface LinkHandlers {
 
 interface Carried {
   readonly payload: EncodedPayload;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
 }
 
 interface LinkRequest {
   readonly kind: string;
   readonly payload: unknown;
   readonly timeoutMs: number;
-  readonly lane: Lane;
+  readonly lane: PeerLane;
 }
 
 export class Link {
@@ -155,7 +155,7 @@ export class Link {
   }
 
   /** Runs `event` after the lane's delay, unless the link disconnects first. */
-  #schedule(event: () => void, lane: Lane = 'main'): void {
+  #schedule(event: () => void, lane: PeerLane = 'main'): void {
     const epoch = this.#epoch;
     if (this.#connected && this.#rule.state === 'black_hole') return;
     this.#clock.after(lane === 'main' ? this.#rule.delayMs : this.#rule.bulkDelayMs, () => {

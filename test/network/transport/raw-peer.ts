@@ -2,7 +2,7 @@
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { once } from 'node:events';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { Hello, Lane } from '../../../src/core/ports/transport.ts';
+import type { Hello, PeerLane } from '../../../src/core/ports/transport.ts';
 import { decodeFrame, type Frame } from '../../../src/network/transport/frames.ts';
 import { encodeHello, helloBytes } from '../../../src/network/transport/hello.ts';
 import { FrameInbox } from '../../../src/network/transport/inbox.ts';
@@ -35,7 +35,7 @@ export class RawPeer {
   }
 
   /** The lane that the other end named in its hello. */
-  get lane(): Lane {
+  get lane(): PeerLane {
     const [first] = this.frames;
     return first?.type === 'hello' ? first.hello.lane : 'main';
   }

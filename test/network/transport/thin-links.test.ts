@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import type { Clock } from '../../../src/base/clock.ts';
 import { defaults } from '../../../src/config/config.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import type { Lane } from '../../../src/core/ports/transport.ts';
+import type { PeerLane } from '../../../src/core/ports/transport.ts';
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';
 import { RawPeer, welcomes } from './raw-peer.ts';
@@ -84,7 +84,7 @@ it.each(cases)('a long $direction arrives on the $lane lane (TLS: $tls)', async 
   const proxy = await narrowProxy(b.port);
   a.setPeers([addressOf(nodeB, proxy)]);
   await until('connected', () => a.connected(nodeB));
-  const echo = (payload: unknown, on: Lane) => a.request(nodeB, 'echo', payload, 60_000, on);
+  const echo = (payload: unknown, on: PeerLane) => a.request(nodeB, 'echo', payload, 60_000, on);
   await echo(null, lane);
   const narrow = proxy.hold(direction);
 

@@ -3,7 +3,7 @@ import { defaults, type TransportConfig } from '../../../src/config/config.ts';
 import type { LogIndex, Message, ReplicaId, Term } from '../../../src/core/raft/types.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
-import type { Hello, Lane, TransportHandlers } from '../../../src/core/ports/transport.ts';
+import type { Hello, PeerLane, TransportHandlers } from '../../../src/core/ports/transport.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import {
   startTransport,
@@ -78,14 +78,14 @@ export class Witness implements TransportHandlers {
   /** Both as `PEER CLUSTER`. */
   readonly members: string[] = [];
   readonly otherClusters: string[] = [];
-  readonly requests: { from: NodeId; kind: string; payload: unknown; lane: Lane }[] = [];
+  readonly requests: { from: NodeId; kind: string; payload: unknown; lane: PeerLane }[] = [];
   answer: (kind: string, payload: unknown) => Promise<unknown> = (_, payload) => Promise.resolve(payload);
 
   onMessage(from: NodeId, partition: PartitionId, message: Message): void {
     this.messages.push({ from, partition, message });
   }
 
-  onRequest(from: NodeId, kind: string, payload: unknown, lane: Lane): Promise<unknown> {
+  onRequest(from: NodeId, kind: string, payload: unknown, lane: PeerLane): Promise<unknown> {
     this.requests.push({ from, kind, payload, lane });
     return this.answer(kind, payload);
   }

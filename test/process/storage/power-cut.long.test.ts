@@ -94,7 +94,7 @@ async function expectLoss(cluster: TestCluster): Promise<void> {
   }
 }
 
-/** Rejects when a node detects missing data. If all do, each waits for the others to readmit it. */
+/** Rejects when a node detects missing data. If all do, each waits for the others to let it rejoin. */
 async function damageFound(cluster: TestCluster, ended: Promise<unknown>): Promise<void> {
   const state = { ended: false };
   void ended.catch(() => undefined).then(() => (state.ended = true));

@@ -151,7 +151,7 @@ describe('a stale copy of one directory', () => {
     const stale = directories[0]!;
     expect(n2.stderr()).toContain(stale);
     expect(fs.existsSync(path.join(stale, 'state', 'CURRENT'))).toBe(true);
-    expect(admissionsIn(n2.dataDir)).toBeGreaterThan(admissionsIn(stale));
+    expect(rejoinsIn(n2.dataDir)).toBeGreaterThan(rejoinsIn(stale));
 
     // The rebuilt node counts towards quorums again.
     await n1.kill();
@@ -194,7 +194,7 @@ test('a cluster is restored after an empty one was bootstrapped in its place', a
 });
 
 test('a node that is unquarantined after the cluster began to replace it still rejoins', async () => {
-  // Removing its replicas one at a time keeps the node from being admitted before it is stopped.
+  // Removing its replicas one at a time keeps the node from rejoining before it is stopped.
   const placement = { idleStepMs: 100, stepMs: 200, movesMax: 1 };
   const [n1, , n3] = await startWithKey({ partitions: 4, settings: { placement } });
   await n3.kill();
@@ -255,8 +255,8 @@ function backUp({ dataDir }: TestNode): () => void {
   };
 }
 
-/** Each readmission raises the incarnation to a higher multiple of 2 ** 20. */
-function admissionsIn(directory: string): number {
+/** Each rejoin raises the incarnation to a higher multiple of 2 ** 20. */
+function rejoinsIn(directory: string): number {
   const text = fs.readFileSync(path.join(directory, 'identity.json'), 'utf8');
   return Math.floor((JSON.parse(text) as { content: { incarnation: number } }).content.incarnation / 2 ** 20);
 }

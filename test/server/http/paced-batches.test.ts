@@ -12,7 +12,7 @@ async function sendToBusyNode() {
   front.node.nowMs = () => time.nowMs;
   const execute = vi.spyOn(front.node, 'execute');
   const turns: ((refusal: string | undefined) => void)[] = [];
-  vi.spyOn(front.scheduler.requests, 'takeTurn').mockImplementation((_, request) =>
+  vi.spyOn(front.scheduler.requests, 'takeSchedulerTurn').mockImplementation((_, request) =>
     request?.deadlineAt === undefined ? undefined : new Promise((resolve) => turns.push(resolve)),
   );
   const batches = Array.from({ length: 40 }, (_, n) => ({ ops: [put(`k${n}`)] }));

@@ -91,7 +91,7 @@ describe('"auto on" while a member is unreachable', () => {
     return { world, fourth, outcome: await change(world, { type: 'set_partitions', auto: true }) };
   }
 
-  // Every node is briefly unreachable after its admission, which is when a script makes this request.
+  // Every node is briefly unreachable after it joins, which is when a script makes this request.
   test('counts the member, and splits once it is back', async () => {
     const { world, fourth, outcome } = await switchOnWithoutFourthNode();
     expect(outcome).toMatchObject({ plan: { splits: { length: 15 } } });

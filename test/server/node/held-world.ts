@@ -21,13 +21,13 @@ export const holds = {
   },
   'the hold of a split': (nodes) => {
     const held: (() => void)[] = [];
-    const unfollow = nodes.replica('n1').split.follow({
+    const stopObserving = nodes.replica('n1').split.observe({
       applied: () => undefined,
       charge: () => undefined,
       holds: ({ proceed }) => held.push(proceed) > 0,
     });
     return () => {
-      unfollow();
+      stopObserving();
       for (const proceed of held) proceed();
     };
   },

@@ -7,7 +7,7 @@ import type { MoveStep } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { SimNode } from '../../../src/simulator/world/sim-node.ts';
 import {
-  admission,
+  rejoin,
   arrival,
   changeOfVoters,
   decision,
@@ -107,7 +107,7 @@ describe('a node comes back empty', () => {
   const parts = { ...apart, target: 'n9' };
   const begin = (world: MovingWorld): Promise<void> => {
     world.nodes.replaceMachine(parts.source).start();
-    // The repair must end before the admission, or the controller would redirect it to the returning node.
+    // The repair must end before the node rejoins, or the controller would redirect it to the returning node.
     world.nodes.slow.add(parts.source);
     world.nodes.world.scheduler.after(500, () => void world.nodes.slow.delete(parts.source));
     const { source: nodeId } = parts;
@@ -115,7 +115,7 @@ describe('a node comes back empty', () => {
     world.ask({ type: 'add_node', node });
     return Promise.resolve();
   };
-  const moments = [...decision('voters'), ...changeOfVoters(), ...directory(), ...admission(parts)];
+  const moments = [...decision('voters'), ...changeOfVoters(), ...directory(), ...rejoin(parts)];
   kills({ ...parts, begin, moments, roles: ['mover', 'source', 'leader'] });
 });
 

@@ -148,8 +148,8 @@ export function givingUp({ target }: Parts): readonly Moment[] {
   ];
 }
 
-/** The moments of readmitting a wiped node after its removal. */
-export function admission({ source }: Parts): readonly Moment[] {
+/** The moments at which a wiped node rejoins after its removal. */
+export function rejoin({ source }: Parts): readonly Moment[] {
   const isLeftOut: Condition = (world) => world.move === undefined && !world.members().includes(source);
   const isDue: Condition = (world) =>
     isLeftOut(world) &&

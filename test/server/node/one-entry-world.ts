@@ -61,11 +61,11 @@ export async function splitWhileQueued(): Promise<Held> {
   const { mark } = await scan(client, moves);
   let resume: (() => void) | undefined;
   // The stage of a split is the first after the check of the ranges.
-  const unfollow = nodes.replica(client.node.nodeId).split.follow({
+  const stopObserving = nodes.replica(client.node.nodeId).split.observe({
     applied: () => undefined,
     charge: () => undefined,
     holds: ({ proceed }) => {
-      unfollow();
+      stopObserving();
       resume = proceed;
       return true;
     },

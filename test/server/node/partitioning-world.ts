@@ -40,7 +40,7 @@ export function leaders({ nodes, backend }: SplitWorld): Set<string> {
   return new Set(backend.partitions().flatMap((id) => leads(id).map(({ nodeId }) => nodeId)));
 }
 
-/** Starts a new node, and returns the outcome of its join once it has been admitted. */
+/** Starts a new node, and returns the outcome of its join once it has been approved. */
 export async function addNode(world: SplitWorld, name: string) {
   const node = world.nodes.addMachine(name);
   node.start();

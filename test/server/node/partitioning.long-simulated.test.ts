@@ -46,7 +46,7 @@ test('auto keeps one partition on three nodes, and splits to four per node beyon
   expect(await join(world, 'n2')).toMatchObject({
     plan: { risks: [expect.stringMatching(/n2 .* only copy.*Add a third node, then run: flotilla replicas 3$/)] },
   });
-  // An admitted node reconnects, and the plan would name it as unreachable meanwhile.
+  // A node that has joined reconnects, and the plan would name it as unreachable meanwhile.
   await world.nodes.run(3000);
   expect(await join(world, 'n3')).toMatchObject({
     plan: { risks: [expect.stringMatching(/n3 .* only copy.*To keep three copies, run: flotilla replicas 3$/)] },

@@ -11,7 +11,7 @@ import { bootstrap } from '../../cluster/bootstrap/initial-members.ts';
 const nodeId = 'n1' as NodeId;
 const peer = 'n2' as NodeId;
 
-test('a node that reopens its port after its admission is not down, but one that ends right after that is', () => {
+test('a node that reopens its port after it joins is not down, but one that ends right after that is', () => {
   const map = new LiveMap(buildPartitionMap(bootstrap(3)));
   const events = new EventLog({ nodeId, map, clock: { wallMs: () => 0 } });
   const identity = {

@@ -90,7 +90,7 @@ test('a wiped node joins only after an administrator has readmitted it', async (
   expect(await change(world, { ...readmit, nodeId: 'n9' as NodeId })).toMatchObject({ type: 'not_found' });
 });
 
-test('a node that is wiped while it drains is not admitted, and the drain continues', async () => {
+test('a node that is wiped while it drains may not rejoin, and the drain continues', async () => {
   const world = await AuthWorld.start({ required: true }, { nodes: 4 });
   await world.put('n1', world.admin, 'k');
   const joinToken = await world.createToken('join');

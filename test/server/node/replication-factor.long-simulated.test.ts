@@ -122,7 +122,7 @@ test('a shrink keeps serving, and picks another replica, if the one that it chos
   expect(membersOf(nodes.all, p1)).not.toContain(kept.nodeId);
 });
 
-test('a wiped node that held the only copy of a partition is not admitted', async () => {
+test('a wiped node that held the only copy of a partition may not rejoin', async () => {
   const nodes = await Nodes.start({ nodes: 3, replicationFactor: 1, names: ['n2', 'n3', 'n6', 'n7', 'n8', 'n9'] });
   const [nodeId] = nodes.members;
   const asked = nodes.all.find((node) => node.replica(metadataPartition) !== undefined)?.admin();

@@ -109,11 +109,16 @@ describe('identity', () => {
     expect((await start()).levels()).toEqual({ promised: 2, active: 2 });
   });
 
-  test('a node raises the level as it opens the directory, and an admission at a lower one keeps it', async () => {
+  test('a node raises the level as it opens the directory, and a join at a lower one keeps it', async () => {
     (await start()).saveLevels({ promised: 3, active: 3 });
     const node = await start({ levelMin: 6 });
     expect(JSON.parse(stored())).toMatchObject({ content: { featureLevel: 6, activeLevel: 6 } });
-    node.admit({ phase: 'formed', clusterId: 'c'.repeat(32), founding: '{}' }, 2, { promised: 3, active: 3 }, false);
+    node.recordJoin(
+      { phase: 'formed', clusterId: 'c'.repeat(32), founding: '{}' },
+      2,
+      { promised: 3, active: 3 },
+      false,
+    );
     expect((await start()).levels()).toEqual({ promised: 6, active: 6 });
   });
 

@@ -1,4 +1,4 @@
-/** Remembers what holds up the admission or removal of each node. Every step waits briefly, so only a lasting one counts. */
+/** Remembers what holds up the join or removal of each node. Every step waits briefly, so only a lasting one counts. */
 import type { Clock } from '../../../base/clock.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { BlockReason } from '../../admin/change-types.ts';

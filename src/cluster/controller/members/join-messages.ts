@@ -13,8 +13,8 @@ const tombstoneSchema = v.object({ partition: field.partitionId, configuration: 
 export type Tombstone = Infer<typeof tombstoneSchema>;
 
 /** Everything that a node needs to become a member. */
-const admissionSchema = v.object({
-  /** Identifies the start that is admitted. A later start must refuse the admission. */
+const approvalSchema = v.object({
+  /** Identifies the start that is approved. A later start must refuse the approval. */
   nonce: v.string(),
   clusterId: v.string(),
   /** The bootstrap list. */
@@ -28,24 +28,24 @@ const admissionSchema = v.object({
   /** Committed configurations without this node. It must never host a replica id that they had already issued. */
   tombstones: v.array(tombstoneSchema),
 });
-export type Admission = Infer<typeof admissionSchema>;
+export type JoinApproval = Infer<typeof approvalSchema>;
 
 const responseSchema = v.variant('type', [v.object({ type: v.literal('admitted') }), refusedInFullSchema]);
-export type AdmissionResponse = Infer<typeof responseSchema>;
+export type JoinApprovalResponse = Infer<typeof responseSchema>;
 
-export const joinAdmitRpc = defineRpc({
+export const joinApprovalRpc = defineRpc({
   name: 'join.admit',
-  request: admissionSchema,
+  request: approvalSchema,
   response: responseSchema,
-  encodeRequest: encodeAdmission,
+  encodeRequest: encodeJoinApproval,
   malformedReply: { type: 'refused', reason: 'the admission is malformed' },
 });
 
-export function encodeAdmission(admission: Admission): Fields {
+export function encodeJoinApproval(approval: JoinApproval): Fields {
   return {
-    ...admission,
-    map: encodeMapChange(admission.map),
-    tombstones: admission.tombstones.map(({ partition, configuration }) => {
+    ...approval,
+    map: encodeMapChange(approval.map),
+    tombstones: approval.tombstones.map(({ partition, configuration }) => {
       return { partition, configuration: encodeConfiguration(configuration) };
     }),
   };

@@ -2,12 +2,12 @@
 import type { Logger } from '../../../base/logger.ts';
 import { nameGroup } from '../../../topology/replication.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
-import { admittedRecord } from '../../addresses/record-addresses.ts';
+import { joinedNodeRecord } from '../../addresses/record-addresses.ts';
 import type { ChangeOptions, ClusterChangeOutcome, BlockReason } from '../../admin/change-types.ts';
 import type { StatusReports } from '../../admin/status.ts';
 import type { LiveMap } from '../../map/live-map.ts';
 import { anyStart, mayReturn, type MoveRecord, type NodeRecord, type Revised } from '../../map/records.ts';
-import type { Admission } from './admission.ts';
+import type { Joins } from './joins.ts';
 import { BlockedNodes } from './blocked-nodes.ts';
 import type { MoveTracker } from '../moves/move-tracker.ts';
 import type { MovesPorts } from '../moves/moves.ts';
@@ -19,7 +19,7 @@ import { removeUnlistedMember } from './unlisted-learners.ts';
 export interface RemovalsPorts extends Pick<MovesPorts, 'members' | 'state' | 'writer' | 'clock'> {
   readonly map: LiveMap;
   readonly moves: MoveTracker;
-  readonly admission: Pick<Admission, 'isWaiting'>;
+  readonly joins: Pick<Joins, 'isWaiting'>;
   readonly cluster: () => Cluster;
   /** How long the controller has been unable to reach the node. Negative if it can. */
   readonly downMs: (nodeId: NodeId) => number;
@@ -91,7 +91,7 @@ export class Removals {
     if (!(await confirm(deadlineAt))) return { type: 'no_leader', detail: 'the metadata group has lost its leader' };
     const refusal = this.#refusalToCancel(nodeId);
     if (refusal !== undefined) return refusal;
-    const known = admittedRecord(this.#ports, nodeId);
+    const known = joinedNodeRecord(this.#ports, nodeId);
     // A write to an unchanged record keeps an unconfirmed drain from taking effect later.
     if (known === undefined || (known.record.standing === 'up' && !this.#unconfirmed.has(nodeId)))
       return withoutMoves();
@@ -174,11 +174,11 @@ export class Removals {
     { record, revision }: Revised<NodeRecord>,
     reports: StatusReports,
   ): Promise<BlockReason | undefined> {
-    const { map, moves, admission, writer, logger, downMs, deadline } = this.#ports;
+    const { map, moves, joins, writer, logger, downMs, deadline } = this.#ports;
     const { nodeId } = record;
     const cluster = this.#ports.cluster();
     const isDead = cluster.isLost(nodeId) || (!cluster.isUp(nodeId) && downMs(nodeId) >= drainedDownMsMax);
-    const isWiped = !reports.has(nodeId) && (await admission.isWaiting(nodeId, deadline()));
+    const isWiped = !reports.has(nodeId) && (await joins.isWaiting(nodeId, deadline()));
     const isEmpty = reports.get(nodeId)?.length === 0 || isWiped;
     if (!isEmpty && !isDead) return this.#awaitDeletion(nodeId, reports.get(nodeId)?.[0]?.partition);
     const [moving] = moves.involving(nodeId);

@@ -191,7 +191,7 @@ export function targetsOf(cluster: Pick<Cluster, 'map' | 'moves' | 'isLost'>, { 
  *
  * The exception is a move that cannot finish, because the destination that `target` gives up cannot take the replica,
  * because most of the nodes that it keeps are down, or because it drops live replicas and one that it keeps is down.
- * A draining node counts as down, because it may be connected but wiped, and is then not admitted again.
+ * A draining node counts as down, because it may be connected but wiped, and may then not rejoin.
  * Safety: a quarantined replica that is kept this way stays silent, and repeats its request to be removed.
  */
 export function mayRedirect({ map, moves, isUp, isLow }: Cluster, { partition, target, reason }: Target): boolean {

@@ -149,7 +149,7 @@ export class DiskSurvey {
 
   /**
    * Whether a new replica on the node would replace one that the node itself has lost. No record says which replicas a
-   * wiped node had. But it is admitted again only after its groups have dropped it, so they are those that have not
+   * wiped node had. But it rejoins only after its groups have dropped it, so they are those that have not
    * changed since, and lack a replica for another reason than a raised replication factor.
    */
   isRebuild(nodeId: NodeId, id: PartitionId): boolean {

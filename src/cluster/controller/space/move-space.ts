@@ -21,7 +21,7 @@ export interface MoveSpacePorts extends SurveyPorts {
 }
 
 const measureEveryMs = 5000;
-/** A node that has just been admitted responds within this time. */
+/** A node that has just joined responds within this time. */
 const retryMs = 250;
 /** After this time a move starts without knowing its receiver's space. The receiver still keeps its reserve. */
 const unmeasuredMsMax = 5000;

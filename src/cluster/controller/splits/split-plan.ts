@@ -28,7 +28,7 @@ export function servingNodes({ map, isUp }: Cluster): readonly NodeId[] {
   return map.nodes.flatMap(({ nodeId, standing }) => (standing === 'up' && isUp(nodeId) ? [nodeId] : []));
 }
 
-/** The members that are serving or soon will be, such as one that is restarting or has just been admitted. */
+/** The members that are serving or soon will be, such as one that is restarting or has just joined. */
 export function expectedNodes({ map, isLost }: Cluster): readonly NodeId[] {
   const staying = map.nodes.filter(({ standing }) => standing === 'up' || standing === 'joining');
   return staying.map(({ nodeId }) => nodeId).filter((nodeId) => !isLost(nodeId));

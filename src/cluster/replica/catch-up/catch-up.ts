@@ -13,7 +13,7 @@ import type { LogIndex, ProgressStatus, ReplicaId } from '../../../core/raft/typ
 import { entryOverheadBytes, type LogSizes } from '../log-sizes.ts';
 import type { MemberHosts } from '../member-hosts.ts';
 import type { ReplicaLimits } from '../options.ts';
-import { type GatedWrite, WriteMeter } from '../write/write-meter.ts';
+import { type PacedWrite, WriteMeter } from '../write/write-meter.ts';
 import { type FollowerNeed, LaggingFollower, type LogSpace } from './lagging-follower.ts';
 
 /** What the catch-ups of all groups need from their node. */
@@ -64,7 +64,7 @@ export class CatchUp {
   }
 
   /** See `WriteMeter.holds`. */
-  holds(write: GatedWrite): boolean {
+  holds(write: PacedWrite): boolean {
     const { partition, ports } = this.#options;
     const isHeld = this.#meter.holds(write);
     if (isHeld) ports.onDelayed(partition, this.#slowest);

@@ -53,7 +53,7 @@ export class ReadResponder {
   /** Safety: the read was confirmed, so any later state of a leader that still serves is recent enough. */
   #inTurn(keys: readonly Uint8Array[], read: WaitingRead<ReplicaOutcome>, serve: () => void): void {
     const { largeValues, leads, outcomes, onFailure } = this.#options;
-    const turn = largeValues.takeTurn(keys, read);
+    const turn = largeValues.takeSchedulerTurn(keys, read);
     if (turn === undefined) return serve();
     turn
       .then((detail) => {

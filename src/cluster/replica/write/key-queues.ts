@@ -27,7 +27,7 @@ const slotBytes = 32 * 1024;
 const samplesMin = 2;
 const samplesMax = 8;
 
-export function slotsFor(body: Buffer): number {
+export function queueSlotsFor(body: Buffer): number {
   return Math.ceil(body.length / slotBytes);
 }
 

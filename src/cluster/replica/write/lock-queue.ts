@@ -19,7 +19,7 @@ import type { ReplicaLimits } from '../options.ts';
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { WriteConditions } from './conditions.ts';
-import { KeyQueues, slotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
+import { KeyQueues, queueSlotsFor, type KeyQueue, type QueueMember } from './key-queues.ts';
 
 export interface KeyLockQueueOptions {
   readonly outcomes: Outcomes;
@@ -214,7 +214,7 @@ export class KeyLockQueue {
       load,
       failOnStall,
       names,
-      slots: slotsFor(body),
+      slots: queueSlotsFor(body),
       isPrepare: prepare !== undefined,
       // The home's intent ends after the timeout, so a later turn would be wasted.
       waitMsMax: neverWaits ? 0 : prepare?.id.revision === 0 ? undefined : prepare?.timeoutMs,

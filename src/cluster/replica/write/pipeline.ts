@@ -83,11 +83,11 @@ export interface WritePipelineOptions {
   /** False once the replica has lost its leadership or stopped. */
   readonly leads: () => boolean;
   readonly term: () => number;
-  readonly guards: Pick<RangeGuards, 'admit'>;
-  readonly split: Pick<SplitAccess, 'follower'>;
+  readonly guards: Pick<RangeGuards, 'check'>;
+  readonly split: Pick<SplitAccess, 'observer'>;
   readonly catchUp: Pick<CatchUp, 'isMetering' | 'holds'>;
   readonly writes: Pick<WriteQueue, 'add'>;
-  readonly gate: Pick<PrefetchGate, 'write'>;
+  readonly prefetchGate: Pick<PrefetchGate, 'write'>;
   readonly locks: Pick<KeyLockQueue, 'write'>;
   readonly proposals: Pick<Proposals, 'admit'>;
   /** Only the simulator has one. */
@@ -127,7 +127,7 @@ export class WritePipeline {
 
   /** Each stage ends by entering the next one, at once or after a wait. */
   #run(stage: Exclude<WriteStage, 'append'>, write: PipelinedWrite): void {
-    const { gate, locks } = this.#options;
+    const { prefetchGate, locks } = this.#options;
     switch (stage) {
       case 'ranges':
         return this.#checkRanges(write);
@@ -138,7 +138,7 @@ export class WritePipeline {
       case 'fairShare':
         return this.#takeFairShare(write);
       case 'prefetch':
-        return write.stages.prefetch ? gate.write(write, this.#afterPrefetch) : this.#afterPrefetch(write);
+        return write.stages.prefetch ? prefetchGate.write(write, this.#afterPrefetch) : this.#afterPrefetch(write);
       case 'keyLocks':
         return write.stages.keyLocks ? locks.write(write, this.#append) : this.#append(write.body, write, write.answer);
       default:
@@ -148,7 +148,7 @@ export class WritePipeline {
 
   #checkRanges(write: PipelinedWrite): void {
     if (write.ifUnchanged === undefined) return this.#enter('split', write);
-    this.#options.guards.admit(write.ifUnchanged, write, (guard) => {
+    this.#options.guards.check(write.ifUnchanged, write, (guard) => {
       write.guard = guard;
       this.#enter('split', write);
     });
@@ -156,7 +156,7 @@ export class WritePipeline {
 
   #paceForSplit(write: PipelinedWrite): void {
     const { body, deadlineAt, stages } = write;
-    const copy = this.#options.split.follower;
+    const copy = this.#options.split.observer;
     // Later writes wait in the place of one that must not.
     if (!stages.split) copy?.charge(body);
     else if (copy?.holds({ body, deadlineAt, proceed: () => this.#enter('catchUp', write) }) === true) return;

@@ -53,7 +53,7 @@ export class RangeGuards {
   }
 
   /** Runs the first check. Then either calls `propose` with the second, or responds to the write. */
-  admit(condition: RangeCondition, write: Waiting<ReplicaOutcome>, propose: (guard: Guard) => void): void {
+  check(condition: RangeCondition, write: Waiting<ReplicaOutcome>, propose: (guard: Guard) => void): void {
     const { checks, leads, outcomes, onFailure } = this.#options;
     if (!leads()) return write.answer(outcomes.notLeader());
     const answer = (checked: ReplicaOutcome): void => {

@@ -7,7 +7,7 @@ import type { MachineState, StateReader, StateWrite } from '../../../core/kv/typ
 import type { LeaseTimers } from '../expiry/lease-timers.ts';
 import type { ReplicaOutcome } from '../outcomes.ts';
 import type { Proposals } from './proposals.ts';
-import type { GatedWrite } from './write-meter.ts';
+import type { PacedWrite } from './write-meter.ts';
 
 export interface SplitAccessOptions {
   readonly state: Pick<StateReader, 'transactions' | 'header'>;
@@ -19,37 +19,37 @@ export interface SplitAccessOptions {
   readonly wake: () => void;
 }
 
-export interface SplitFollower {
+export interface SplitObserver {
   /** Receives the writes of every entry. */
   readonly applied: (writes: readonly StateWrite[]) => void;
   /** Whether a client's write has to wait before it is admitted. If so, its `proceed` is called later. */
-  readonly holds: (write: GatedWrite) => boolean;
+  readonly holds: (write: PacedWrite) => boolean;
   /** Receives each write that is too urgent to be held. */
   readonly charge: (body: Buffer) => void;
 }
 
 export class SplitAccess {
   readonly #options: SplitAccessOptions;
-  #follower: SplitFollower | undefined;
+  #observer: SplitObserver | undefined;
 
   constructor(options: SplitAccessOptions) {
     this.#options = options;
   }
 
-  get follower(): SplitFollower | undefined {
-    return this.#follower;
+  get observer(): SplitObserver | undefined {
+    return this.#observer;
   }
 
   /** Returns the function that ends this. */
-  follow(follower: SplitFollower): () => void {
-    this.#follower = follower;
+  observe(observer: SplitObserver): () => void {
+    this.#observer = observer;
     return () => {
-      if (this.#follower === follower) this.#follower = undefined;
+      if (this.#observer === observer) this.#observer = undefined;
     };
   }
 
   applied(writes: readonly StateWrite[]): void {
-    this.#follower?.applied(writes);
+    this.#observer?.applied(writes);
   }
 
   /** The size of a key's value. The partition's mean stands in if the lookup would block the event loop on the disk. */

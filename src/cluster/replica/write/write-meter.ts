@@ -5,7 +5,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 
-export interface GatedWrite {
+export interface PacedWrite {
   readonly body: Buffer;
   readonly deadlineAt: number;
   readonly proceed: () => void;
@@ -61,7 +61,7 @@ export class WriteMeter {
   }
 
   /** Returns whether the write has to wait. If so, its `proceed` is called later. */
-  holds({ body, deadlineAt, proceed }: GatedWrite): boolean {
+  holds({ body, deadlineAt, proceed }: PacedWrite): boolean {
     if (!this.isOn) return false;
     const { clock, costOf } = this.#options;
     const cost = costOf(body);

@@ -39,7 +39,7 @@ export function commit(shares: CommandSpec<TransactionCommand>, entry: EntryEffe
   const record = transactions.find(id)?.record;
   if (record?.type === 'commit') return { type: 'settled', state: 'committed', decision: record.decision };
   const slot = transactions.freeSlot(entry.limitFactor);
-  if (id.revision <= transactions.horizon || slot === undefined) return refused;
+  if (id.revision <= transactions.commitHorizon || slot === undefined) return refused;
 
   const compared = shares.apply(entry, { ...share, then: [], otherwise: [] });
   const holds = compared.type === 'transaction' && compared.succeeded;

@@ -68,7 +68,7 @@ export function isPrepare(body: Buffer, at: number): boolean {
   return body[at] === code && steps[body.readUInt8(at + 1)] === 'prepare';
 }
 
-export function encodeShare(shares: Shares, share: TransactionCommand): Buffer {
+export function encodeTransactionShare(shares: Shares, share: TransactionCommand): Buffer {
   const bytes = Buffer.allocUnsafe(shares.bytes(share));
   writeShare(shares, bytes, 0, share);
   return bytes;

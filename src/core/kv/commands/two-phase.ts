@@ -17,7 +17,7 @@ import type { CommandSpec } from './spec.ts';
 import type { Operation } from './table.ts';
 import type { TransactionCommand } from './transaction.ts';
 import { isTrial, noResults, readBytesOf, runOperations } from './trials.ts';
-import { encodeShare, twoPhaseCodec } from './two-phase-codec.ts';
+import { encodeTransactionShare, twoPhaseCodec } from './two-phase-codec.ts';
 
 export type TwoPhaseCommand = { readonly type: 'two_phase' } & TwoPhaseStep;
 
@@ -101,7 +101,7 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   const keys = [...new Map(shares.keys(share).map((key) => [lockName(key), key])).values()];
   // Removes the expired keys now. The others count as present until they are unlocked.
   for (const key of keys) entry.header(key);
-  const encoded = encodeShare(shares, { ...share, compare: [] });
+  const encoded = encodeTransactionShare(shares, { ...share, compare: [] });
   entry.setTransaction(slot, { type: 'intent', id, at, timeoutMs, revision, incarnation, keys, share: encoded });
   return { type: 'prepared', revision, holds, then, otherwise };
 }

@@ -9,7 +9,7 @@
  */
 import { workerLimits } from './limits.ts';
 
-export interface Slot {
+export interface WorkerSlot {
   /** A job is `reserved` until its handler starts, and `ending` from its return to the job's last transition. */
   state: 'reserved' | 'running' | 'ending' | 'free';
 }
@@ -32,7 +32,7 @@ export class WorkerSlots {
     return Math.max(0, this.#concurrency - this.#counts.running - this.#counts.reserved - hung);
   }
 
-  reserve(): Slot {
+  reserve(): WorkerSlot {
     this.#counts.reserved += 1;
     return { state: 'reserved' };
   }
@@ -49,14 +49,14 @@ export class WorkerSlots {
   }
 
   /** Returns false if no slot is left for the handler. */
-  maybeStart(slot: Slot): boolean {
+  maybeStart(slot: WorkerSlot): boolean {
     if (this.#counts.running + this.#counts.ending >= this.#concurrency) return false;
     this.#move(slot, 'running');
     return true;
   }
 
   /** The handler has ended. Call it before sending the last transition, so that the next claim is sent with that. */
-  finish(slot: Slot): void {
+  finish(slot: WorkerSlot): void {
     this.#move(slot, 'ending');
     this.#onFree();
   }
@@ -69,13 +69,13 @@ export class WorkerSlots {
     this.#onFree();
   }
 
-  free(slot: Slot): void {
+  free(slot: WorkerSlot): void {
     this.#move(slot, 'free');
     for (const wake of this.#waiting.splice(0)) wake();
     this.#onFree();
   }
 
-  #move(slot: Slot, state: Slot['state']): void {
+  #move(slot: WorkerSlot, state: WorkerSlot['state']): void {
     if (slot.state !== 'free') this.#counts[slot.state] -= 1;
     if (state !== 'free') this.#counts[state] += 1;
     slot.state = state;

@@ -1,6 +1,6 @@
 /** One job's way through a worker: the claim, the read of its data, the attempt, and the transition that ends it. */
 import { randomUUID } from 'node:crypto';
-import { waitForTurn } from '../../../base/turns.ts';
+import { waitForEventLoopTurn } from '../../../base/event-loop-turns.ts';
 import type { Entry, Lease } from '../../../client/connect.ts';
 import { JobAttempt } from './attempt.ts';
 import type { Candidate } from './backlog.ts';
@@ -9,7 +9,7 @@ import { endClaim, storeEnding, type Claim, type Ending } from './endings.ts';
 import type { Persist } from './persist.ts';
 import { refundClaim } from './recovery.ts';
 import type { ClaimHolder, Shard } from './shard.ts';
-import type { Slot, WorkerSlots } from './slots.ts';
+import type { WorkerSlot, WorkerSlots } from './slots.ts';
 import type { Stalls } from './stalls.ts';
 import type { Work } from './work.ts';
 
@@ -35,7 +35,7 @@ export class Task implements ClaimHolder {
   readonly #owner: TaskOwner;
   readonly #shard: Shard;
   readonly #job: Candidate;
-  readonly #slot: Slot;
+  readonly #slot: WorkerSlot;
   #isRemoved = false;
 
   constructor(owner: TaskOwner, lease: Lease, shard: Shard, job: Candidate) {
@@ -80,7 +80,7 @@ export class Task implements ClaimHolder {
     do {
       while (slots.isWaitingForEnding()) await slots.changed();
       // Claims succeed in batches, and handlers that compute must not all start in one turn.
-      await waitForTurn();
+      await waitForEventLoopTurn();
     } while (slots.isWaitingForEnding());
     if (text === undefined || !this.#maybeStart()) return this.#release(claim);
 

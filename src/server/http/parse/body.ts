@@ -41,7 +41,7 @@ export function readBody(
 
 /** The bodies of requests that started in different turns can all be complete in one. */
 async function inTurn(exchange: Exchange, body: BodyResult, cost: number): Promise<BodyResult> {
-  if (cost >= pacedCostMin) await exchange.takeTurn(cost);
+  if (cost >= pacedCostMin) await exchange.takeSchedulerTurn(cost);
   if (!exchange.hasWaitedLong) return body;
   // The end of a connection follows its body, so it could not be seen while the request waited. The second turn has
   // polled the socket again.

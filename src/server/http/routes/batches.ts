@@ -86,7 +86,7 @@ async function takeTurn(
 ): Promise<{ readonly type: 'turn'; readonly timeoutMs: number | undefined } | Failure> {
   // Without one, batches may wait about as long as a request that has not started.
   const deadlineAt = admin.nowMs() + (timeoutMs ?? config.limits.receiveTimeoutMs / 2);
-  const refusal = await scheduler.requests.takeTurn(count, { account, deadlineAt });
+  const refusal = await scheduler.requests.takeSchedulerTurn(count, { account, deadlineAt });
   if (refusal !== undefined) return busy(refusal);
   const leftMs = Math.max(1, Math.floor(deadlineAt - admin.nowMs()));
   return { type: 'turn', timeoutMs: timeoutMs === undefined ? undefined : leftMs };

@@ -55,7 +55,7 @@ async function serveScan(request: Request<typeof input>): Promise<Reply> {
   if (page.type === 'refused') return page;
   if (page.type === 'failed') return outcomeFailure(page.outcome, 'read', '');
   exchange.usage.listed(page.items);
-  if (page.items.length >= pacedItemsMin) await exchange.takeTurn(costOfKeys(page.items.length));
+  if (page.items.length >= pacedItemsMin) await exchange.takeSchedulerTurn(costOfKeys(page.items.length));
   const items = page.items.filter(({ folder }) => folder === undefined);
   const prefixes = call.query.folding && page.items.flatMap(({ folder }) => (folder ? folderInJson(folder) : []));
   const mark = call.marked ? page.mark && formatMark(page.mark) : undefined;
@@ -119,7 +119,7 @@ async function streamLines(
         if (text.length >= writeCharacters) {
           await stream.write(text);
           text = '';
-          await exchange.takeTurn(costOfKeys(pacedItemsMin));
+          await exchange.takeSchedulerTurn(costOfKeys(pacedItemsMin));
         }
         if (reserved > 0) memory.maybeReserve(-reserved);
       }

@@ -33,7 +33,7 @@ export function maybeRefuseCaller(
   permission: Permission,
   action: string,
 ): boolean {
-  const refused = context.access.admit(exchange.principal, permission, action);
+  const refused = context.access.checkAndCount(exchange.principal, permission, action);
   if (refused !== undefined) refuse(context, exchange, refusalFailure(refused));
   return refused !== undefined;
 }

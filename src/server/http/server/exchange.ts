@@ -5,7 +5,7 @@
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import { assert } from '../../../base/assert.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
-import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { Operation } from '../../metrics/ports.ts';
 import type { Principal } from '../../service/access.ts';
 import type { Diagnosis } from '../../service/diagnosis/diagnosis.ts';
@@ -28,7 +28,7 @@ export interface ExchangeHost {
   /** A stream's connection is closed if the client reads nothing for this long. */
   readonly streamStallTimeoutMs: number;
   readonly corsOrigins: readonly string[];
-  readonly takeTurn: TakeTurn;
+  readonly takeSchedulerTurn: TakeSchedulerTurn;
   readonly diagnosis: Pick<Diagnosis, 'usageOf'>;
   clusterId(): string | undefined;
   draining(): boolean;
@@ -175,8 +175,8 @@ export class Exchange {
   }
 
   /** Waits in the scheduler before a costly step. The step runs even if its turn does not come. */
-  takeTurn(cost: number): Promise<unknown> | undefined {
-    return this.#host.takeTurn(cost, { account: this.account });
+  takeSchedulerTurn(cost: number): Promise<unknown> | undefined {
+    return this.#host.takeSchedulerTurn(cost, { account: this.account });
   }
 
   get hasWaitedLong(): boolean {

@@ -5,7 +5,7 @@ import type { HttpContext } from '../http-context.ts';
 import { parseClientTimeout } from '../parse/key-options.ts';
 import { refuse } from '../watch-resume.ts';
 import type { Exchange } from './exchange.ts';
-import { isMonitoring, isRenewal } from './gate.ts';
+import { isMonitoring, isRenewal } from './request-checks.ts';
 import { workOf } from './request-work.ts';
 
 /** Returns whether the request may start now. If not, it is refused, or `start` is called later. */

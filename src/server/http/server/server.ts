@@ -24,7 +24,7 @@ import { Exchange, type ExchangeHost } from './exchange.ts';
 import { failure } from '../failure.ts';
 import { maybeHandleFast } from './fast-path.ts';
 import type { HttpContext } from '../http-context.ts';
-import { checkAdmission, checkCluster, checkRequest } from './gate.ts';
+import { checkAdmission, checkCluster, checkRequest } from './request-checks.ts';
 import { checkHeaderSize, isOutgrown, parserHeaderBytesMax } from './header-limit.ts';
 import { addMapHints } from './map-hints.ts';
 import { RequestIds } from './request-ids.ts';
@@ -175,8 +175,8 @@ class Listener implements ExchangeHost {
     return this.#connections.get(socket)?.direct ?? { maybeServe: () => false };
   }
 
-  get takeTurn(): ExchangeHost['takeTurn'] {
-    return this.#context.scheduler.requests.takeTurn;
+  get takeSchedulerTurn(): ExchangeHost['takeSchedulerTurn'] {
+    return this.#context.scheduler.requests.takeSchedulerTurn;
   }
 
   clusterId(): string | undefined {

@@ -40,7 +40,7 @@ export async function reportingWaits<Node>(
     return joining === undefined || waiting === removalAdvice(config.nodeId) ? [waiting] : [waiting, joining];
   };
   const serve = (): void => {
-    // A request to join can fail after the node was admitted.
+    // A request to join can fail after the node has joined.
     if (hasEnded) return;
     server ??= import('./waiting-server.ts').then((loaded) =>
       loaded.startWaitingServer({ ...options, reasons, noData }),

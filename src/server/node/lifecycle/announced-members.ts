@@ -3,13 +3,13 @@
  * gone or empty, but every living member dials it.
  *
  * The sender is trusted as any peer is: with TLS it has a certificate from the cluster's CA, and without TLS it could
- * admit this node outright.
+ * approve this node's join outright.
  */
 import { announceRpc } from '../../../cluster/addresses/announcements.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 
-/** Any one member can admit the node, so a few are enough. */
+/** Any one member can let the node join, so a few are enough. */
 const membersMax = 8;
 
 /** `onChange` gets the HTTP addresses of the members that announced themselves last. */

@@ -2,7 +2,7 @@
  * Keeps removed nodes and revoked certificates out, and lets a removed node find out that it is one.
  *
  * Each member decides by its own map, which it stores without delay when either list changes. A member whose map is
- * stale may refuse a node that was admitted again. That lasts only until it has fetched the map from another member,
+ * stale may refuse a node that has rejoined. That lasts only until it has fetched the map from another member,
  * and the node ignores the notice because its own record is newer.
  */
 import { findRemovalNotice, removalNotice } from '../../../network/transport/removal-notice.ts';
@@ -16,7 +16,7 @@ export function exclusionsOf(map: LiveMap, identity: Pick<IdentityStore, 'identi
     ofNode({ nodeId, clusterId }) {
       const known = map.nodeRecord(nodeId);
       if (known?.record.standing !== 'removed') return undefined;
-      // A node that may return needs connections without a cluster id, to check its directory and to be admitted.
+      // A node that may return needs connections without a cluster id, to check its directory and to join.
       if (clusterId === undefined && mayReturn(known.record)) return undefined;
       return removalNotice({ nodeId, clusterId: clusterIdOf(identity), revision: known.revision });
     },

@@ -1,17 +1,17 @@
 /**
  * Joins a node with an empty directory to an existing cluster. The node listens, reports that it is joining, and is
- * admitted by the cluster's controller. It takes part in nothing before that, and afterwards starts like any member.
+ * approved by the cluster's controller. It takes part in nothing before that, and afterwards starts like any member.
  *
- * Safety: the admission is durable before it is acknowledged. The tombstones are written first, so a node that is
+ * Safety: the approval is durable before it is acknowledged. The tombstones are written first, so a node that is
  * recorded as a member always has them.
  */
 import type { Config } from '../../../config/config.ts';
 import type { Logger } from '../../../base/logger.ts';
 import { parseBootstrapList } from '../../../cluster/map/bootstrap-list.ts';
 import {
-  joinAdmitRpc,
-  type Admission,
-  type AdmissionResponse,
+  joinApprovalRpc,
+  type JoinApproval,
+  type JoinApprovalResponse,
 } from '../../../cluster/controller/members/join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../../cluster/features/join-state.ts';
 import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
@@ -35,7 +35,7 @@ export interface JoinPhaseOptions {
   readonly startTransport: (binding: TransportBinding) => Promise<Pick<NodeTransport, 'close'>>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called once the node listens, to ask a member for admission. Rejects if the cluster refuses. */
+  /** Called once the node listens, to ask a member to let it join. Rejects if the cluster refuses. */
   readonly onListening: () => Promise<void>;
   /** Called with the HTTP addresses of the members that dial this node, whenever they change. */
   readonly onAnnounced: (addresses: readonly string[]) => void;
@@ -45,22 +45,22 @@ export interface JoinPhaseOptions {
 const closeDelayMs = 20;
 
 /** Resolves once this node is durably a member. Rejects if it cannot listen, is refused, or its disk fails. */
-export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
+export async function awaitJoinApproval(options: JoinPhaseOptions): Promise<void> {
   const { identity, startTransport, clock, onListening } = options;
   const { nodeId, incarnation, nonce } = identity.identity();
   const { promise: done, resolve: admitted, reject }: PromiseWithResolvers<void> = Promise.withResolvers();
   const fail = (error: unknown): void => reject(asError(error));
-  let inFlight: { readonly name: string; readonly response: Promise<AdmissionResponse> } | undefined;
+  let inFlight: { readonly name: string; readonly response: Promise<JoinApprovalResponse> } | undefined;
   const server = new RpcServer(notServingReasons.joining);
   server.register(joinStateRpc, async () => ownState(options, await measureSpace(options)));
   collectAnnouncedMembers(server, options.onAnnounced);
-  server.register(joinAdmitRpc, (admission) => {
-    // A retry shares the response of the first request. A different admission is refused.
-    const name = admissionName(admission);
+  server.register(joinApprovalRpc, (approval) => {
+    // A retry shares the response of the first request. A different approval is refused.
+    const name = approvalName(approval);
     if (inFlight !== undefined && inFlight.name !== name) return refused('another admission is already in progress');
     inFlight ??= {
       name,
-      response: admit(options, admission).then(
+      response: acceptApproval(options, approval).then(
         (response) => {
           if (response.type === 'admitted') admitted();
           else inFlight = undefined;
@@ -87,7 +87,7 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
     verifyHello: () => undefined,
   });
   try {
-    // A request repeated just after the admission is refused because the name is taken. `done` has resolved by then, so
+    // A request repeated just after the approval is refused because the name is taken. `done` has resolved by then, so
     // that failure is ignored.
     onListening().catch(fail);
     await done;
@@ -97,12 +97,12 @@ export async function awaitAdmission(options: JoinPhaseOptions): Promise<void> {
   }
 }
 
-/** Identifies an admission, so that its retries are recognized. */
-function admissionName({ nonce, clusterId, stay }: Admission): string {
+/** Identifies an approval, so that its retries are recognized. */
+function approvalName({ nonce, clusterId, stay }: JoinApproval): string {
   return [nonce, clusterId, stay].join(' ');
 }
 
-/** An admitted node listens a little longer. If it still reported `joining`, it would be admitted again as wiped. */
+/** An approved node listens a little longer. If it still reported `joining`, it would be approved again as wiped. */
 function ownState({ identity, supportedLevel }: JoinPhaseOptions, space: NodeSpace): JoinState {
   const { nonce, clusterName, formation, incarnation } = identity.identity();
   const levels = { supported: supportedLevel, ...identity.levels() };
@@ -119,23 +119,23 @@ function measureSpace({ disk, config: { storage } }: JoinPhaseOptions): Promise<
   });
 }
 
-async function admit(
+async function acceptApproval(
   { identity, storage, logger }: JoinPhaseOptions,
-  admission: Admission,
-): Promise<AdmissionResponse> {
-  const { nonce, clusterId, founding, stay, levels, map } = admission;
+  approval: JoinApproval,
+): Promise<JoinApprovalResponse> {
+  const { nonce, clusterId, founding, stay, levels, map } = approval;
   if (nonce !== identity.identity().nonce) return refused('the request was sent before this node restarted');
   const list = parseBootstrapList(founding);
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
-  await writeTombstones(storage, admission);
+  await writeTombstones(storage, approval);
   identity.saveMap(encodeMapChange(map));
-  identity.admit({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels, admission.authPromised);
+  identity.recordJoin({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels, approval.authPromised);
   logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }
 
 /** Writes tombstones, so that no replica is ever created here under an id that was allocated earlier. */
-async function writeTombstones(storage: JoinPhaseOptions['storage'], { tombstones }: Admission): Promise<void> {
+async function writeTombstones(storage: JoinPhaseOptions['storage'], { tombstones }: JoinApproval): Promise<void> {
   for (const { partition, configuration } of tombstones) {
     const { replicaIdMax: replicaId } = configuration;
     if (storage.dead(partition).through >= replicaId) continue;
@@ -143,6 +143,6 @@ async function writeTombstones(storage: JoinPhaseOptions['storage'], { tombstone
   }
 }
 
-function refused(reason: string): AdmissionResponse {
+function refused(reason: string): JoinApprovalResponse {
   return { type: 'refused', reason };
 }

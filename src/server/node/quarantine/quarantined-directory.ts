@@ -3,7 +3,7 @@
  *
  * Safety: the node may have forgotten votes and acknowledged entries, so its replicas must not take part again. The
  * directory is moved away durably, each group removes the node by a majority of the others, and only then does the
- * node rejoin with new replica ids (`cluster/controller/members/admission.ts`). Copying the leader's log and voting on would be
+ * node rejoin with new replica ids (`cluster/controller/members/joins.ts`). Copying the leader's log and voting on would be
  * unsafe, because a forgotten vote may have elected another leader.
  *
  * The whole directory is quarantined because one log batch or table block holds records of many groups.

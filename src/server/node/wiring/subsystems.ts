@@ -35,11 +35,11 @@ import { MemoryBudget } from '../../service/memory-budget.ts';
 import { ChangeServer } from '../../service/watch/change-server.ts';
 import { ChangeSource } from '../../service/watch/change-source.ts';
 import { clusterTag } from '../../service/watch/cursor.ts';
-import { HistoryLeases } from '../../service/watch/history-leases.ts';
+import { LogHolds } from '../../service/watch/log-holds.ts';
 import { WatchHub } from '../../service/watch/hub.ts';
 import { LeaderPoints } from '../../service/watch/leader-points.ts';
 import { sharingPages } from '../../service/watch/local-changes.ts';
-import { DiskWatch } from '../admission/disk-watch.ts';
+import { DiskWatch } from '../disk/disk-watch.ts';
 import type { NodeParts, NodeTransport } from '../composition.ts';
 import { GroupHost } from '../../../cluster/host/group-host.ts';
 import { CompactionSpacing } from '../compaction-spacing.ts';
@@ -97,10 +97,10 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     new CompactionSpacing({ nodeId, cycle: parts.compactionCycle, transport, members, logger });
   const hints = new LeaderHints();
   const records = new MetadataState({ storage, onMapChange: (change) => void map.merge(change), onFailure });
-  const history = new HistoryLeases({ nodeId, map, clock, transport });
+  const logHolds = new LogHolds({ nodeId, map, clock, transport });
   const quotas = new Quotas(hooks.requiresTokens);
   const host = new GroupHost({
-    history,
+    logHolds,
     quotas,
     config,
     replicaLimits: base.replicaLimits,
@@ -124,12 +124,12 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     onLeasesDue: hooks.onLeasesDue,
     onTransactionOverdue: hooks.onTransactionOverdue,
   });
-  return { ...base, announcements, disks, compactions, hints, records, history, quotas, host };
+  return { ...base, announcements, disks, compactions, hints, records, logHolds, quotas, host };
 }
 
 /** The paths from a request to a partition's leader. */
 export function buildRouting(groups: Groups) {
-  const { nodeId, map, hints, history, quotas, host } = groups;
+  const { nodeId, map, hints, logHolds, quotas, host } = groups;
   const { config, clock, identity } = groups.parts;
   const reachable = memberTransport(groups, host);
   const { replicas, replication } = host;
@@ -161,11 +161,11 @@ export function buildRouting(groups: Groups) {
   const watches = new WatchHub({
     map,
     source: changes,
-    history,
+    logHolds,
     clock,
     limits: config.watch,
     quotas,
-    pacing: { takeTurn: host.scheduler.requests.takeTurn, isDistant: () => farthestMs(ports) > 0 },
+    pacing: { takeSchedulerTurn: host.scheduler.requests.takeSchedulerTurn, isDistant: () => farthestMs(ports) > 0 },
     cluster: () => {
       const { formation } = identity.identity();
       // A node that has prepared a cluster id never bootstraps with another one.
@@ -179,7 +179,7 @@ export function buildRouting(groups: Groups) {
     memory,
     point: points.ask,
     replica: (partition) => replicas.readable(partition),
-    takeTurn: host.scheduler.requests.takeTurn,
+    takeSchedulerTurn: host.scheduler.requests.takeSchedulerTurn,
     frameBytesMax,
     onCorruption: (error) => host.fail(error),
   });
@@ -316,7 +316,7 @@ function bootstrapListenMs({ config: { limits, transport }, isEmbedded }: NodePa
 }
 
 export function buildBackups(control: ReturnType<typeof buildControl>) {
-  const { parts, host, ports, router, history } = control;
+  const { parts, host, ports, router, logHolds } = control;
   const { config, clock, random } = parts;
   const cuts = new CutSource({
     replica: (partition) => host.replicas.replica(partition),
@@ -328,7 +328,7 @@ export function buildBackups(control: ReturnType<typeof buildControl>) {
     ...ports,
     router,
     source: cuts,
-    keepHistory: (indexes) => history.request(indexes),
+    requestLogHolds: (indexes) => logHolds.request(indexes),
     random,
     drawId: parts.drawClusterId,
   });

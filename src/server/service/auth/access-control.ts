@@ -69,7 +69,7 @@ export class AccessControl implements KeyAccess {
   }
 
   /** Like `check`, and counts the request. A protocol calls it once per request, before it reads the body. */
-  admit(principal: Principal, permission: Permission, action: string): Refusal | undefined {
+  checkAndCount(principal: Principal, permission: Permission, action: string): Refusal | undefined {
     const token = this.#identify(principal);
     if (token.type === 'token') this.requests.valid += 1;
     else this.requests[token === noToken ? 'none' : token === stalePolicy ? 'unverified' : 'invalid'] += 1;

@@ -10,21 +10,21 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { tryCall, type Caller } from '../../../network/rpc/rpc.ts';
 import { RpcServer, type RpcRegistry } from '../../../network/rpc/server.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
-import { historyLeaseMs } from '../watch/history-leases.ts';
+import { logHoldMs } from '../watch/log-holds.ts';
 import type { BackupBackend, CutRequest, TakenCut } from './backup-service.ts';
 import { Cut, restoreInProgress } from './cut.ts';
 import { storedRpc, succeededRpc, type PartitionCut } from './messages.ts';
 import { NewestTime } from './newest-time.ts';
 import type { CutSource } from './source.ts';
 
-export interface CoordinatorPorts {
+export interface BackupCoordinatorPorts {
   readonly nodeId: NodeId;
   readonly map: PartitionMap;
   readonly router: Pick<Router, 'execute'>;
   readonly transport: Caller & DistancePorts['transport'];
   readonly source: CutSource;
-  /** Makes the replicas keep their logs after these indexes for `historyLeaseMs`. */
-  readonly keepHistory: (indexes: ReadonlyMap<PartitionId, number>) => void;
+  /** Makes the replicas keep their logs after these indexes for `logHoldMs`. */
+  readonly requestLogHolds: (indexes: ReadonlyMap<PartitionId, number>) => void;
   readonly clock: Clock;
   /** Uniform in [0, 1). */
   readonly random: () => number;
@@ -47,10 +47,10 @@ export class BackupCoordinator implements BackupBackend {
   #renewedHolds = 0;
   readonly #newestBackup: NewestTime;
   readonly #newestPoint: NewestTime;
-  readonly #ports: CoordinatorPorts;
+  readonly #ports: BackupCoordinatorPorts;
   readonly #transport: Caller;
 
-  constructor(ports: CoordinatorPorts) {
+  constructor(ports: BackupCoordinatorPorts) {
     this.#ports = ports;
     this.#newestBackup = new NewestTime(ports.clock);
     this.#newestPoint = new NewestTime(ports.clock);
@@ -121,14 +121,14 @@ export class BackupCoordinator implements BackupBackend {
   }
 
   holdLog(marks: readonly PartitionMark[], forMs: number): void {
-    const { keepHistory, clock } = this.#ports;
+    const { requestLogHolds, clock } = this.#ports;
     // The marked entry stays too, for its fingerprint.
-    keepHistory(new Map(marks.map(({ partition, index }) => [partition as PartitionId, Math.max(0, index - 1)])));
-    if (forMs <= historyLeaseMs || this.#renewedHolds >= renewedHoldsMax) return;
+    requestLogHolds(new Map(marks.map(({ partition, index }) => [partition as PartitionId, Math.max(0, index - 1)])));
+    if (forMs <= logHoldMs || this.#renewedHolds >= renewedHoldsMax) return;
     this.#renewedHolds += 1;
-    clock.after(historyLeaseMs / 2, () => {
+    clock.after(logHoldMs / 2, () => {
       this.#renewedHolds -= 1;
-      this.holdLog(marks, forMs - historyLeaseMs / 2);
+      this.holdLog(marks, forMs - logHoldMs / 2);
     });
   }
 

@@ -6,7 +6,7 @@ import { deadlineOf, forwarded, type RequestContext } from '../context.ts';
 import type { Layout } from '../layout.ts';
 import { bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
-import type { ReadSlots } from './reads.ts';
+import type { BatchReadSlots } from './reads.ts';
 import { dedupOfBatch } from './records.ts';
 import { runBatch, type BatchPorts, type BatchResult } from './run.ts';
 
@@ -23,7 +23,7 @@ export interface BatchLayout {
 
 export class Batches {
   readonly #ports: ServicePorts;
-  readonly #readSlots: ReadSlots;
+  readonly #readSlots: BatchReadSlots;
 
   constructor(ports: ServicePorts) {
     this.#ports = ports;

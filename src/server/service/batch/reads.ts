@@ -5,7 +5,7 @@
  */
 
 /** Shared by all batches of a node. */
-export interface ReadSlots {
+export interface BatchReadSlots {
   readonly max: number;
   used: number;
   /** The size of the last value that any batch read: the estimate for a batch that has read nothing yet. */
@@ -17,7 +17,7 @@ export interface ReadSlots {
  * slot. A batch therefore never waits for another, which may be stuck on a partition without a leader.
  */
 export class ReadQueue {
-  readonly #slots: ReadSlots;
+  readonly #slots: BatchReadSlots;
   readonly #waiting: (() => void)[] = [];
   readonly #bytesMax: number;
   #inFlight = 0;
@@ -25,7 +25,7 @@ export class ReadQueue {
   #bytes = 0;
 
   /** `bytesMax` limits the total size of the values that the batch returns. */
-  constructor(slots: ReadSlots, bytesMax = Infinity) {
+  constructor(slots: BatchReadSlots, bytesMax = Infinity) {
     this.#slots = slots;
     this.#bytesMax = bytesMax;
   }

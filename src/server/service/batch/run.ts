@@ -18,7 +18,7 @@ import type { Operation } from '../../../core/kv/commands/table.ts';
 import type { OperationResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';
-import { ReadQueue, type ReadSlots } from './reads.ts';
+import { ReadQueue, type BatchReadSlots } from './reads.ts';
 import type { BatchDedupOf } from './records.ts';
 
 /** The values read exceed the limit of one batch, or the memory that the node has left. */
@@ -55,7 +55,7 @@ export interface BatchPorts {
   readonly commandBytesMax: number;
   /** The limit on the total size of the values returned. */
   readonly readBytesMax: number;
-  readonly readSlots: ReadSlots;
+  readonly readSlots: BatchReadSlots;
   /** Fails the deferred operations, instead of waiting for their keys. */
   readonly failOnStall: boolean;
 }

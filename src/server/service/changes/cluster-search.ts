@@ -28,7 +28,7 @@ import type {
   SearchPosition,
   SearchRequest,
 } from './messages.ts';
-import type { ChangesQuery, ChangesReport, Horizon } from './types.ts';
+import type { ChangesQuery, ChangesReport, SearchHorizon } from './types.ts';
 
 export interface ClusterSearchPorts {
   readonly map: Pick<LiveMap, 'partitions' | 'partition' | 'partitionOf' | 'learnSplits'>;
@@ -68,7 +68,7 @@ const spansWaitMsMax = 1000;
 /** The shares of the time within which searches begin, searches end, and transactions are traced to their tokens. */
 const timeShares = { begin: 0.7, end: 0.8, trace: 0.95 };
 
-const details: Record<Horizon['reason'], string> = {
+const details: Record<SearchHorizon['reason'], string> = {
   compacted: 'Older log entries have been compacted.',
   split: 'The changes from before a split are in the log of another partition, which could not be read.',
   recovered: 'The partition was restored from a backup or force-recovered.',
@@ -80,7 +80,7 @@ export class ClusterSearch {
   readonly #query: ChangesQuery;
   readonly #ports: ClusterSearchPorts;
   readonly #startedAt: number;
-  readonly #horizons: Horizon[] = [];
+  readonly #horizons: SearchHorizon[] = [];
   /** The last page that was queued in each lane. */
   readonly #lanes = new Map<string, Promise<LogEnd>>();
   /** The logs of each node that was asked, by partition. */
@@ -146,7 +146,7 @@ export class ClusterSearch {
     partition: PartitionId,
     leader: NodeId,
     history: HashHistory,
-  ): Promise<Horizon['reason'] | undefined> {
+  ): Promise<SearchHorizon['reason'] | undefined> {
     const first = history.position;
     let end = await this.#readLog(leader, () => this.#readPage(partition, history, this.#ports.search));
     if (end === 'compacted') end = await this.#readLongerLogs(partition, history);
@@ -265,7 +265,7 @@ export class ClusterSearch {
     return tokenIds;
   }
 
-  #addHorizon(partition: PartitionId, reason: Horizon['reason'], sinceMs: number | undefined): void {
+  #addHorizon(partition: PartitionId, reason: SearchHorizon['reason'], sinceMs: number | undefined): void {
     this.#horizons.push({ partition, reason, detail: details[reason], sinceMs });
   }
 

@@ -6,7 +6,7 @@ import { LeaderCalls } from '../../../cluster/routing/leader-calls.ts';
 import type { LeaderCall, LeaderCallArgs, LeaderCallsPorts } from '../../../cluster/routing/leader-calls.ts';
 import { remainingAtPeer } from '../../../cluster/routing/peer-deadline.ts';
 import { decodeAccount } from '../../../cluster/scheduler/account.ts';
-import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
@@ -21,7 +21,7 @@ export interface KeyChangesPorts extends LeaderCallsPorts, Pick<ClusterSearchPor
   readonly map: LiveMap;
   /** Undefined unless the local replica can be read. */
   readonly replica: (partition: PartitionId) => Replica | undefined;
-  readonly takeTurn: TakeTurn;
+  readonly takeSchedulerTurn: TakeSchedulerTurn;
   readonly frameBytesMax: number;
   readonly memory: MemoryBudget;
   readonly onCorruption: (error: unknown) => void;
@@ -145,14 +145,14 @@ export class KeyChanges {
     deadlineAt: number,
     begin: (replica: Replica) => LogSearch<Result>,
   ): Promise<Result | undefined> {
-    const { clock, takeTurn, onCorruption } = this.#ports;
+    const { clock, takeSchedulerTurn, onCorruption } = this.#ports;
     const replica = source();
     if (replica === undefined) return undefined;
     const turn = { account: decodeAccount(account), deadlineAt: (clock.monotonicMs() + deadlineAt) / 2 };
     const search = begin(replica);
     try {
       for (let cost = sliceCost; ;) {
-        const refusal = await takeTurn(Math.floor(cost), turn);
+        const refusal = await takeSchedulerTurn(Math.floor(cost), turn);
         if (source() !== replica) return undefined;
         const hasTime = refusal === undefined && clock.monotonicMs() < turn.deadlineAt;
         for (cost = 0; cost < sliceCost;) {

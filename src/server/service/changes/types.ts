@@ -34,7 +34,7 @@ export interface LoggedChange {
 }
 
 /** Where the known history of a partition's keys ends. */
-export interface Horizon {
+export interface SearchHorizon {
   readonly partition: number;
   readonly reason: 'compacted' | 'split' | 'recovered' | 'unread' | 'unavailable';
   readonly detail: string;
@@ -48,5 +48,5 @@ export interface ChangesReport {
   /** The limit has cut off older changes. */
   readonly more: boolean;
   /** Omits those that lie before the point at which the limit cuts the list. */
-  readonly horizons: readonly Horizon[];
+  readonly horizons: readonly SearchHorizon[];
 }

@@ -39,12 +39,12 @@ import { attemptOneEntry } from './one-entry.ts';
 import type { RangesOutcome } from './ranges.ts';
 import type { Resolver } from './resolver.ts';
 import {
-  combineShares,
+  combineTransactionShares,
   hasFailedEarly,
   participantsOf,
   readBytesOfShares,
   type PreparedShare,
-  type Share,
+  type TransactionShare,
 } from './shares.ts';
 import {
   attemptMsMin,
@@ -62,7 +62,7 @@ const firstTimeoutMs = 2000;
 const shareRoundTrips = 2;
 const retryDelayMs = 10;
 
-export class Coordinator {
+export class TransactionCoordinator {
   readonly counts = { committed: 0, retried: 0, failed: 0, unknown: 0 };
   readonly resolver: Resolver;
   /** The limit on the values that each branch may read. */
@@ -113,7 +113,7 @@ export class Coordinator {
   }
 
   async #attempt(attempt: CommitAttempt): Promise<KvOutcome | Retry | OtherBranch> {
-    const [home, ...others] = attempt.shares as [Share, ...Share[]];
+    const [home, ...others] = attempt.shares as [TransactionShare, ...TransactionShare[]];
     const readBytesMax = this.#steps.triedBytesMax;
     const opening = { id: { home: home.partition, revision: 0 }, readBytesMax, waits: true, request: attempt.dedup };
     const first = await this.#steps.prepare(attempt, home, opening);
@@ -133,7 +133,7 @@ export class Coordinator {
       if (round.shares.some(hasFailedEarly)) break;
     }
     const ranges = await this.#validate(attempt, id, prepared);
-    const result = ranges.type === 'compared' ? combineShares(prepared, ranges.holds) : undefined;
+    const result = ranges.type === 'compared' ? combineTransactionShares(prepared, ranges.holds) : undefined;
     const isTooLarge = result !== undefined && readBytesOf(result) > this.#steps.readBytesMax;
     const isOtherBranch = attempt.onlyBranch === (result?.succeeded === true ? 'otherwise' : 'then');
     const hasTime = this.#steps.hasTimeToDecide(attempt, stepMs);

@@ -10,7 +10,7 @@
  */
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Comparison } from '../../../core/kv/commands/transaction.ts';
-import type { Branch, Share } from './shares.ts';
+import type { Branch, TransactionShare } from './shares.ts';
 import type { SpanningTransaction } from './steps.ts';
 
 /** The comparisons selected the branch that was not prepared. Nothing was changed. */
@@ -45,7 +45,7 @@ function otherThan(branch: Branch): Branch {
 }
 
 /** The keys of the other branch stay in the share, as comparisons that always hold. */
-function withOnly(branch: Branch, { partition, transaction, positions }: Share): Share {
+function withOnly(branch: Branch, { partition, transaction, positions }: TransactionShare): TransactionShare {
   const other = otherThan(branch);
   const kept = transaction[other].map(({ key }): Comparison => {
     return { key, exists: undefined, revision: undefined, version: undefined, value: undefined };

@@ -14,7 +14,7 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { ServicePorts } from '../backend.ts';
 import { requestBytesOf, type LocalRanges } from './ranges.ts';
-import type { Share } from './shares.ts';
+import type { TransactionShare } from './shares.ts';
 import type { SpanningTransaction } from './steps.ts';
 
 /** Undefined if nothing was applied, and the transaction needs two-phase commit. */
@@ -23,7 +23,7 @@ export async function attemptOneEntry(
   { shares, dedup, deadlineAt, failOnStall, account }: SpanningTransaction,
   { condition, count }: LocalRanges,
 ): Promise<KvOutcome | undefined> {
-  const [{ partition, transaction }] = shares as [Share];
+  const [{ partition, transaction }] = shares as [TransactionShare];
   const body = encodeCommand(transaction, dedup);
   // The command and its ranges are forwarded in one message.
   if (body.length + requestBytesOf(condition.ranges) > limits.commandBytesMax) return undefined;

@@ -20,10 +20,10 @@ import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import { readAll, type ServicePorts } from '../backend.ts';
 import type { RangesOutcome } from './ranges.ts';
-import { combineShares, type PreparedShare, type Share } from './shares.ts';
+import { combineTransactionShares, type PreparedShare, type TransactionShare } from './shares.ts';
 
 export interface ReadOnlyTransaction {
-  readonly shares: readonly Share[];
+  readonly shares: readonly TransactionShare[];
   /** Compares the transaction's ranges, if it has any. */
   readonly validate: (() => Promise<RangesOutcome>) | undefined;
   readonly options: RequestOptions;
@@ -64,7 +64,7 @@ export async function readWithoutLocks(
     const prepared: PreparedShare[] = [];
     for (const [at, { result, logTime }] of done.entries()) {
       if (result.type !== 'prepared') return undefined;
-      prepared.push({ result, clockOffsetMs: logTime, ...(shares[at] as Share) });
+      prepared.push({ result, clockOffsetMs: logTime, ...(shares[at] as TransactionShare) });
     }
     const isUnchanged = done.every(({ collected }) => collected?.isUnchanged === true);
     if (isAlone || isUnchanged) {
@@ -72,7 +72,13 @@ export async function readWithoutLocks(
       const concurrent = isUnchanged ? validation : undefined;
       const ranges = prepared.every(({ result }) => result.holds) ? await (concurrent ?? validate?.()) : undefined;
       if (ranges !== undefined && ranges.type !== 'compared') return ranges;
-      return { type: 'done', origin, result: combineShares(prepared, ranges?.holds ?? true), logTime, replayed: false };
+      return {
+        type: 'done',
+        origin,
+        result: combineTransactionShares(prepared, ranges?.holds ?? true),
+        logTime,
+        replayed: false,
+      };
     }
     observations = done.map(({ collected }) => collected);
   }

@@ -8,14 +8,14 @@ import type { Layout } from '../layout.ts';
 
 export type Branch = 'then' | 'otherwise';
 
-export interface Share {
+export interface TransactionShare {
   readonly partition: PartitionId;
   readonly transaction: TransactionCommand;
   /** The positions of its operations in the whole transaction. */
   readonly positions: Readonly<Record<Branch, readonly number[]>>;
 }
 
-export interface PreparedShare extends Share {
+export interface PreparedShare extends TransactionShare {
   readonly result: Extract<CommandResult, { type: 'prepared' }>;
   /** The partition's log time minus this node's monotonic time. */
   readonly clockOffsetMs: number;
@@ -27,7 +27,7 @@ export interface PreparedShare extends Share {
  * Safety: an order by partition id would change with a split. Two transactions could then wait for each other, and a
  * retry could meet a home that lacks its result. Among the partitions of the bootstrap map, the two orders are the same.
  */
-export function splitTransaction(whole: TransactionCommand, layout: Layout): Share[] {
+export function splitTransaction(whole: TransactionCommand, layout: Layout): TransactionShare[] {
   const shares = new Map<PartitionId, ReturnType<typeof emptyShare>>();
   const shareOf = ({ key }: { readonly key: Uint8Array }): ReturnType<typeof emptyShare> => {
     const partition = layout.ownerOf(key);
@@ -43,7 +43,7 @@ export function splitTransaction(whole: TransactionCommand, layout: Layout): Sha
       positions[branch].push(position);
     }
   }
-  const startOf = ({ partition }: Share): number => layout.partition(partition)?.from ?? 0;
+  const startOf = ({ partition }: TransactionShare): number => layout.partition(partition)?.from ?? 0;
   return [...shares.values()].sort((one, other) => startOf(one) - startOf(other));
 }
 
@@ -62,7 +62,7 @@ function emptyShare(partition: PartitionId) {
 }
 
 /** The result that one partition with all the keys would give. Expiry times are in the log time of the first share. */
-export function combineShares(shares: readonly PreparedShare[], rangesHold = true): Trial {
+export function combineTransactionShares(shares: readonly PreparedShare[], rangesHold = true): Trial {
   const succeeded = rangesHold && shares.every(({ result }) => result.holds);
   return combineBranch(shares, succeeded, (shares[0] as PreparedShare).clockOffsetMs);
 }

@@ -10,12 +10,12 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { LocalRanges, RangesOutcome, Validation } from './ranges.ts';
 import { Resolver } from './resolver.ts';
-import type { Branch, PreparedShare, Share } from './shares.ts';
+import type { Branch, PreparedShare, TransactionShare } from './shares.ts';
 
 export interface SpanningTransaction {
   readonly account?: Account | undefined;
   /** At least two, or one with `validate`. */
-  readonly shares: readonly Share[];
+  readonly shares: readonly TransactionShare[];
   /** Compares the transaction's ranges, if it has any. Safety: call it only while every share is prepared. */
   readonly validate?: ((validation: Validation) => Promise<RangesOutcome>) | undefined;
   /** Only with a single share. */
@@ -89,7 +89,7 @@ export class CommitSteps {
   /** Prepares the shares in parallel, dividing the read limit. If one fails, releases all of the attempt's locks. */
   async prepareRound(
     attempt: CommitAttempt,
-    round: readonly Share[],
+    round: readonly TransactionShare[],
     { id, readBytesMax, waits, prepared }: RoundOptions,
   ): Promise<PreparedRound | KvOutcome | Retry> {
     const step = { id, readBytesMax: Math.floor(readBytesMax / round.length), waits, request: undefined };
@@ -118,7 +118,7 @@ export class CommitSteps {
 
   async prepare(
     { shares, onlyBranch, timeoutMs: timeoutMsMax, deadlineAt, failOnStall, account }: CommitAttempt,
-    share: Share,
+    share: TransactionShare,
     step: Pick<Prepare, 'id' | 'readBytesMax' | 'waits' | 'request'>,
   ): Promise<Prepared | KvOutcome | Retry> {
     const { clock } = this.ports;

@@ -7,7 +7,7 @@ import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
-import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../cluster/scheduler/request-queue.ts';
 import { bytesOfChange } from './buffers.ts';
 import type { ChangeSource, Polled } from './change-source.ts';
 import { ReadBudget } from './read-budget.ts';
@@ -29,7 +29,7 @@ interface SharedPage {
 }
 
 export interface ReadPacing {
-  readonly takeTurn: TakeTurn;
+  readonly takeSchedulerTurn: TakeSchedulerTurn;
   /** Whether other nodes are far away. */
   readonly isDistant: () => boolean;
 }
@@ -74,7 +74,7 @@ export class CatchUpReads {
     const slot = await slots.take();
     try {
       // A local read never yields, so thousands of watchers could otherwise block the event loop together.
-      await this.#pacing?.takeTurn(pageCost);
+      await this.#pacing?.takeSchedulerTurn(pageCost);
       const ranges = (page.ranges = new KeyRanges(page.wanted));
       const found = await this.#source.read(partition, after, { ranges, distrustLocal });
       const changes = found.type === 'changes' ? found.entries.flatMap((entry) => entry.changes) : [];

@@ -1,7 +1,7 @@
 /** Polls a partition once for the keys of all watchers of this node, and delivers each change to its watchers. */
 import type { ChangePoint, ChangesOutcome } from '../../../cluster/replica/change-log.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
-import type { TakeTurn } from '../../../cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../cluster/scheduler/request-queue.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
@@ -17,7 +17,7 @@ export interface FeedOptions {
   readonly catchUp: CatchUpReads;
   readonly buffers: WatchBuffers;
   readonly clock: Clock;
-  readonly takeTurn: TakeTurn | undefined;
+  readonly takeSchedulerTurn: TakeSchedulerTurn | undefined;
   readonly pollMs: number;
   /** The delay after a read that no replica could serve. */
   readonly retryMs: number;
@@ -175,7 +175,7 @@ export class Feed {
    * stays, so a watcher that joins meanwhile skips nothing. A page with a split is left to `#deliver`.
    */
   async #deliverInTurns(found: Changes, filter: Filter): Promise<void> {
-    const { partition, buffers, takeTurn } = this.#options;
+    const { partition, buffers, takeSchedulerTurn } = this.#options;
     const unserved = this.#filter.accept(filter);
     if (unserved === undefined || this.#hasSplit(found)) return;
     const served = new Set(this.#index.candidatesFor(found.entries));
@@ -184,7 +184,7 @@ export class Feed {
     for (const watcher of served) {
       // Another poll may have delivered the same page meanwhile.
       if (watcher.at(partition).index >= found.through.index) continue;
-      const turn = takeTurn?.(cost);
+      const turn = takeSchedulerTurn?.(cost);
       if (turn !== undefined) await turn;
       if (this.#isOver(watcher) || watcher.isBehind(partition)) continue;
       if (!watcher.deliver(partition, found, buffers)) void this.#catchUp(watcher);
@@ -260,10 +260,10 @@ export class Feed {
 
   /** A function of its own, so that the page is not retained while the watcher waits. */
   async #catchUpOnePage(watcher: Watcher, distrustLocal: boolean): Promise<'read' | 'empty' | 'failed'> {
-    const { partition, catchUp, buffers, clock, takeTurn } = this.#options;
+    const { partition, catchUp, buffers, clock, takeSchedulerTurn } = this.#options;
     const found = await catchUp.read(partition, watcher.at(partition), watcher.keys, distrustLocal);
     // Thousands of watchers may share the page.
-    if (found.type === 'changes' && found.entries.length > 0) await takeTurn?.(deliveryCost(found));
+    if (found.type === 'changes' && found.entries.length > 0) await takeSchedulerTurn?.(deliveryCost(found));
     if (this.#isOver(watcher)) return 'read';
     if (found.type === 'too_old') watcher.end(found);
     if (found.type !== 'changes') return 'failed';

@@ -14,7 +14,7 @@
  *   that is current, and ends those that have gone unconfirmed for `watch.contactMs`.
  * - A watch of whole transactions has a `WholeStream` (`whole/`), which holds changes back until their transactions are
  *   complete.
- * - `HistoryLeases` tells the replicas how much log to hold, and which keys need commit notices. The hub calls it when
+ * - `LogHolds` tells the replicas how much log to hold, and which keys need commit notices. The hub calls it when
  *   a watch starts or follows a split, and after each round.
  *
  * Invariants:
@@ -47,7 +47,7 @@ import {
   type WatchTarget,
 } from './cursor.ts';
 import { Feed } from './feed.ts';
-import type { HistoryLeases } from './history-leases.ts';
+import type { LogHolds } from './log-holds.ts';
 import type { ReadListingPage } from './listing-page.ts';
 import { Listing } from './listing.ts';
 import { mayLackWrites, unlockedPoint, type AskPoint } from './positions.ts';
@@ -69,7 +69,7 @@ export interface WatchHubOptions {
   readonly cluster: () => number | undefined;
   readonly point: AskPoint;
   readonly pacing?: ReadPacing;
-  readonly history?: Pick<HistoryLeases, 'request' | 'addWatched' | 'setWatched'>;
+  readonly logHolds?: Pick<LogHolds, 'request' | 'addWatched' | 'setWatched'>;
 }
 
 export interface WatchCall {
@@ -157,7 +157,7 @@ export class WatchHub {
     if (total >= watchersMax)
       return { type: 'too_many', detail: `this node has reached its limit of ${watchersMax} open watches` };
     const share = { owner, own: this.#admitted.of(owner), total, count: 1, capacity: watchersMax };
-    const detail = this.#options.quotas?.checkShare('watches', share);
+    const detail = this.#options.quotas?.checkOwnerShare('watches', share);
     if (detail !== undefined) return { type: 'too_many', detail };
     this.#admitted.add(owner, 1);
     let watching = false;
@@ -230,7 +230,7 @@ export class WatchHub {
       watcher.followChildren(partition, outcome.lineage);
       if (!mayLackWrites(outcome, watcher.keys)) reported.set(partition, outcome.point);
     }
-    this.#keepHistory([watcher], { isLive: cursorOnly !== true });
+    this.#requestLogHolds([watcher], { isLive: cursorOnly !== true });
     // Send the starting position, so that the client can resume even if no event follows.
     watcher.sink.bookmark(watcher.cursor({ isSyncDue: from?.isSyncDue === true }));
     if (cursorOnly === true) return { type: 'watching', close: () => undefined };
@@ -293,10 +293,10 @@ export class WatchHub {
    * that they send a commit notice for every change to those keys after the start of the watch.
    */
   #requestNotices(call: WatchCall, hash: number | undefined): void {
-    const { history, map } = this.#options;
+    const { logHolds, map } = this.#options;
     const keys = keysOf(call.target);
     this.#starting.set(call, keys);
-    history?.addWatched(keys, currentPartitions(map, hash));
+    logHolds?.addWatched(keys, currentPartitions(map, hash));
   }
 
   /**
@@ -330,7 +330,7 @@ export class WatchHub {
     await new Listing(watcher, {
       ...{ read, clock, limits, catchUp: this.#catchUp, buffers: this.#buffers },
       // This node consumes the listing of a lock's queue at once, so it must not wait behind those of slow clients.
-      slots: watcher.fromLeader ? undefined : this.#listingSlots,
+      readBudget: watcher.fromLeader ? undefined : this.#listingSlots,
       point,
       partitionOf: (key) => map.partitionOf(keyHash(key)).id,
     }).run();
@@ -351,11 +351,11 @@ export class WatchHub {
     watcher.onChild = (child, left) => {
       if (left !== undefined) this.#feeds.get(left)?.remove(watcher);
       this.#feed(child, watcher.at(child)).add(watcher);
-      this.#keepHistory([watcher], { isLive: true });
+      this.#requestLogHolds([watcher], { isLive: true });
     };
   }
 
-  #keepHistory(watchers: Iterable<Watcher>, { isLive }: { readonly isLive: boolean }): void {
+  #requestLogHolds(watchers: Iterable<Watcher>, { isLive }: { readonly isLive: boolean }): void {
     const oldest = new Map<PartitionId, number>();
     const watched = new Set<PartitionId>();
     for (const watcher of watchers) {
@@ -364,7 +364,7 @@ export class WatchHub {
       }
       if (isLive && !watcher.fromLeader) for (const partition of watcher.partitions()) watched.add(partition);
     }
-    this.#options.history?.request(oldest, watched);
+    this.#options.logHolds?.request(oldest, watched);
   }
 
   /**
@@ -389,7 +389,7 @@ export class WatchHub {
         retryMs: limits.retryMs,
         catchUp: this.#catchUp,
         buffers: this.#buffers,
-        takeTurn: this.#options.pacing?.takeTurn,
+        takeSchedulerTurn: this.#options.pacing?.takeSchedulerTurn,
         nextFilterVersion: () => (this.#filterVersion += 1),
         onFinished: () => this.#feeds.delete(partition),
       },
@@ -427,8 +427,8 @@ export class WatchHub {
       if (watcher.ended) this.#close(watcher);
     }
     const noticed = [...this.#watchers.keys()].filter(({ fromLeader }) => !fromLeader);
-    this.#options.history?.setWatched([...noticed.map(({ keys }) => keys), ...this.#starting.values()]);
-    this.#keepHistory(this.#watchers.keys(), { isLive: true });
+    this.#options.logHolds?.setWatched([...noticed.map(({ keys }) => keys), ...this.#starting.values()]);
+    this.#requestLogHolds(this.#watchers.keys(), { isLive: true });
     this.#rounds = false;
     if (this.#watchers.size > 0) this.#startRounds(round.sinceLastPositionMs());
   }

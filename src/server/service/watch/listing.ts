@@ -28,7 +28,7 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { WatchBuffers } from './buffers.ts';
 import type { CatchUpReads } from './catch-up-reads.ts';
 import type { ListingPage, ReadListingPage } from './listing-page.ts';
-import type { ReadSlot, ReadBudget } from './read-budget.ts';
+import type { WatchReadSlot, ReadBudget } from './read-budget.ts';
 import type { Watcher } from './watcher.ts';
 
 export interface ListingPorts {
@@ -36,7 +36,7 @@ export interface ListingPorts {
   readonly catchUp: CatchUpReads;
   readonly buffers: WatchBuffers;
   /** Limits the pages of all listings. Undefined for a listing that is exempt. */
-  readonly slots: ReadBudget | undefined;
+  readonly readBudget: ReadBudget | undefined;
   readonly clock: Clock;
   readonly limits: Pick<WatchConfig, 'contactMs' | 'retryMs'>;
   /** A position at or after every entry that was committed before the call. Reads wait for locks by themselves. */
@@ -57,10 +57,10 @@ export class Listing {
   /** Resolves when the watcher has been sent `synced`, or has ended. */
   async run(): Promise<void> {
     const watcher = this.#watcher;
-    const { buffers, slots } = this.#ports;
+    const { buffers, readBudget } = this.#ports;
     while (watcher.unlisted !== undefined && !watcher.ended) {
       await buffers.waitForSpace(watcher);
-      const slot = await slots?.take();
+      const slot = await readBudget?.take();
       try {
         await this.#step(watcher.unlisted, slot);
       } finally {
@@ -69,7 +69,7 @@ export class Listing {
     }
   }
 
-  async #step(from: Uint8Array, slot: ReadSlot | undefined): Promise<void> {
+  async #step(from: Uint8Array, slot: WatchReadSlot | undefined): Promise<void> {
     this.#isPageDropped = false;
     if (this.#isStepOver()) return;
     const page = await this.#ports.read(from);
@@ -181,10 +181,10 @@ export class Listing {
   /** Drops the page instead if the reader is slow while other listings wait. */
   async #waitForSpace(): Promise<void> {
     const watcher = this.#watcher;
-    const { buffers, slots } = this.#ports;
+    const { buffers, readBudget } = this.#ports;
     const space = buffers.waitForSpace(watcher).then(() => true);
     while (!this.#isStepOver() && (await Promise.race([space, this.#pause()])) !== true) {
-      if (slots?.isContended === true && watcher.sink.queuedBytes() > 0) this.#isPageDropped = true;
+      if (readBudget?.isContended === true && watcher.sink.queuedBytes() > 0) this.#isPageDropped = true;
     }
   }
 

@@ -7,7 +7,7 @@
  */
 import type { Clock } from '../../../base/clock.ts';
 
-export interface ReadSlot {
+export interface WatchReadSlot {
   /** The read has ended. The slot now holds the size of its result, until it is released. */
   hold(bytes: number): void;
   release(): void;
@@ -25,7 +25,7 @@ export class ReadBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
   readonly #isDistant: () => boolean;
-  readonly #waiting: ((slot: ReadSlot) => void)[] = [];
+  readonly #waiting: ((slot: WatchReadSlot) => void)[] = [];
   #isTurnOfNewest = false;
   #estimateBytes: number;
   #chargedBytes = 0;
@@ -47,7 +47,7 @@ export class ReadBudget {
     return this.#waiting.length > 0;
   }
 
-  take(): Promise<ReadSlot> {
+  take(): Promise<WatchReadSlot> {
     return new Promise((resolve) => {
       this.#waiting.push(resolve);
       this.#admit();
@@ -62,7 +62,7 @@ export class ReadBudget {
     }
   }
 
-  #newSlot(): ReadSlot {
+  #newSlot(): WatchReadSlot {
     const readsMax = this.#isDistant() ? distantReadsMax : nearReadsMax;
     let charged = Math.ceil(Math.max(this.#estimateBytes, this.#bytesMax / readsMax));
     let held = 0;

@@ -80,7 +80,7 @@ export interface SinkConnection {
 }
 
 /** Decides whether an event fits into the buffers, and counts it if so. */
-export interface Admission {
+export interface WatchBufferAdmission {
   maybeAdmit(watcher: Watcher, change: Change): boolean;
 }
 
@@ -237,7 +237,7 @@ export class Watcher {
    * Delivers the changes that are new to this watcher, then advances to `through`. Returns false if it stopped early
    * because an event did not fit: every event carries a cursor, so one page of the log can become many megabytes.
    */
-  deliver(partition: PartitionId, page: ChangesPage, buffers?: Admission): boolean {
+  deliver(partition: PartitionId, page: ChangesPage, buffers?: WatchBufferAdmission): boolean {
     const whole = this.#unlisted === undefined ? this.whole : undefined;
     if (whole?.isBlocked === true && page.entries.length > 0) return false;
     for (const entry of page.entries) {
@@ -273,7 +273,12 @@ export class Watcher {
     return places;
   }
 
-  #sendEach(partition: PartitionId, entry: EntryChanges, places: readonly number[], buffers?: Admission): boolean {
+  #sendEach(
+    partition: PartitionId,
+    entry: EntryChanges,
+    places: readonly number[],
+    buffers?: WatchBufferAdmission,
+  ): boolean {
     const { index, changes } = entry;
     const { incarnation } = this.#position(partition);
     for (const at of places) {

@@ -50,7 +50,7 @@ export function checkRetired(partition: PartitionRecord, nodeId: NodeId): void {
   }
 }
 
-/** An admitted node has started with only `present`. Any other replica on it must have had no durable data. */
+/** A rejoined node has started with only `present`. Any other replica on it must have had no durable data. */
 export function checkPresent(partition: PartitionRecord, nodeId: NodeId, present: ReplicaId | undefined): void {
   for (const replica of partition.roster.all()) {
     if (replica.nodeId !== nodeId || replica.starts === 0 || isEnded(replica) || replica.replicaId === present)

@@ -24,7 +24,7 @@ import { checkLoad } from './load-check.ts';
 import { checkSizes } from './sizes-check.ts';
 
 export const diagnosis: Protocol = {
-  share: 0.3,
+  seedShare: 0.3,
   create: (simulation, random) => new DiagnosisClients(simulation, random),
 };
 

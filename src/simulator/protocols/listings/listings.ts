@@ -24,7 +24,7 @@ import type { Protocol, ProtocolHooks } from '../protocol.ts';
 import { checkCount, checkKeyList, checkLeaseList, checkLockList, type Holding } from './holdings.ts';
 
 export const listings: Protocol = {
-  share: 0.25,
+  seedShare: 0.25,
   create: (simulation, random) => new ListingClient(simulation, random),
 };
 

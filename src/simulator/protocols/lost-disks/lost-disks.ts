@@ -30,7 +30,7 @@ const waitingWithinMs = 60_000;
 const watchedMs = 5000;
 
 export const lostDisks: Protocol = {
-  share: 0.6,
+  seedShare: 0.6,
   suits: ({ clusterChangeEveryMs, reserve }) => clusterChangeEveryMs > 0 && reserve > 0,
   configure: (config) => ({
     ...config,

@@ -21,7 +21,7 @@ import { Standings } from './standings.ts';
 import { checkHistory, reportSteadyActivity } from './steady-activity.ts';
 
 export const operator: Protocol = {
-  share: 0.3,
+  seedShare: 0.3,
   create: (simulation, random) => new OperatorClient(simulation, random),
 };
 

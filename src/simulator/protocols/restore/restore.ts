@@ -36,7 +36,7 @@ const disturbanceChances: Readonly<Record<RestoreMoment, number>> = {
 };
 
 export const restore: Protocol = {
-  share: 0.25,
+  seedShare: 0.25,
   // With `rot`, keys are written as soon as the faults begin. A neighbour needs a cluster without faults.
   suits: ({ rot, neighbours, smallDisks }) => !rot && neighbours === undefined && !smallDisks,
   create: (simulation, random) => new Restore(simulation, random),

@@ -23,7 +23,7 @@ import { StalenessChecker } from './staleness-checker.ts';
 import { WrittenKey } from './written-key.ts';
 
 export const staleReads: Protocol = {
-  share: 0.3,
+  seedShare: 0.3,
   create: (simulation, random) => new StaleReadClients(simulation, random),
 };
 

@@ -48,7 +48,7 @@ export class StalenessChecker {
     const wrong =
       key.read(outcome.record) ??
       (outcome.type === 'stale_value' ? this.#checkBound(read, outcome) : undefined) ??
-      (ageMs > (outcome.type === 'value' ? 0 : this.#admittedAgeMs(read, outcome, ageMs)) ? missed : undefined);
+      (ageMs > (outcome.type === 'value' ? 0 : this.#allowedAgeMs(read, outcome, ageMs)) ? missed : undefined);
     if (wrong === undefined) return;
     const { nodeId, partition } = outcome.origin;
     const claim = outcome.type === 'value' ? 'linearizable' : `${outcome.stalenessMs} ms stale`;
@@ -66,7 +66,7 @@ export class StalenessChecker {
   }
 
   /** The highest true age that the reported staleness allows. */
-  #admittedAgeMs({ sinceMs }: BegunRead, { origin, stalenessMs, estimated }: StaleValue, ageMs: number): number {
+  #allowedAgeMs({ sinceMs }: BegunRead, { origin, stalenessMs, estimated }: StaleValue, ageMs: number): number {
     if (ageMs <= stalenessMs) return stalenessMs;
     const { world, injector } = this.#simulation;
     const driftShare = this.#driftShare;

@@ -22,7 +22,7 @@ const requestsPerRoundMax = 4;
 const relayedShare = 0.2;
 const waitMs = 10_000;
 
-export const stops: Protocol = { share: 0.25, create: (simulation, random) => new Supervisors(simulation, random) };
+export const stops: Protocol = { seedShare: 0.25, create: (simulation, random) => new Supervisors(simulation, random) };
 
 class Supervisors implements ProtocolHooks {
   readonly #simulation: Simulation;

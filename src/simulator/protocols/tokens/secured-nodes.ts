@@ -55,13 +55,13 @@ export function secureNodes({ world, swarm, nodes }: Simulation, random: Random)
 /** The other clients of the simulation have no tokens, and behave as they do in an open cluster. */
 function exemptOtherClients(access: AccessControl): void {
   const { authorize } = access;
-  const admit = access.admit.bind(access);
+  const checkAndCount = access.checkAndCount.bind(access);
   const check = access.check.bind(access);
   const holds = access.holds.bind(access);
   const isExempt = ({ address }: Principal): boolean => address !== checkedAddress;
   Object.assign<AccessControl, Partial<AccessControl>>(access, {
     authorize: (principal, ...rest) => (isExempt(principal) ? undefined : authorize(principal, ...rest)),
-    admit: (principal, ...rest) => (isExempt(principal) ? undefined : admit(principal, ...rest)),
+    checkAndCount: (principal, ...rest) => (isExempt(principal) ? undefined : checkAndCount(principal, ...rest)),
     check: (principal, ...rest) => (isExempt(principal) ? undefined : check(principal, ...rest)),
     holds: (principal, ...rest) => isExempt(principal) || holds(principal, ...rest),
   });

@@ -1,4 +1,4 @@
-/** Calls of a node's real services with a token. Like the HTTP server, they admit the caller first. */
+/** Calls of a node's real services with a token. Like the HTTP server, they check the caller first. */
 import type { Permission } from '../../../server/service/access.ts';
 import type { AuthCall } from '../../../server/service/auth/auth-service.ts';
 import type { RequestContext } from '../../../server/service/context.ts';
@@ -53,7 +53,7 @@ export class TokenCalls {
       const wasRequired = access.required;
       const whyInvalid = this.#checker.whyInvalid(node, claim);
       const context = { principal, timeoutMs, idempotencyKey: undefined, deadlineAt: admin.nowMs() + timeoutMs };
-      const outcome = access.admit(principal, permission, 'simulated') ?? (await request(services, context));
+      const outcome = access.checkAndCount(principal, permission, 'simulated') ?? (await request(services, context));
       world.trace.text(isRefusal(outcome) ? outcome.code : 'served');
       // A node that requires no tokens does not name its caller to the metadata leader, which may require them already.
       if (!wasRequired || node.services() !== services) return outcome;

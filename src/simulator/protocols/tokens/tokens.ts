@@ -26,7 +26,7 @@ import { Tenant, type TenantOptions } from './tenant.ts';
 import { TokenCalls } from './token-calls.ts';
 
 export const tokens: Protocol = {
-  share: 0.25,
+  seedShare: 0.25,
   create: (simulation, random) => new TokenClients(simulation, random),
 };
 
@@ -201,7 +201,7 @@ class TokenClients implements ProtocolHooks {
 
   /** A wiped initial member is open until it has rejoined, but serves nothing. */
   #isClosed(node: SimNode, access: AccessControl): boolean {
-    if (access.admit(noToken, 'status', 'simulated') !== undefined) return true;
+    if (access.checkAndCount(noToken, 'status', 'simulated') !== undefined) return true;
     if (!this.#closed.has(node.nodeId) || node.identity()?.identity().formation.phase !== 'formed') return false;
     throw new Violation('tokens', `${node.nodeId} serves requests without a token, although tokens are enabled`);
   }
@@ -211,11 +211,11 @@ class TokenClients implements ProtocolHooks {
     const { secret, grant } = claim;
     const { principal } = secret;
     const refused =
-      access.admit(principal, 'token', 'simulated') ??
+      access.checkAndCount(principal, 'token', 'simulated') ??
       (grant && access.authorize(principal, random.pick(['read', 'write'] as const), Buffer.from(grant.prefix)));
     checker.decided(node, claim, refused);
     if (refused?.code !== 'auth_unavailable') return;
-    checker.decidedInOutage(node, secret, access.admit(principal, 'status', 'simulated'));
+    checker.decidedInOutage(node, secret, access.checkAndCount(principal, 'status', 'simulated'));
   }
 
   async #findOutdatedMember(): Promise<string | undefined> {
@@ -225,7 +225,7 @@ class TokenClients implements ProtocolHooks {
       const access = node.services()?.access;
       if (access?.required !== true || !status.nodes.some(({ nodeId }) => nodeId === node.nodeId)) continue;
       for (const { name, principal, withdrawals } of this.#secrets()) {
-        const code = access.admit(principal, 'token', 'simulated')?.code;
+        const code = access.checkAndCount(principal, 'token', 'simulated')?.code;
         const expected = withdrawals.length === 0 ? undefined : 'unauthenticated';
         if (code !== expected) return `${node.nodeId} responds to the token ${name} with ${code ?? 'success'}`;
       }

@@ -48,7 +48,7 @@ export class LevelChecker {
     if (!mayHaveBegun) throw new Violation(rule, `${nodeId} cannot be rolled back, although finalizing was refused`);
   }
 
-  /** A member with an empty disk hosts nothing, and promises the level when it is admitted. */
+  /** A member with an empty disk hosts nothing, and promises the level when it rejoins. */
   #activated(level: number): void {
     const node = this.members().find(({ disk }) => !disk.isUnformed() && disk.promisedLevel() < level);
     if (node !== undefined)

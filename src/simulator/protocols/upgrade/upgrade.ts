@@ -22,7 +22,7 @@ const finalizeTimeoutMs = 3000;
 const retryMs = 300;
 
 export const upgrade: Protocol = {
-  share: 0.3,
+  seedShare: 0.3,
   // A quarantined node stays a member in a run, and nothing is finalized while a member is unreachable.
   suits: ({ faults }) => !faults.includes('damage'),
   create: (simulation, random) => new Upgrade(simulation, random),

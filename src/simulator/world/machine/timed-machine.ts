@@ -27,7 +27,7 @@ export function timedMachine(options: MachineOptions): Machine {
   };
 }
 
-/** Follows `server/http/server/gate.ts` and `scheduling.ts`. */
+/** Follows `server/http/server/request-checks.ts` and `scheduling.ts`. */
 function admit(request: IncomingRequest, queue: RequestQueue, processor: Processor): void {
   const { account, work, bytes = 0, isRenewal = false, timeoutMs } = request;
   processor.spend(costs.receive);

@@ -154,7 +154,7 @@ describe('a tentative read', () => {
     leader.term = term;
     leader.served[0]?.answer({
       type: 'done',
-      term,
+      origin: fixedOutcomes.origin(term),
       result: { type: 'leases', records: [] },
       replayed: false,
       logTime: 0,

@@ -16,7 +16,7 @@ function putUnder(
 ): Asked {
   const asked: Asked = { outcomes: [] };
   const admit = vi
-    .spyOn(RangeGuards.prototype, 'admit')
+    .spyOn(RangeGuards.prototype, 'check')
     .mockImplementation((_ranges, _write, propose) => propose(guard!));
   const request = { body: encodeCommand(put('a', 'new')), term, ...(guard && { ifUnchanged: { ranges: [] } }) };
   world

@@ -35,9 +35,9 @@ function pipelineOf({ isMetadata = false, holding = '', hooked = '' } = {}) {
     isMetadata,
     leads: () => state.leads,
     term: () => state.term,
-    guards: { admit: (_ranges, _write, propose) => pass('ranges', () => propose(guard)) },
+    guards: { check: (_ranges, _write, propose) => pass('ranges', () => propose(guard)) },
     split: {
-      follower: {
+      observer: {
         applied: () => undefined,
         holds: ({ proceed }) => holds('split', proceed),
         charge: () => passed.push('charged to the split'),
@@ -51,7 +51,7 @@ function pipelineOf({ isMetadata = false, holding = '', hooked = '' } = {}) {
           start(load);
         }),
     },
-    gate: { write: (write, proceed) => pass('prefetch', () => proceed(write)) },
+    prefetchGate: { write: (write, proceed) => pass('prefetch', () => proceed(write)) },
     locks: { write: (write, propose) => pass('keyLocks', () => propose(write.body, write, write.answer)) },
     proposals: {
       admit: (_body, conditions, answer, isLimited) => {

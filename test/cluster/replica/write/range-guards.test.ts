@@ -37,7 +37,7 @@ function guarded(commands: readonly Command[], { logTime = 1000, copies = 1, has
   const ranges = Array.from({ length: copies }, () => range);
   if (hasSecondRange) ranges.push({ ...range, ...prefixBounds(Buffer.from('s/')), expiresAt: 1500 });
   let guard!: Guard;
-  guards.admit({ ranges }, { deadlineAt: 1, answer: () => undefined }, (given) => (guard = given));
+  guards.check({ ranges }, { deadlineAt: 1, answer: () => undefined }, (given) => (guard = given));
   return { guard, raft, failures };
 }
 
@@ -97,7 +97,7 @@ test.each(['changed', 'locked', 'contended', 'too_old'] as const)(
       onFailure: () => undefined,
     });
     const [answer, propose] = [vi.fn(), vi.fn()];
-    guards.admit({ ranges: [] }, { deadlineAt: 1, answer }, propose);
+    guards.check({ ranges: [] }, { deadlineAt: 1, answer }, propose);
     expect(propose).not.toHaveBeenCalled();
     expect(answer.mock.calls).toMatchObject([[{ type: 'conflict' }]]);
   },

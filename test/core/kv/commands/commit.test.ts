@@ -23,7 +23,7 @@ import {
   combineOthers,
   participantsOf,
   splitTransaction,
-  type Share,
+  type TransactionShare,
 } from '../../../../src/server/service/transactions/shares.ts';
 import { del, get, increment, named, Partition, put } from '../partition.ts';
 
@@ -82,10 +82,10 @@ test('the horizon never falls, and only a fence or the forgetting of a commit st
   // A participant gets aborts whose positions belong to another log.
   run(partition, { step: 'abort', id: { home: 2, revision: 900, serial: 1 } });
   run(partition, { step: 'forget', ids: [{ ...id, revision: 900 }] });
-  expect(partition.transactions.horizon).toBe(0);
+  expect(partition.transactions.commitHorizon).toBe(0);
   run(partition, { step: 'forget', ids: [late, early] });
   run(partition, { step: 'fence', id: { ...id, revision: 5 } });
-  expect(partition.transactions.horizon).toBe(300);
+  expect(partition.transactions.commitHorizon).toBe(300);
 });
 
 test('a commit that meets a lock, a full table or the read limit changes nothing and is not recorded', () => {
@@ -139,7 +139,7 @@ test('shares in three partitions give the result and the values that one partiti
   await fc.assert(
     fc.property(comparisons, operations, operations, (compare, then, otherwise) => {
       const whole = { ...shareOf(then, otherwise), compare };
-      const [home, ...others] = splitTransaction(whole, layout) as [Share, ...Share[]];
+      const [home, ...others] = splitTransaction(whole, layout) as [TransactionShare, ...TransactionShare[]];
       fc.pre(others.length > 0);
       const [single, atHome] = [seeded(), seeded()];
       const prepared = others.map((share) => {

@@ -68,7 +68,7 @@ describe.each([true, false])('fast path: %s', (fastPath) => {
     if (call.method !== 'GET' && call.method !== 'HEAD') expectProblem(answer, 'cross_site_refused');
   }
 
-  it('grants a preflight without a token for every data route, and then admits the request', async () => {
+  it('grants a preflight without a token for every data route, and then serves the request', async () => {
     for (const call of calls.filter(({ isData }) => isData)) {
       const asked = await preflight(front, call);
       expect([asked.status, corsHeaders(asked)], call.path).toEqual([204, granted]);

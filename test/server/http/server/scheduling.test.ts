@@ -107,8 +107,8 @@ test('a large body takes a turn after it has arrived, before it is parsed', asyn
   const front = await startFront();
   onTestFinished(() => front.close());
   const turns: (() => void)[] = [];
-  const takeTurn = () => new Promise<undefined>((resolve) => turns.push(() => resolve(undefined)));
-  Object.assign(front.scheduler.requests, { takeTurn });
+  const takeSchedulerTurn = () => new Promise<undefined>((resolve) => turns.push(() => resolve(undefined)));
+  Object.assign(front.scheduler.requests, { takeSchedulerTurn });
   const answer = send(front.baseUrl, { method: 'PUT', path: '/v1/kv/a', body: 'x'.repeat(300_000) });
   const giveTurn = await vi.waitUntil(() => turns.shift(), 10_000);
   expect(front.node.seen).toEqual([]);

@@ -85,17 +85,17 @@ test('a wiped node counts as restarted, so the state of its earlier start is dro
   expect(restarted).toEqual([peer]);
 });
 
-test('starts that were never admitted are not recorded, so the admitted one may have any incarnation', () => {
+test('starts that never joined are not recorded, so the one that joins may have any incarnation', () => {
   const store = storeKnowing(undefined);
   expect(verify(store, hello(1, 'a', null))).toBeUndefined();
   expect(store.saved).toEqual([]);
-  // Its directory was wiped before it was admitted, so it counts its starts from 1 again.
+  // Its directory was wiped before it joined, so it counts its starts from 1 again.
   expect(verify(store, hello(1, 'b', null))).toBeUndefined();
   expect(verify(store, hello(1, 'b'))).toBeUndefined();
   expect(store.saved).toEqual([{ incarnation: 1, nonce: 'b' }]);
 });
 
-test('all starts of a node that was declared lost are refused with the reason, until it is admitted again', () => {
+test('all starts of a node that was declared lost are refused with the reason, until it rejoins', () => {
   const givenUp = { incarnation: incarnationOf(1), nonce: givenUpNonce };
   const store = storeKnowing(givenUp);
   expect(verify(store, hello(7, 'a'))).toMatch('was declared lost');

@@ -1,11 +1,11 @@
-/** A joining node makes its admission durable before acknowledging it, and accepts only one for its current start. */
+/** A joining node makes its approval durable before acknowledging it, and accepts only one for its current start. */
 import { describe, expect, test } from 'vitest';
-import { encodeAdmission } from '../../../../src/cluster/controller/members/join-messages.ts';
+import { encodeJoinApproval } from '../../../../src/cluster/controller/members/join-messages.ts';
 import { incarnationOf } from '../../../../src/cluster/map/records.ts';
 import { decodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import type { ReplicaId } from '../../../../src/core/raft/types.ts';
 import { settle } from '../../../cluster/virtual-clock.ts';
-import { admission, clusterId, founding, JoinWorld, p1, p2, without } from './join-world.ts';
+import { approval, clusterId, founding, JoinWorld, p1, p2, without } from './join-world.ts';
 
 describe('while it waits', () => {
   test('it identifies itself as a node without a cluster, and does nothing else', async () => {
@@ -53,23 +53,23 @@ describe('a refusal', () => {
     expect(world.ended).toEqual(['listening', 'closed', 'Error: the name n4 is taken']);
   });
 
-  test('just after the admission, because the node itself has taken the name, is ignored', async () => {
+  test('just after the approval, because the node itself has taken the name, is ignored', async () => {
     const world = await JoinWorld.start();
-    expect(await world.admit()).toEqual({ type: 'admitted' });
+    expect(await world.approve()).toEqual({ type: 'admitted' });
     world.refuse(new Error('the name n4 is taken'));
     await world.clock.advance(1000);
     expect(world.ended).toEqual(['listening', 'closed', 'member']);
   });
 });
 
-describe('once admitted', () => {
+describe('once approved', () => {
   test('it has the cluster id, the map, the tombstones and a new incarnation, and disconnects after responding', async () => {
     const world = await JoinWorld.start();
-    expect(await world.admit()).toEqual({ type: 'admitted' });
+    expect(await world.approve()).toEqual({ type: 'admitted' });
     expect(world.dead()).toEqual([5, 3]);
     const { configuration } = world.storage.dead(p1);
     expect(configuration && decodeConfiguration(configuration)).toEqual(without(5));
-    expect(world.identity.map()).toEqual(admission.map);
+    expect(world.identity.map()).toEqual(approval.map);
     expect(world.identity.identity()).toMatchObject({
       incarnation: incarnationOf(2) + 1,
       formation: { phase: 'formed', clusterId, founding },
@@ -87,7 +87,7 @@ describe('once admitted', () => {
 
   test('for the first time, it has no tombstones', async () => {
     const world = await JoinWorld.start();
-    expect(await world.admit({ stay: 0, tombstones: [] })).toEqual({ type: 'admitted' });
+    expect(await world.approve({ stay: 0, tombstones: [] })).toEqual({ type: 'admitted' });
     expect(world.identity.identity().incarnation).toBe(1);
     expect(world.dead()).toEqual([0, 0]);
   });
@@ -95,7 +95,7 @@ describe('once admitted', () => {
   test('the tombstones are durable before it is recorded as a member, and before it responds', async () => {
     const world = await JoinWorld.start({ automatic: false });
     let answered: unknown;
-    const asked = world.admit().then((answer) => (answered = answer));
+    const asked = world.approve().then((answer) => (answered = answer));
     for (const expected of [
       [5, 0],
       [5, 3],
@@ -120,14 +120,14 @@ describe('once admitted', () => {
 
   test('it never creates a replica with an id that was allocated earlier, but may with the next one', async () => {
     const world = await JoinWorld.start();
-    await world.admit();
+    await world.approve();
     const storage = await world.storage.crash({ automatic: true });
     for (const id of [1, 5]) expect(() => storage.createGroup(p1, id as ReplicaId)).toThrow('dead here');
     expect(() => storage.createGroup(p1, 6 as ReplicaId)).not.toThrow();
     expect(() => storage.createGroup(p2, 4 as ReplicaId)).not.toThrow();
   });
 
-  test('it does not rewrite the tombstones of an admission that a crash interrupted', async () => {
+  test('it does not rewrite the tombstones of an approval that a crash interrupted', async () => {
     const world = await JoinWorld.start();
     const buried: number[] = [];
     await world.storage.destroyGroup(p1, { replicaId: 7 as ReplicaId, configuration: Buffer.from('more') });
@@ -136,21 +136,21 @@ describe('once admitted', () => {
       buried.push(partition);
       return destroyGroup(partition, dead);
     };
-    expect(await world.admit()).toEqual({ type: 'admitted' });
+    expect(await world.approve()).toEqual({ type: 'admitted' });
     expect([buried, world.dead()]).toEqual([[p2], [7, 3]]);
   });
 
   test('it raises a tombstone that covers fewer ids', async () => {
     const world = await JoinWorld.start();
     await world.storage.destroyGroup(p1, { replicaId: 4 as ReplicaId, configuration: Buffer.from('fewer') });
-    await world.admit();
+    await world.approve();
     expect(world.dead()).toEqual([5, 3]);
   });
 
   test('it gives the same response to a retry, at once or later, and does nothing twice', async () => {
     const world = await JoinWorld.start();
-    const answers = await Promise.all([world.admit(), world.admit(), world.admit()]);
-    answers.push(await world.admit());
+    const answers = await Promise.all([world.approve(), world.approve(), world.approve()]);
+    answers.push(await world.approve());
     expect(answers).toEqual(Array(4).fill({ type: 'admitted' }));
     expect(world.durable).toEqual(['map', 'formed']);
     await world.clock.advance(1000);
@@ -158,7 +158,7 @@ describe('once admitted', () => {
   });
 });
 
-describe('an invalid admission is refused, and the node keeps waiting', () => {
+describe('an invalid approval is refused, and the node keeps waiting', () => {
   async function refused(world: JoinWorld, asked: Promise<unknown>): Promise<unknown> {
     const answer = await asked;
     await world.clock.advance(1000);
@@ -166,24 +166,24 @@ describe('an invalid admission is refused, and the node keeps waiting', () => {
     return answer;
   }
 
-  test('an admission of an earlier start', async () => {
+  test('an approval of an earlier start', async () => {
     const world = await JoinWorld.start({ nonce: 'second' });
-    expect(await refused(world, world.admit())).toEqual({
+    expect(await refused(world, world.approve())).toEqual({
       type: 'refused',
       reason: 'the request was sent before this node restarted',
     });
-    expect(await world.admit({ nonce: 'second' })).toEqual({ type: 'admitted' });
+    expect(await world.approve({ nonce: 'second' })).toEqual({ type: 'admitted' });
   });
 
   test('an unreadable bootstrap member list', async () => {
     const world = await JoinWorld.start();
-    expect(await refused(world, world.admit({ founding: '{}' }))).toEqual({
+    expect(await refused(world, world.approve({ founding: '{}' }))).toEqual({
       type: 'refused',
       reason: expect.stringMatching(/^invalid bootstrap member list: .+/) as string,
     });
   });
 
-  const encoded = encodeAdmission(admission);
+  const encoded = encodeJoinApproval(approval);
   const malformed: readonly unknown[] = [
     null,
     {},
@@ -205,10 +205,10 @@ describe('an invalid admission is refused, and the node keeps waiting', () => {
   });
 });
 
-test('a disk failure ends the wait, and the admission is not acknowledged', async () => {
+test('a disk failure ends the wait, and the approval is not acknowledged', async () => {
   const world = await JoinWorld.start();
   world.broken = true;
-  await expect(world.admit()).rejects.toThrow('the disk failed');
+  await expect(world.approve()).rejects.toThrow('the disk failed');
   await settle();
   expect(world.ended).toEqual(['listening', 'closed', 'Error: the disk failed']);
 });

@@ -1,10 +1,10 @@
 /** A joining node, with a disk and a clock that tests can inspect. */
 import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
-import { encodeAdmission, type Admission } from '../../../../src/cluster/controller/members/join-messages.ts';
+import { encodeJoinApproval, type JoinApproval } from '../../../../src/cluster/controller/members/join-messages.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
 import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
-import { awaitAdmission } from '../../../../src/server/node/lifecycle/join-phase.ts';
+import { awaitJoinApproval } from '../../../../src/server/node/lifecycle/join-phase.ts';
 import type { Configuration, ReplicaId } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import { newIdentity, SimIdentity, type IdentityContent } from '../../../../src/simulator/world/disk-identity.ts';
@@ -26,7 +26,7 @@ export function without(replicaIdMax: number): Configuration {
   return { voters, votersOutgoing: [], learners: [], replicaIdMax: replicaIdMax as ReplicaId, incarnation: 1, hosts };
 }
 
-export const admission: Admission = {
+export const approval: JoinApproval = {
   nonce: 'first',
   clusterId,
   founding,
@@ -73,7 +73,7 @@ export class JoinWorld {
       save: (content) => world.#save(content),
     });
     world.durable.length = 0;
-    awaitAdmission({
+    awaitJoinApproval({
       config: { clusterName: 'demo', storage: defaults.storage },
       disk: { measure: (then) => then(defaults.storage.diskFreeBytesMin + 5) },
       supportedLevel: 7,
@@ -105,8 +105,8 @@ export class JoinWorld {
     return overTheWire(await this.#binding.handlers.onRequest(from as NodeId, kind, overTheWire(payload), 'main'));
   }
 
-  admit(changes: Partial<Admission> = {}): Promise<unknown> {
-    return this.ask('join.admit', encodeAdmission({ ...admission, ...changes }));
+  approve(changes: Partial<JoinApproval> = {}): Promise<unknown> {
+    return this.ask('join.admit', encodeJoinApproval({ ...approval, ...changes }));
   }
 
   dead(): number[] {

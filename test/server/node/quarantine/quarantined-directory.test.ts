@@ -1,4 +1,4 @@
-/** Which members a node with a quarantined directory asks for admission, and how long it stays unready. */
+/** Which members a node with a quarantined directory asks to let it rejoin, and how long it stays unready. */
 import { describe, expect, test } from 'vitest';
 import { LiveMap } from '../../../../src/cluster/map/live-map.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
@@ -98,7 +98,7 @@ describe('a node that is being rebuilt', () => {
     return { map, rebuilding, told };
   }
 
-  test('is not ready, and says why, until it is admitted and no partition lacks a replica', () => {
+  test('is not ready, and says why, until it has rejoined and no partition lacks a replica', () => {
     const { map, rebuilding, told } = world();
     expect(rebuilding.reason()).toBe('rebuilding (a table is corrupt): waiting to be added to the cluster');
     map.merge(ofNodes([nodeRecord('n1'), 4]));

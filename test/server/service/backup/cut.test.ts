@@ -49,7 +49,7 @@ test('a cut fails if a partition with an earlier child was split again after the
 test('a confirmation does not wait for an intent, because the entry that finishes it is being held', async () => {
   const read: CutReplica['read'] = (query, _deadlineAt, answer) => {
     const waits = query.type !== 'point' || query.ignoresIntents !== true;
-    answer(waits ? { type: 'not_leader' } : { type: 'point', term: origin.term, ...point });
+    answer(waits ? { type: 'not_leader' } : { type: 'point', origin, point });
   };
   const begin: CutReplica['writeHold']['begin'] = (onHeld) => {
     onHeld(held);
@@ -117,8 +117,7 @@ describe('a cut across two nodes', () => {
 
 describe('a held partition', () => {
   function hold(state: object, now = point): HeldPartition {
-    const read: CutReplica['read'] = (_query, _deadlineAt, answer) =>
-      answer({ type: 'point', term: origin.term, ...now });
+    const read: CutReplica['read'] = (_query, _deadlineAt, answer) => answer({ type: 'point', origin, point: now });
     const begin: CutReplica['writeHold']['begin'] = (onHeld) => {
       onHeld({ ...held, ...state });
       return () => undefined;

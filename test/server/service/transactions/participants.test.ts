@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
-import { Coordinator } from '../../../../src/server/service/transactions/coordinator.ts';
-import type { Share } from '../../../../src/server/service/transactions/shares.ts';
+import { TransactionCoordinator } from '../../../../src/server/service/transactions/coordinator.ts';
+import type { TransactionShare } from '../../../../src/server/service/transactions/shares.ts';
 import { Partition, put } from '../../../core/kv/partition.ts';
 import { applyTo, noLeader, p1, p2, scriptedPorts, stepOf, unknown } from '../scripted-ports.ts';
 
@@ -12,7 +12,7 @@ const p3 = 3 as PartitionId;
 /** Receives a step such as `prepare 2`, and the function that applies it. */
 type Intercept = (step: string, apply: () => KvOutcome) => KvOutcome;
 
-function shareOf(partition: PartitionId, position: number): Share {
+function shareOf(partition: PartitionId, position: number): TransactionShare {
   const transaction = { type: 'transaction', compare: [], then: [put('k', 'v')], otherwise: [] } as const;
   return { partition, transaction, positions: { then: [position], otherwise: [] } };
 }
@@ -34,7 +34,7 @@ async function commit(rounds: 2 | 3, intercept: Intercept) {
   const ports = scriptedPorts(execute, {
     issueTransactionId: () => (rounds === 2 ? { id, logTime: 1000 } : undefined),
   });
-  const coordinator = new Coordinator(ports);
+  const coordinator = new TransactionCoordinator(ports);
   const shares = [shareOf(p1, 0), shareOf(p2, 1), shareOf(p3, 2)];
   const outcome = await coordinator.run({ shares, dedup: undefined, deadlineAt: ports.clock.monotonicMs() + 5000 });
   await ports.clock.advance(1000);
@@ -122,7 +122,11 @@ test("a comparison that fails in the home selects a participant's `otherwise`, a
     { partition: p1, transaction: { ...empty, compare }, positions: { then: [], otherwise: [] } },
     { partition: p2, transaction: { ...empty, otherwise: [put('k', 'v')] }, positions: { then: [], otherwise: [0] } },
   ];
-  await new Coordinator(ports).run({ shares, dedup: undefined, deadlineAt: ports.clock.monotonicMs() + 5000 });
+  await new TransactionCoordinator(ports).run({
+    shares,
+    dedup: undefined,
+    deadlineAt: ports.clock.monotonicMs() + 5000,
+  });
   await ports.clock.advance(1000);
   expect(participant.value('k')).toBe('v');
 });

@@ -96,8 +96,8 @@ test('a watcher that distrusts the local replica does not share a read of it', a
 
 test('a read waits for its turn in the scheduler, and later watchers share it meanwhile', async () => {
   let giveTurn = (): void => undefined;
-  const takeTurn = () => new Promise<undefined>((resolve) => (giveTurn = () => resolve(undefined)));
-  const { clock, source, read } = world(1, { takeTurn, isDistant: () => false });
+  const takeSchedulerTurn = () => new Promise<undefined>((resolve) => (giveTurn = () => resolve(undefined)));
+  const { clock, source, read } = world(1, { takeSchedulerTurn, isDistant: () => false });
   const first = read('a1');
   await clock.advance(2 * readMs);
   const second = read('b');

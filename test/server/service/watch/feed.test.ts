@@ -39,7 +39,7 @@ async function start(crowd: number, onTurn = (): undefined => undefined, caughtU
       ...{ partition: p1, clock, catchUp, pollMs: 1000, retryMs: 100 },
       source: { poll: () => new Promise((resolve) => polls.push(resolve)) },
       buffers: new WatchBuffers(clock, defaults.watch),
-      takeTurn: onTurn,
+      takeSchedulerTurn: onTurn,
       nextFilterVersion: () => polls.length + 1,
       onFinished: () => undefined,
     },

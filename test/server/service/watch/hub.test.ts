@@ -94,7 +94,7 @@ test.each<[string, WatchCursor, WatchOutcome['type']]>([
   expect(bookmarks).toHaveLength(type === 'watching' ? 1 : 0);
 });
 
-test('a node that has not been admitted yet refuses only temporarily, because the cursor may be valid', async () => {
+test('a node that has not joined yet refuses only temporarily, because the cursor may be valid', async () => {
   for (const from of [at({}), undefined]) {
     const { outcome, bookmarks } = await watch(from, false);
     expect(outcome).toMatchObject({ type: 'failed', outcome: { type: 'no_leader' } });
@@ -102,7 +102,7 @@ test('a node that has not been admitted yet refuses only temporarily, because th
   }
 });
 
-test('a node that is admitted while it fetches the positions accepts the cursor', async () => {
+test('a node that joins while it fetches the positions accepts the cursor', async () => {
   expect((await watch(at({}))).outcome.type).toBe('watching');
 });
 

@@ -61,7 +61,7 @@ async function list(polled: Polled, { incarnation = 1, index = 20, isSlow = fals
     point: () => Promise.resolve({ type: 'point', point: { incarnation, index } } as KvOutcome),
     partitionOf: () => partition,
     buffers: new WatchBuffers(clock, defaults.watch),
-    slots: undefined,
+    readBudget: undefined,
   }).run();
   await clock.advance(2 * defaults.watch.contactMs);
   await done;
@@ -141,7 +141,7 @@ describe('a first page that has read two partitions from index 12 to index 14', 
       point: () => expect.unreachable(),
       partitionOf: () => partition,
       buffers: new WatchBuffers(clock, defaults.watch),
-      slots: undefined,
+      readBudget: undefined,
     }).run();
     return seen;
   }

@@ -7,7 +7,7 @@ import { WatchHub, type WatchOutcome } from '../../../../src/server/service/watc
 import type { WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import type { PartitionMap } from '../../../../src/cluster/map/partition-map.ts';
 import type { ChangePoint } from '../../../../src/cluster/replica/change-log.ts';
-import type { TakeTurn } from '../../../../src/cluster/scheduler/request-queue.ts';
+import type { TakeSchedulerTurn } from '../../../../src/cluster/scheduler/request-queue.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
@@ -33,7 +33,7 @@ class World {
   #asking = 0;
   #drained: (() => void)[] = [];
 
-  constructor(partitions: number, takeTurn: TakeTurn = () => undefined) {
+  constructor(partitions: number, takeSchedulerTurn: TakeSchedulerTurn = () => undefined) {
     this.partitions = Array.from({ length: partitions }, (_, at) => (at + 1) as PartitionId);
     const map = { partitions: this.partitions.map((id) => ({ id })) } as unknown as PartitionMap;
     const source = { read: this.#poll.bind(this), poll: this.#poll.bind(this) } as unknown as ChangeSource;
@@ -43,7 +43,7 @@ class World {
       clock: this.clock,
       limits,
       cluster: () => 7,
-      pacing: { takeTurn, isDistant: () => false },
+      pacing: { takeSchedulerTurn, isDistant: () => false },
       point: (partition) => {
         const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
         return Promise.resolve({ type: 'point', origin, point: { incarnation, index: this.head } });

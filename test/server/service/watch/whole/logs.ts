@@ -2,7 +2,7 @@
 import { defaults, type WatchConfig } from '../../../../../src/config/config.ts';
 import type { PartitionMap } from '../../../../../src/cluster/map/partition-map.ts';
 import type { EntryChanges, EntryTransaction } from '../../../../../src/cluster/replica/change-log.ts';
-import { ShareSpans } from '../../../../../src/cluster/replica/share-spans.ts';
+import { TransactionShareSpans } from '../../../../../src/cluster/replica/transaction-share-spans.ts';
 import type { ChildRecord } from '../../../../../src/core/kv/range-record.ts';
 import { KeyRanges } from '../../../../../src/core/kv/key-ranges.ts';
 import type { PartitionId } from '../../../../../src/core/ports/ids.ts';
@@ -30,7 +30,7 @@ export class Log {
   isLeaderSlow = false;
   valueBytes = 1;
   readonly #intents = new Map<string, { readonly keys: readonly string[]; readonly begunBy: number }>();
-  readonly #spans = new ShareSpans(0);
+  readonly #spans = new TransactionShareSpans(0);
 
   get last(): number {
     return this.entries.length;

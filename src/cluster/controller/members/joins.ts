@@ -1,10 +1,10 @@
 /**
- * Admits nodes, each independently: contact it, register it as `joining`, remove its former replicas from their groups,
- * send it the admission, and start a rebalance.
+ * Adds nodes, each independently: contact it, register it as `joining`, remove its former replicas from their groups,
+ * send it the join approval, and start a rebalance.
  *
  * Safety: a former member with an empty directory has forgotten the votes and acknowledged entries of all its replicas,
  * so it must never use their ids again. Each group therefore first commits a configuration without the node, by a
- * majority of the other voters. The node is then admitted with those configurations as tombstones, so it never creates
+ * majority of the other voters. The node is then approved with those configurations as tombstones, so it never creates
  * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
  * those of its previous membership, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
@@ -23,7 +23,7 @@ import type { LiveMap } from '../../map/live-map.ts';
 import type { NodeAddition, BlockReason } from '../../admin/change-types.ts';
 import { BackgroundSteps } from '../background-steps.ts';
 import { BlockedNodes } from './blocked-nodes.ts';
-import { joinAdmitRpc, type Tombstone } from './join-messages.ts';
+import { joinApprovalRpc, type Tombstone } from './join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../features/join-state.ts';
 import { nodeDown, noLeader, unexplained } from '../block-reasons.ts';
 import { allPartitions, groupsOn, placementOf, placementWithout } from '../moves/placements.ts';
@@ -42,7 +42,7 @@ import type { MetadataWriter, RecordChange } from '../../metadata/writer.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import { tooOld, type NodeLevels } from '../../features/node-levels.ts';
 
-export interface AdmissionPorts {
+export interface JoinsPorts {
   readonly nodeId: NodeId;
   readonly map: LiveMap;
   readonly state: MetadataState;
@@ -59,13 +59,13 @@ export interface AdmissionPorts {
   readonly logger: Logger;
 }
 
-export interface AdmissionRefusal {
+export interface JoinRefusal {
   readonly refused: string;
   /** The refusal may be temporary, as with a name that does not resolve yet or a network fault. */
   readonly mayPass?: true;
 }
 
-/** `revision` is that of the node's record before the check. If it has changed, the node may have been admitted. */
+/** `revision` is that of the node's record before the check. If it has changed, the node may have joined. */
 export interface CheckedNode {
   readonly state: JoinState;
   readonly revision: number;
@@ -79,18 +79,18 @@ function taken(nodeId: NodeId): string {
 
 const concurrentViewsMax = 16;
 
-export class Admission {
+export class Joins {
   readonly blockedNodes: BlockedNodes;
-  readonly #ports: AdmissionPorts;
+  readonly #ports: JoinsPorts;
   readonly #steps = new BackgroundSteps<NodeId>();
 
-  constructor(ports: AdmissionPorts) {
+  constructor(ports: JoinsPorts) {
     this.#ports = ports;
     this.blockedNodes = new BlockedNodes(ports.clock);
   }
 
   /** Contacts the node and checks whether it may join. Changes nothing. */
-  async check(node: NodeAddition, deadlineAt: number): Promise<CheckedNode | AdmissionRefusal> {
+  async check(node: NodeAddition, deadlineAt: number): Promise<CheckedNode | JoinRefusal> {
     const { map, state: records, transport, contact, cluster, nodeId: self } = this.#ports;
     const { nodeId, peer, http } = node;
     const { record: known, revision = 0 } = records.nodes.get(nodeId) ?? {};
@@ -115,7 +115,7 @@ export class Admission {
       }
       const refused = this.#refusal(node, state);
       if (refused !== undefined) return { refused };
-      // An admission would undo the administrator's decision. The drain ends without this node, as for a dead one.
+      // A join would undo the administrator's decision. The drain ends without this node, as for a dead one.
       if (known?.standing === 'draining') {
         const advice = `it can join after its removal, once an administrator has run "flotilla node readmit ${nodeId}"`;
         return { refused: `${nodeId} is being drained: ${advice}`, mayPass: true };
@@ -166,7 +166,7 @@ export class Admission {
     return Math.max(levels.report().promised, state.level?.record.level ?? 0);
   }
 
-  /** Registers the node as `joining`. `step` then admits it. */
+  /** Registers the node as `joining`. `step` then approves it. */
   async begin(
     node: NodeAddition,
     { state, revision, levelRevision }: CheckedNode,
@@ -177,7 +177,7 @@ export class Admission {
     const known = records.nodes.get(nodeId);
     const nonce = state.phase === 'joining' ? state.nonce : (known?.record.nonce ?? '');
     const isJoining = known?.record.standing === 'joining';
-    // Already registered, or admitted but not yet recorded as `up`. Its membership must not change.
+    // Already registered, or approved but not yet recorded as `up`. Its membership must not change.
     if (isJoining && (state.phase === 'member' || (known.record.nonce === nonce && known.record.peer === peer)))
       return true;
     if ((known?.revision ?? 0) !== revision) return false;
@@ -220,7 +220,7 @@ export class Admission {
     return [...this.#ports.state.nodes.values()].filter(({ record }) => record.standing === 'joining');
   }
 
-  /** Returns what keeps the node from being admitted, other than the moves that remove it from its groups. */
+  /** Returns what keeps the node from being approved, other than the moves that remove it from its groups. */
   async #stepOf(node: Revised<NodeRecord>): Promise<BlockReason | undefined> {
     const { clock, limits, cluster, logger, transport } = this.#ports;
     const { record } = node;
@@ -234,7 +234,7 @@ export class Admission {
       return { ...down, remedy: `${down.remedy} To give up on it, run "flotilla node drain ${nodeId}".` };
     }
     if (state.phase === 'member') {
-      // The controller that admitted the node was deposed before it recorded that.
+      // The controller that approved the node was deposed before it recorded that.
       if (state.clusterId === cluster.clusterId() && state.incarnation > incarnationOf(stay))
         await this.#recordAsUp(node, deadlineAt);
       return unexplained(`${nodeId} runs with the data of another membership`, nodeId);
@@ -248,7 +248,7 @@ export class Admission {
     const tooOldDetail = this.#versionRefusal(nodeId, state);
     if (tooOldDetail !== undefined) return { cause: 'other', detail: tooOldDetail, remedy: `Upgrade ${nodeId}.` };
     if ('cause' in tombstones) return tombstones;
-    if (!(await this.#admit(record, tombstones, deadlineAt)))
+    if (!(await this.#sendApproval(record, tombstones, deadlineAt)))
       return unexplained(`${nodeId} does not accept its admission`, nodeId);
     logger.info({ peer: nodeId, stay }, 'node admitted');
     await this.#recordAsUp(node, deadlineAt);
@@ -313,16 +313,16 @@ export class Admission {
     return blockReasons.find((blockReason) => blockReason !== undefined) ?? found;
   }
 
-  /** The node has restarted. That begins a new membership, because its previous start may have been admitted. */
+  /** The node has restarted. That begins a new membership, because its previous start may have been approved. */
   async #renew({ record, revision }: Revised<NodeRecord>, nonce: string, deadlineAt: number): Promise<void> {
     const renewed: NodeRecord = { ...record, nonce, stay: record.stay + 1 };
     await this.#ports.writer.write([{ type: 'put', record: { type: 'node', record: renewed }, revision }], deadlineAt);
   }
 
-  async #admit(record: NodeRecord, tombstones: readonly Tombstone[], deadlineAt: number): Promise<boolean> {
+  async #sendApproval(record: NodeRecord, tombstones: readonly Tombstone[], deadlineAt: number): Promise<boolean> {
     const { map, transport, cluster, levels, identity, logger } = this.#ports;
     const { nodeId, stay, nonce } = record;
-    const admission = {
+    const approval = {
       nonce,
       clusterId: cluster.clusterId(),
       founding: cluster.founding,
@@ -332,7 +332,7 @@ export class Admission {
       map: map.changesSince(0),
       tombstones,
     };
-    const response = await tryCall(transport, nodeId, joinAdmitRpc, admission, this.#remainingMs(deadlineAt));
+    const response = await tryCall(transport, nodeId, joinApprovalRpc, approval, this.#remainingMs(deadlineAt));
     if (response?.type === 'refused')
       logger.warn({ peer: nodeId, reason: response.reason }, 'node rejected its admission');
     return response?.type === 'admitted';

@@ -1,6 +1,6 @@
-/** Nodes that wait to join a cluster, and the part of the controller that admits them. */
+/** Nodes that wait to join a cluster, and the part of the controller that adds them. */
 import { expect } from 'vitest';
-import { Admission } from '../../../src/cluster/controller/members/admission.ts';
+import { Joins } from '../../../src/cluster/controller/members/joins.ts';
 import type { NodeRecord } from '../../../src/cluster/map/records.ts';
 import type { NodeAddition } from '../../../src/cluster/admin/change-types.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
@@ -12,18 +12,18 @@ export function addition(name: string, changes: Partial<NodeAddition> = {}): Nod
   return { nodeId, http, peer, labels: { zone: 'a' }, weight: 2, ...changes };
 }
 
-export class AdmissionWorld extends MetadataWorld {
-  readonly admission = new Admission(this.ports());
+export class JoinsWorld extends MetadataWorld {
+  readonly joins = new Joins(this.ports());
 
-  static async start(): Promise<AdmissionWorld> {
-    const world = new AdmissionWorld();
+  static async start(): Promise<JoinsWorld> {
+    const world = new JoinsWorld();
     world.state.replaced();
     await world.clock.advance(0);
     return world;
   }
 
   async check(node: NodeAddition): Promise<unknown> {
-    const found = await this.clock.until(this.admission.check(node, this.clock.monotonicMs() + 60_000), 60_000);
+    const found = await this.clock.until(this.joins.check(node, this.clock.monotonicMs() + 60_000), 60_000);
     return 'refused' in found.outcome ? found.outcome.refused : found.outcome.state;
   }
 
@@ -31,7 +31,7 @@ export class AdmissionWorld extends MetadataWorld {
     const revision = this.state.nodes.get(node.nodeId)?.revision ?? 0;
     return (
       await this.clock.until(
-        this.admission.begin(
+        this.joins.begin(
           node,
           { state: joiner.state, revision, levelRevision: this.state.level?.revision ?? 0 },
           Infinity,
@@ -43,11 +43,11 @@ export class AdmissionWorld extends MetadataWorld {
 
   async step(): Promise<void> {
     const slots = this.placement.movesMax - this.state.moves.size;
-    await this.clock.until(this.admission.startPurges(slots, Infinity), 60_000);
-    await this.clock.until(this.admission.step(), 60_000);
+    await this.clock.until(this.joins.startPurges(slots, Infinity), 60_000);
+    await this.clock.until(this.joins.step(), 60_000);
   }
 
-  /** n4 is waiting for admission, which has been requested. */
+  /** n4 is waiting to join, and has asked to. */
   async asked(name = 'n4', joiner = this.join(name)): Promise<Joiner> {
     expect(await this.begin(addition(name), joiner)).toBe(true);
     this.written.length = 0;

@@ -1,9 +1,9 @@
 /** The slots that pace a store's contenders. */
 import { expect, it } from 'vitest';
-import { Slots } from '../../../src/client/leases/slots.ts';
+import { KeyedSemaphore } from '../../../src/client/leases/keyed-semaphore.ts';
 
 it('passes a slot on in order, past contenders that have given up', async () => {
-  const slots = new Slots(1);
+  const slots = new KeyedSemaphore(1);
   const stop = new AbortController();
   const free = await slots.take('a', Infinity, undefined);
   const [aborted, late] = [slots.take('a', Infinity, stop.signal), slots.take('a', 0, undefined)];

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { defaults } from '../../../../src/config/config.ts';
 import type { HttpContext } from '../../../../src/server/http/http-context.ts';
 import type { Exchange } from '../../../../src/server/http/server/exchange.ts';
-import { checkAdmission } from '../../../../src/server/http/server/gate.ts';
+import { checkAdmission } from '../../../../src/server/http/server/request-checks.ts';
 
 it.each([
   ['POST', '/v1/leases/keepalive', undefined],

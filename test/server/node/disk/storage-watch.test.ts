@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { StorageWatch } from '../../../../src/server/node/admission/storage-watch.ts';
+import { StorageWatch } from '../../../../src/server/node/disk/storage-watch.ts';
 
 function started(check: () => Promise<void>) {
   let timer: (() => void) | undefined;

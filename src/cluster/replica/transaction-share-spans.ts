@@ -8,7 +8,7 @@ interface ShareSpan {
   readonly appliedAt: number;
 }
 
-export class ShareSpans {
+export class TransactionShareSpans {
   readonly #knownFrom: number;
   /** Both indexes ascend. A span that lies within a later one is dropped, because it changes no result. */
   #spans: ShareSpan[] = [];

@@ -22,7 +22,7 @@ export interface PolicyPosition {
 /** Beyond this, the leader forgets them all, which costs some changes a second attempt. */
 const targetsMax = 4096;
 
-export class ChangeFence {
+export class PolicyChangeFence {
   /** Every change after this position is in `#changedAfter`. */
   #start: PolicyPosition | undefined;
   /** For each role and token, the revision on which its latest change was based. */

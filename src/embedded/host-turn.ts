@@ -10,7 +10,7 @@ import type { Server } from 'node:net';
 import { isListening, listenAt, readHost, removeFiles, sidePath } from './rendezvous.ts';
 
 /** Returns the function that ends the turn, or undefined if another store has it. Rejects if it cannot tell. */
-export async function takeTurn(directory: string): Promise<(() => void) | undefined> {
+export async function takeHostTurn(directory: string): Promise<(() => void) | undefined> {
   const lastHost = readHost(directory)?.socket ?? 'host-none.sock';
   for (let number = 0; ; number += 1) {
     const path = sidePath(directory, lastHost, `turn${number}`);

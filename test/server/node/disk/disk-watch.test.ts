@@ -1,7 +1,7 @@
 /** A node measures its disk, announces low space, and receives the announcements of its peers. */
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/base/logger.ts';
-import { DiskWatch } from '../../../../src/server/node/admission/disk-watch.ts';
+import { DiskWatch } from '../../../../src/server/node/disk/disk-watch.ts';
 import type { NodeId } from '../../../../src/core/ports/ids.ts';
 import { DiskFullError } from '../../../../src/storage/directory/disk-space.ts';
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';

@@ -1,5 +1,5 @@
 /** FNV-1a of a group and a key, with a final mixing step. Returns a u32, for in-memory tables only. */
-export function slotHash(group: number, key: Uint8Array): number {
+export function cacheHash(group: number, key: Uint8Array): number {
   let hash = Math.imul(group ^ 0x811c9dc5, 0x01000193);
   for (let index = 0; index < key.length; index += 1) {
     hash = Math.imul(hash ^ (key[index] as number), 0x01000193);

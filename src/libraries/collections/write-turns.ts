@@ -7,7 +7,7 @@ import { invalidArgument, hasCode } from '../../client/flotilla-error.ts';
 import { Deadline } from '../common/deadline.ts';
 import { inOrderUntil } from '../common/in-order.ts';
 
-export interface Turn {
+export interface WriteTurn {
   readonly tx: Tx;
   /** The keys of the records. */
   readonly keys: readonly string[];
@@ -21,8 +21,8 @@ const waitMsDefault = 60_000;
 const holds = new WeakMap<Tx, Map<string, Promise<unknown>>>();
 
 /** Like `inOrderUntil`, but first waits until no function holds any of the records. */
-export async function inTurn<Result>(
-  { tx, keys, deadline, reading }: Turn,
+export async function inWriteTurn<Result>(
+  { tx, keys, deadline, reading }: WriteTurn,
   write: () => Promise<Result>,
 ): Promise<Result> {
   let bounded = deadline;

@@ -8,7 +8,7 @@ import { clientLimits } from '../limits.ts';
 import { isDecided, transientRefusalOf } from '../calls/outcome.ts';
 import type { Burst, Pending, QueueProgress } from './pending.ts';
 
-export class Lane implements QueueProgress {
+export class CallLane implements QueueProgress {
   /** Undefined for the lane of calls that wait for the partition map and a session. */
   readonly partition: number | undefined;
   /** Lanes of the same kind may share a request. */

@@ -10,7 +10,7 @@ interface Pool {
 
 const timerMsMax = 2 ** 31 - 1;
 
-export class Slots {
+export class KeyedSemaphore {
   readonly #perName: number;
   readonly #pools = new Map<string, Pool>();
 

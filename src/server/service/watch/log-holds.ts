@@ -8,7 +8,7 @@
  *
  * A continuous backup keeps the log for its next increment in the same way.
  *
- * Safety does not depend on a lease: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
+ * Safety does not depend on a hold: if one is lost, the watcher gets late events or `cursor_expired`, never a gap.
  */
 import * as v from 'valibot';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
@@ -24,37 +24,37 @@ import { decode, defineNotification } from '../../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../../network/rpc/server.ts';
 import { keyRangesSchema } from './changes-messages.ts';
 
-interface LeaseMessage {
-  readonly leases: readonly Lease[];
+interface LogHoldMessage {
+  readonly holds: readonly LogHold[];
   /** Replaces the sender's watched keys. */
   readonly ranges: KeyRanges | undefined;
 }
 
-const leaseSchema = v.tuple([field.partitionId, field.count]);
+const holdSchema = v.tuple([field.partitionId, field.count]);
 const watchedSchema = v.object({ ranges: keyRangesSchema });
 
-/** A list of leases, followed by `{ ranges }`. Malformed items are ignored. */
-const historyLeaseRpc = defineNotification(
+/** A list of holds, followed by `{ ranges }`. Malformed items are ignored. */
+const logHoldRpc = defineNotification(
   'history.lease',
   v.pipe(
     v.array(v.unknown()),
-    v.transform((items): LeaseMessage => ({
-      leases: items.filter((item) => v.is(leaseSchema, item)),
+    v.transform((items): LogHoldMessage => ({
+      holds: items.filter((item) => v.is(holdSchema, item)),
       ranges: decode(watchedSchema, items.at(-1))?.ranges,
     })),
   ),
-  ({ leases, ranges }) => (ranges === undefined ? leases : [...leases, { ranges: ranges.encode() }]),
+  ({ holds, ranges }) => (ranges === undefined ? holds : [...holds, { ranges: ranges.encode() }]),
 );
 
 /** Leaves a client 30 s, even if its node is lost just before a renewal. */
-export const historyLeaseMs = 40_000;
+export const logHoldMs = 40_000;
 const renewMs = 5000;
-/** Rounds of bookmarks renew the leases. One that ends this much early does not leave that to the next. */
+/** Rounds of bookmarks renew the holds. One that ends this much early does not leave that to the next. */
 const roundJitterMs = 500;
 
-type Lease = readonly [partition: PartitionId, index: number];
+type LogHold = readonly [partition: PartitionId, index: number];
 
-/** The leases of `renewMs`, merged. Bounds memory regardless of the number of watchers. */
+/** The holds of `renewMs`, merged. Bounds memory regardless of the number of watchers. */
 interface Period {
   readonly endsAt: number;
   /** The lowest index per partition. */
@@ -67,22 +67,22 @@ interface SentPeriod extends Period {
   readonly ranges: Map<NodeId, KeyRanges>;
 }
 
-export interface HistoryLeasePorts {
+export interface LogHoldPorts {
   readonly nodeId: NodeId;
   readonly map: Pick<PartitionMap, 'partition'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly transport: Pick<Transport, 'request' | 'connected'>;
 }
 
-export class HistoryLeases {
-  readonly #ports: HistoryLeasePorts;
+export class LogHolds {
+  readonly #ports: LogHoldPorts;
   #sent: SentPeriod | undefined;
   #watchedHere = KeyRanges.none;
   readonly #watchedByPeers = new Map<NodeId, { readonly ranges: KeyRanges; readonly endsAt: number }>();
   /** Oldest first. */
   #granted: Period[] = [];
 
-  constructor(ports: HistoryLeasePorts) {
+  constructor(ports: LogHoldPorts) {
     this.#ports = ports;
   }
 
@@ -90,22 +90,22 @@ export class HistoryLeases {
   request(indexes: ReadonlyMap<PartitionId, number>, watched?: ReadonlySet<PartitionId>): void {
     const { nodeId: self, map } = this.#ports;
     const sent = this.#sentPeriod();
-    const byNode = new Map<NodeId, Lease[]>();
+    const byNode = new Map<NodeId, LogHold[]>();
     for (const [partition, index] of indexes) {
-      const lease: Lease = [partition, index];
+      const hold: LogHold = [partition, index];
       const startsWatching = watched?.has(partition) === true && !sent.watching.has(partition);
       if (startsWatching) sent.watching.add(partition);
-      if (!maybeMerge(sent, lease) && !startsWatching) continue;
+      if (!maybeMerge(sent, hold) && !startsWatching) continue;
       for (const { nodeId } of map.partition(partition)?.replicas ?? []) {
-        const leases = byNode.get(nodeId) ?? [];
-        leases.push(lease);
-        byNode.set(nodeId, leases);
+        const holds = byNode.get(nodeId) ?? [];
+        holds.push(hold);
+        byNode.set(nodeId, holds);
       }
     }
-    for (const [nodeId, leases] of byNode) {
-      const isWatching = leases.some(([partition]) => watched?.has(partition) === true);
-      if (nodeId === self) this.#grant(leases);
-      else this.#send(nodeId, { leases, ranges: isWatching ? this.#watchedHere : undefined });
+    for (const [nodeId, holds] of byNode) {
+      const isWatching = holds.some(([partition]) => watched?.has(partition) === true);
+      if (nodeId === self) this.#grant(holds);
+      else this.#send(nodeId, { holds, ranges: isWatching ? this.#watchedHere : undefined });
     }
   }
 
@@ -119,7 +119,7 @@ export class HistoryLeases {
       if (!replicas.some(({ nodeId }) => nodeId === self)) continue;
       for (const { nodeId } of replicas) {
         if (nodeId === self || sent.ranges.get(nodeId)?.covers(keys) === true) continue;
-        this.#send(nodeId, { leases: [], ranges: this.#watchedHere });
+        this.#send(nodeId, { holds: [], ranges: this.#watchedHere });
       }
     }
   }
@@ -130,23 +130,23 @@ export class HistoryLeases {
   }
 
   register(server: RpcRegistry): void {
-    server.register(historyLeaseRpc, ({ leases, ranges }, from) => {
-      const endsAt = this.#ports.clock.monotonicMs() + renewMs + historyLeaseMs;
+    server.register(logHoldRpc, ({ holds, ranges }, from) => {
+      const endsAt = this.#ports.clock.monotonicMs() + renewMs + logHoldMs;
       if (ranges !== undefined) this.#watchedByPeers.set(from, { ranges, endsAt });
-      if (leases.length > 0) this.#grant(leases);
+      if (holds.length > 0) this.#grant(holds);
       return null;
     });
   }
 
-  #send(nodeId: NodeId, message: LeaseMessage): void {
+  #send(nodeId: NodeId, message: LogHoldMessage): void {
     const { transport } = this.#ports;
     if (!transport.connected(nodeId)) return;
     if (message.ranges !== undefined) this.#sent?.ranges.set(nodeId, message.ranges);
     // A failure is repaired by the next renewal.
-    void tryCall(transport, nodeId, historyLeaseRpc, message, renewMs);
+    void tryCall(transport, nodeId, logHoldRpc, message, renewMs);
   }
 
-  #grant(leases: readonly Lease[]): void {
+  #grant(holds: readonly LogHold[]): void {
     this.#expire();
     const now = this.#ports.clock.monotonicMs();
     let period = this.#granted.at(-1);
@@ -154,10 +154,10 @@ export class HistoryLeases {
       period = { endsAt: now + renewMs, indexes: new Map() };
       this.#granted.push(period);
     }
-    for (const lease of leases) maybeMerge(period, lease);
+    for (const hold of holds) maybeMerge(period, hold);
   }
 
-  /** The index after which the log should be kept: the lowest of all leases and `otherPin`. */
+  /** The index after which the log should be kept: the lowest of all holds and `otherPin`. */
   pinnedIndex(partition: PartitionId, otherPin: LogIndex | undefined): LogIndex | undefined {
     this.#expire();
     let lowest: number = otherPin ?? Infinity;
@@ -188,12 +188,12 @@ export class HistoryLeases {
 
   #expire(): void {
     const now = this.#ports.clock.monotonicMs();
-    this.#granted = this.#granted.filter(({ endsAt }) => now < endsAt + historyLeaseMs);
+    this.#granted = this.#granted.filter(({ endsAt }) => now < endsAt + logHoldMs);
   }
 }
 
-/** Returns false if the period covers the lease already. */
-function maybeMerge({ indexes }: Period, [partition, index]: Lease): boolean {
+/** Returns false if the period covers the hold already. */
+function maybeMerge({ indexes }: Period, [partition, index]: LogHold): boolean {
   const isLower = index < (indexes.get(partition) ?? Infinity);
   if (isLower) indexes.set(partition, index);
   return isLower;

@@ -1,18 +1,18 @@
-/** Admission: which nodes may join, and how a wiped node is first removed from its groups. */
+/** Which nodes may join, and how a wiped node is first removed from its groups. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { Admission } from '../../../src/cluster/controller/members/admission.ts';
+import { Joins } from '../../../src/cluster/controller/members/joins.ts';
 import { incarnationOf } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
-import { addition, AdmissionWorld } from './admission-world.ts';
+import { addition, JoinsWorld } from './joins-world.ts';
 import { clusterId, Joiner, levels } from '../metadata/metadata-world.ts';
 import { id, moveRecord, nodeRecord, partitionRecord } from '../metadata/samples.ts';
 
-let world: AdmissionWorld;
+let world: JoinsWorld;
 beforeEach(async () => {
-  world = await AdmissionWorld.start();
+  world = await JoinsWorld.start();
 });
 
-describe('the check before admission', () => {
+describe('the check before a join', () => {
   test('accepts a waiting node, and contacts it at the given address', async () => {
     const { state } = world.join('n4');
     expect(await world.check(addition('n4'))).toEqual(state);
@@ -72,7 +72,7 @@ describe('the check before admission', () => {
     expect(await world.check(addition('n4'))).toBe('n4 is configured for cluster shop, but this cluster is demo');
   });
 
-  test('accepts a repeated request for a node that was admitted but is not recorded as up yet', async () => {
+  test('accepts a repeated request for a node that was approved but is not recorded as up yet', async () => {
     const joiner = await world.asked();
     joiner.state = { phase: 'member', clusterId, incarnation: 1, levels };
     expect(await world.check(addition('n4'))).toEqual(joiner.state);
@@ -82,12 +82,12 @@ describe('the check before admission', () => {
 });
 
 describe('a new node', () => {
-  test('is registered, then admitted, and then recorded as up in the transaction that starts a rebalance', async () => {
+  test('is registered, then approved, and then recorded as up in the transaction that starts a rebalance', async () => {
     const joiner = world.join('n4');
     await world.begin(addition('n4'), joiner);
     expect(world.known()).toEqual({ ...addition('n4'), standing: 'joining', stay: 0, nonce: 'nonce of n4' });
     await world.step();
-    expect(joiner.admissions).toEqual([
+    expect(joiner.approvals).toEqual([
       {
         nonce: 'nonce of n4',
         authPromised: false,
@@ -105,13 +105,13 @@ describe('a new node', () => {
     expect(world.known()).toEqual({ ...addition('n4'), standing: 'up', stay: 0, nonce: '' });
     expect(world.written).toEqual(['put node/n4', 'put node/n4 + put balance/wanted']);
     await world.step();
-    expect(joiner.admissions).toHaveLength(1);
+    expect(joiner.approvals).toHaveLength(1);
   });
 
   test('must promise to require tokens if the controller has', async () => {
     const joiner = await world.asked();
-    await new Admission({ ...world.ports(), identity: { authPromised: () => true } }).step();
-    expect(joiner.admissions).toMatchObject([{ authPromised: true }]);
+    await new Joins({ ...world.ports(), identity: { authPromised: () => true } }).step();
+    expect(joiner.approvals).toMatchObject([{ authPromised: true }]);
   });
 
   test('causes no write when it is added again', async () => {
@@ -131,7 +131,7 @@ describe('a new node', () => {
     expect(world.known()?.nonce).toBe('');
   });
 
-  test('is not admitted again by a request that was checked before its admission', async () => {
+  test('is not approved again by a request that was checked before its approval', async () => {
     const joiner = await world.asked();
     const found = {
       state: joiner.state,
@@ -140,7 +140,7 @@ describe('a new node', () => {
     };
     await world.step();
     expect(world.known()?.standing).toBe('up');
-    expect(await world.admission.begin(addition('n4'), found, Infinity)).toBe(false);
+    expect(await world.joins.begin(addition('n4'), found, Infinity)).toBe(false);
     expect(world.known()).toMatchObject({ standing: 'up', stay: 0 });
   });
 
@@ -160,7 +160,7 @@ describe('a new node', () => {
     await world.step();
     expect(world.known()?.standing).toBe('joining');
     await world.step();
-    expect([world.known()?.standing, joiner.admissions.length]).toEqual(['up', 1]);
+    expect([world.known()?.standing, joiner.approvals.length]).toEqual(['up', 1]);
   });
 
   test('is not recorded if it reports another cluster or an earlier stay', async () => {
@@ -180,10 +180,10 @@ describe('a new node', () => {
     const second = world.join('n4', new Joiner('second'));
     await world.step();
     expect(world.known()).toMatchObject({ standing: 'joining', stay: 1, nonce: 'second' });
-    expect(second.admissions, 'nobody knows what the first start was told').toEqual([]);
+    expect(second.approvals, 'nobody knows what the first start was told').toEqual([]);
     await world.step();
-    expect(second.admissions).toMatchObject([{ stay: 1, nonce: 'second' }]);
-    const tombstones = second.admissions[0]?.tombstones ?? [];
+    expect(second.approvals).toMatchObject([{ stay: 1, nonce: 'second' }]);
+    const tombstones = second.approvals[0]?.tombstones ?? [];
     expect(tombstones.map(({ partition }) => partition)).toEqual([0, 1, 2]);
     for (const { partition, configuration } of tombstones) {
       expect(configuration).toEqual(world.group(partition).view().configuration);
@@ -200,7 +200,7 @@ describe('a new node', () => {
 });
 
 describe('a wiped member', () => {
-  test('is removed from every group before it is admitted', async () => {
+  test('is removed from every group before it is approved', async () => {
     const joiner = await world.asked('n3');
     expect(world.known('n3')).toMatchObject({ standing: 'joining', stay: 1 });
     await world.step();
@@ -216,7 +216,7 @@ describe('a wiped member', () => {
       );
     }
     await world.step();
-    expect([world.written.length, joiner.admissions]).toEqual([2, []]);
+    expect([world.written.length, joiner.approvals]).toEqual([2, []]);
     const [first] = world.state.moves.values();
     if (first !== undefined) {
       const { record, revision } = first;
@@ -229,7 +229,7 @@ describe('a wiped member', () => {
     expect(world.state.moves.has(id(2)), 'the last one begins when there is room').toBe(true);
     await world.purge();
     await world.step();
-    expect(joiner.admissions).toMatchObject([{ stay: 1, tombstones: [{}, {}, {}] }]);
+    expect(joiner.approvals).toMatchObject([{ stay: 1, tombstones: [{}, {}, {}] }]);
     expect(world.known('n3')).toMatchObject({ standing: 'up', stay: 1 });
   });
 
@@ -241,19 +241,19 @@ describe('a wiped member', () => {
     await world.step();
     expect(world.state.moves.get(id(2))?.record).toMatchObject({ target: ['n1', 'n2'], reason: 'purge' });
     expect(world.state.moves.get(id(1))?.record).toEqual(other);
-    expect(joiner.admissions).toEqual([]);
+    expect(joiner.approvals).toEqual([]);
   });
 
-  test('is not admitted if it held the only replica of a partition', async () => {
+  test('is not approved if it held the only replica of a partition', async () => {
     await world.purge();
     await world.record({ type: 'partition', record: partitionRecord(1, 3, ['n3']) });
     const joiner = await world.asked('n3');
     await world.step();
-    expect([joiner.admissions, world.state.moves.size]).toEqual([[], 0]);
+    expect([joiner.approvals, world.state.moves.size]).toEqual([[], 0]);
   });
 
   test.each(['silent', 'uncommitted', 'hosting'] as const)(
-    'is not admitted while a group is %s, because its tombstone is unknown',
+    'is not approved while a group is %s, because its tombstone is unknown',
     async (trouble) => {
       const joiner = await world.asked('n3');
       await world.purge();
@@ -262,7 +262,7 @@ describe('a wiped member', () => {
       if (trouble === 'uncommitted') group.committed = false;
       if (trouble === 'hosting') group.apply({ type: 'addLearner', host: 'n3' });
       await world.step();
-      expect([joiner.admissions, world.known('n3')?.standing]).toEqual([[], 'joining']);
+      expect([joiner.approvals, world.known('n3')?.standing]).toEqual([[], 'joining']);
       world.silent.clear();
       group.committed = true;
       for (const replicaId of [...group.learners.keys()]) {
@@ -274,11 +274,11 @@ describe('a wiped member', () => {
   );
 
   test('gets the tombstones of more groups than are read at once', async () => {
-    world = new AdmissionWorld(20);
+    world = new JoinsWorld(20);
     const joiner = await world.asked('n3');
     await world.purge();
     await world.step();
-    expect(joiner.admissions[0]?.tombstones).toHaveLength(21);
+    expect(joiner.approvals[0]?.tombstones).toHaveLength(21);
   });
 
   test('is not recorded as up if it returns with the data of its previous membership', async () => {

@@ -2,7 +2,8 @@
  * Limits how long the client hands work to the application in one turn of the event loop, for the whole process. Awaiting
  * an item that is already in memory lets no timer run, so a consumer that computes would keep leases from being renewed.
  *
- * A loop over such items runs `if (isTurnOver()) await waitForTurn()` before each, which usually only reads the clock.
+ * A loop over such items runs `if (isEventLoopTurnOver()) await waitForEventLoopTurn()` before each, which usually only
+ * reads the clock.
  */
 import { performance } from 'node:perf_hooks';
 import { setImmediate, sleep } from './real-timers.ts';
@@ -18,7 +19,7 @@ let isResting = false;
 /** In order of arrival, so that one busy loop cannot starve another. */
 const waiting: (() => void)[] = [];
 
-export function isTurnOver(): boolean {
+export function isEventLoopTurnOver(): boolean {
   if (isResting) return true;
   const nowMs = performance.now();
   if (turnStartedAtMs === undefined) {
@@ -32,13 +33,13 @@ export function isTurnOver(): boolean {
 }
 
 /** Each caller continues in an immediate of its own, so its first steps count before the next caller is admitted. */
-export function waitForTurn(): Promise<void> {
+export function waitForEventLoopTurn(): Promise<void> {
   if (!isResting) setImmediate(maybeAdmitNext);
   return new Promise((resolve) => waiting.push(resolve));
 }
 
 function maybeAdmitNext(): void {
-  if (waiting.length > 0 && !isTurnOver()) waiting.shift()?.();
+  if (waiting.length > 0 && !isEventLoopTurnOver()) waiting.shift()?.();
 }
 
 async function rest(ms: number): Promise<void> {

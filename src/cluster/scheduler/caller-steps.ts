@@ -6,7 +6,7 @@ interface OwnerSteps {
   readonly byClient: Map<string, number>;
 }
 
-export class Shares {
+export class CallerSteps {
   total = 0;
   readonly #byOwner = new Map<string, OwnerSteps>();
 
