@@ -9,7 +9,7 @@ export function formatETag(generation: number, revision: number): string {
 }
 
 /** Matches no stored value. It stands for a well-formed ETag that Flotilla did not issue. */
-export const noVersion: Version = { incarnation: 0, revision: 0 };
+export const noVersion: Version = { generation: 0, revision: 0 };
 
 /** ETags are opaque to clients, so any quoted text is valid (RFC 9110, section 8.8.3). */
 const entityTag = /^(W\/)?"([\x21\x23-\x7e\x80-\xff]*)"$/;
@@ -29,8 +29,8 @@ export function parseETag(text: string): EntityTag | undefined {
 
 /** ETags are compared as text, so another spelling of the same numbers, such as `01-42`, does not match. */
 function versionOf(opaque: string): Version {
-  const [, incarnation, revision] = ownFormat.exec(opaque) ?? [];
-  const version = { incarnation: Number(incarnation), revision: Number(revision) };
-  const known = formatETag(version.incarnation, version.revision) === `"${opaque}"`;
-  return known && version.incarnation <= 0xffff_ffff && Number.isSafeInteger(version.revision) ? version : noVersion;
+  const [, generation, revision] = ownFormat.exec(opaque) ?? [];
+  const version = { generation: Number(generation), revision: Number(revision) };
+  const known = formatETag(version.generation, version.revision) === `"${opaque}"`;
+  return known && version.generation <= 0xffff_ffff && Number.isSafeInteger(version.revision) ? version : noVersion;
 }

@@ -32,7 +32,7 @@ export interface MemoryStorageOptions {
   /** If true, each batch becomes durable in a later microtask. Otherwise it waits for `completeBatch`. */
   readonly automatic: boolean;
   readonly config?: StorageConfig;
-  readonly incarnation?: number;
+  readonly startCount?: number;
   /** Default: real timers. */
   readonly after?: Clock['after'];
   readonly afterTurn?: NodeStorageOptions['afterTurn'];
@@ -84,7 +84,7 @@ async function open(options: MemoryStorageOptions, disk: Disk): Promise<MemorySt
     databases,
     highWater,
     config: options.config ?? smallCacheConfig,
-    incarnation: options.incarnation ?? 1,
+    startCount: options.startCount ?? 1,
     after: options.after ?? afterRealTime,
     afterTurn: options.afterTurn,
     snapshotResumeMs: options.snapshotResumeMs,

@@ -31,7 +31,7 @@ export interface RecoveredSequence {
 }
 
 export class BatchSequence {
-  readonly #incarnation: number;
+  readonly #startCount: number;
   readonly #retainedBytesMin: number;
   #last: Mark;
   #first: number;
@@ -41,12 +41,12 @@ export class BatchSequence {
   #retainedBytes: number;
 
   constructor(options: {
-    readonly incarnation: number;
+    readonly startCount: number;
     readonly config: StorageConfig;
     readonly recovered: RecoveredSequence;
   }) {
     const { config, recovered } = options;
-    this.#incarnation = options.incarnation;
+    this.#startCount = options.startCount;
     this.#retainedBytesMin = 4 * Math.max(config.writeBufferBytes, config.batchBytesMax);
     this.#last = recovered.last;
     this.#first = recovered.firstSequence;
@@ -61,7 +61,7 @@ export class BatchSequence {
     const record = encodeSequence(scratch, {
       sequence,
       firstSequence: this.#first,
-      incarnation: this.#incarnation,
+      startCount: this.#startCount,
       batchBytes,
       previousChecksum: this.#last.checksum,
     });
@@ -99,7 +99,7 @@ export class BatchSequence {
 export async function recoverSequence(
   databases: Databases,
   name: DatabaseName,
-  incarnation: number,
+  startCount: number,
   mark?: Mark,
 ): Promise<RecoveredSequence> {
   const database = databases[name];
@@ -134,9 +134,9 @@ export async function recoverSequence(
       `${batches} begin at ${oldest.sequence}, but batch ${newest.sequence} expects them to begin at ${firstSequence}`,
     );
   }
-  if (newest.incarnation > incarnation) {
+  if (newest.startCount > startCount) {
     throw new StorageCorruption(
-      `${batches} were written by start ${newest.incarnation} of this node, but this is start ${incarnation}`,
+      `${batches} were written by start ${newest.startCount} of this node, but this is start ${startCount}`,
     );
   }
   return {
@@ -149,7 +149,7 @@ export async function recoverSequence(
     if (record.sequence !== next.sequence - 1) {
       throw new StorageCorruption(`${batches} ${record.sequence + 1} to ${next.sequence - 1} are missing`);
     }
-    if (next.previousChecksum !== record.checksum || next.incarnation < record.incarnation) {
+    if (next.previousChecksum !== record.checksum || next.startCount < record.startCount) {
       throw new StorageCorruption(`${batch} ${next.sequence} does not follow the stored batch ${record.sequence}`);
     }
   }

@@ -38,7 +38,7 @@ export interface GroupCommitOptions {
   readonly highWater: HighWaterMark;
   readonly config: StorageConfig;
   /** The node's start counter. */
-  readonly incarnation: number;
+  readonly startCount: number;
   readonly after: Clock['after'];
   /**
    * Runs its callback after the replicas that were just notified of a durable log batch have run, so that their new
@@ -85,14 +85,14 @@ export class GroupCommit {
   #closing: (() => void) | undefined;
 
   constructor(options: GroupCommitOptions, parts: GroupCommitParts) {
-    const { config, databases, incarnation, meter } = options;
+    const { config, databases, startCount, meter } = options;
     this.#options = options;
     this.#barriers = parts.barriers;
     const onFailure = (error: unknown): void => this.fail(error);
     const { batchBytesMax } = config;
     this.#log = new CommitQueue({
       database: databases.log,
-      sequence: new BatchSequence({ config, incarnation, recovered: parts.logSequence }),
+      sequence: new BatchSequence({ config, startCount, recovered: parts.logSequence }),
       batchBytesMax,
       encode: (items, batch, scratch) => {
         parts.inBatch.clear();
@@ -108,7 +108,7 @@ export class GroupCommit {
     });
     this.#state = new StateQueue({
       database: databases.state,
-      sequence: new BatchSequence({ config, incarnation, recovered: parts.stateSequence }),
+      sequence: new BatchSequence({ config, startCount, recovered: parts.stateSequence }),
       config,
       stateHeaders: parts.stateHeaders,
       after: options.after,

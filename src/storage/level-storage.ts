@@ -61,7 +61,7 @@ export interface LevelStorageOptions {
   readonly directory: string;
   readonly config: StorageConfig;
   /** The node's start counter, from `openIdentity`. */
-  readonly incarnation: number;
+  readonly startCount: number;
   /** Called once, if a batch cannot be made durable. The node must stop. */
   readonly onFailure: (error: unknown) => void;
   /** How long a snapshot transfer that a restart interrupted can be resumed. See `NodeStorageOptions`. */
@@ -143,7 +143,7 @@ export async function openLevelStorage(options: LevelStorageOptions): Promise<Le
       databases,
       highWater,
       config,
-      incarnation: options.incarnation,
+      startCount: options.startCount,
       after,
       afterTurn: setImmediate,
       snapshotResumeMs: options.snapshotResumeMs,

@@ -377,8 +377,8 @@ function hasLog({ replicaId, dead }: StoredGroup): boolean {
 
 /** Verifies the stored data and opens it for writing. If it throws a StorageCorruption, the caller closes the databases. */
 export async function openNodeStorage(options: NodeStorageOptions): Promise<NodeStorage> {
-  const { databases, highWater, incarnation } = options;
-  const logSequence = await recoverSequence(databases, 'log', incarnation, highWater.read());
-  const stateSequence = await recoverSequence(databases, 'state', incarnation);
+  const { databases, highWater, startCount } = options;
+  const logSequence = await recoverSequence(databases, 'log', startCount, highWater.read());
+  const stateSequence = await recoverSequence(databases, 'state', startCount);
   return new NodeStorage(options, { logSequence, stateSequence, ...(await recoverGroups(databases)) });
 }

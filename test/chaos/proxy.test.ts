@@ -155,7 +155,7 @@ function hello(from: string): Buffer {
     clusterId: undefined,
     nodeId: from as NodeId,
     to: 'n2' as NodeId,
-    incarnation: 1,
+    startCount: 1,
     nonce: 'ab'.repeat(16),
   } as const;
   const frame = Buffer.alloc(frameOverheadBytes + helloBytes(said));

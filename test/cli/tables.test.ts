@@ -44,7 +44,7 @@ it('is the only way to align columns, apart from those that are listed here', ()
     'doctor/finding-lines.ts',
     'program.ts',
     'terminal/progress.ts',
-    'simulator.ts',
+    'testing/sim.ts',
   ];
   expect(padding.map(withSlashes).sort()).toEqual([...others, 'terminal/table.ts'].sort());
 });

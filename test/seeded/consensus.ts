@@ -127,7 +127,7 @@ export const stories: readonly Story[] = [
     run: async () => {
       const world = await World.start();
       await world.elect('n1');
-      world.storages.set(n1, await world.storage('n1').crash({ incarnation: 2 }));
+      world.storages.set(n1, await world.storage('n1').crash({ startCount: 2 }));
       world.host(n1);
       await world.ticks(200);
       return [n1, n2, n3].filter((name) => world.node(name).status().role === 'leader').length;
@@ -211,7 +211,7 @@ export const stories: readonly Story[] = [
       const asked = world.put('n1', 'a', 'one');
       await world.settle();
       const acknowledged = asked.outcomes.length > 0;
-      world.storages.set(n1, await world.storage('n1').crash({ incarnation: 2 }));
+      world.storages.set(n1, await world.storage('n1').crash({ startCount: 2 }));
       world.host(n1);
       world.stalled.clear();
       world.cut.clear();

@@ -8,7 +8,7 @@ import type { Story } from './story.ts';
 
 export const stories: readonly Story[] = [
   {
-    bug: 'restore-same-incarnation',
+    bug: 'restore-same-generation',
     title: 'the source issued a fencing token after the backup, and a write follows the restore',
     run: async () => {
       const token = revisionOf(sourceGeneration, 1_000_000);

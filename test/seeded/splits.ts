@@ -129,7 +129,7 @@ export const stories: readonly Story[] = [
     title: 'a partition in its second generation is split',
     async run() {
       const world = await SplitWorld.start();
-      world.nodes.replica('n1').changeConfiguration({ type: 'raiseIncarnation', incarnation: 2 });
+      world.nodes.replica('n1').changeConfiguration({ type: 'raiseGeneration', generation: 2 });
       await world.nodes.run(100);
       await world.split();
       return (await world.increment(moves)) > revisionOf(2, 0);

@@ -22,7 +22,7 @@ import type { Story } from './story.ts';
 function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>> = {}): ChangeLog {
   const entry = (index: number): Entry => {
     const body = encodeCommand(put(`${index}`, 'v'));
-    stampCommand(body, { logTime: 1000, rangeEpoch: 1, incarnation: 1 });
+    stampCommand(body, { logTime: 1000, rangeEpoch: 1, generation: 1 });
     return { index: index as LogIndex, term: Math.ceil(index / 2) as Term, kind: 1, body };
   };
   return new ChangeLog({
@@ -30,7 +30,7 @@ function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>
     entries: (from, to) => Array.from({ length: to - from + 1 }, (_, at) => entry(from + at)),
     firstIndex: () => firstIndex,
     termOf: (index) => entry(index).term,
-    now: () => ({ incarnation: 1, index: 6 }),
+    now: () => ({ generation: 1, index: 6 }),
     range: () => neverSplit,
     storage: { keptChanges: (_, index) => kept[index] },
     transactions: () => new TransactionTable(),
@@ -38,7 +38,7 @@ function changeLog(firstIndex: number, kept: Readonly<Record<number, Uint8Array>
 }
 
 function toldOf(log: ChangeLog, after: number): string {
-  const found = log.read({ incarnation: 1, index: after }, 1e6);
+  const found = log.read({ generation: 1, index: after }, 1e6);
   if (found.type !== 'changes') return found.type;
   return found.entries.flatMap(({ changes }) => changes.map(({ key }) => Buffer.from(key).toString())).join(' ');
 }
@@ -243,8 +243,8 @@ export const stories: readonly Story[] = [
     bug: 'remote-revision-from-index',
     title: 'entry 3 finishes a transaction that entry 2 prepared, and its event is sent to another node',
     run() {
-      const changes = [{ type: 'delete', key: Buffer.from('k'), revision: 2, incarnation: 1 }] as const;
-      const through = { incarnation: 1, index: 3 };
+      const changes = [{ type: 'delete', key: Buffer.from('k'), revision: 2, generation: 1 }] as const;
+      const through = { generation: 1, index: 3 };
       const received = decodeChanges(encodeChanges({ type: 'changes', entries: [{ index: 3, changes }], through }));
       return received?.type === 'changes' && received.entries[0]?.changes[0]?.revision;
     },

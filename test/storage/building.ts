@@ -51,7 +51,7 @@ export function logWrite(
 }
 
 export function record(value: string, revision = 1): ValueRecord {
-  return { value: bytes(value), contentType: 'text/plain', revision, incarnation: 1, expiresAt: 0 };
+  return { value: bytes(value), contentType: 'text/plain', revision, generation: 1, expiresAt: 0 };
 }
 
 export function put(key: string, value: string, revision = 1): StateWrite {

@@ -246,8 +246,8 @@ export function storageContract(name: string, makeHarness: () => StorageHarness)
       const agrees = (key: string): void => {
         const record = storage.state(p1).get(bytes(key));
         const header = storage.state(p1).header(bytes(key));
-        const { value: kept, revision, incarnation, expiresAt } = record ?? {};
-        expect(header).toEqual(record && { valueBytes: kept?.length, revision, incarnation, expiresAt });
+        const { value: kept, revision, generation, expiresAt } = record ?? {};
+        expect(header).toEqual(record && { valueBytes: kept?.length, revision, generation, expiresAt });
       };
       await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 4, 1) }));
       agrees('a');

@@ -47,7 +47,7 @@ const config = {
   logSegmentBytes: 256 * 1024,
 };
 const who = { nodeId: 'n1' as NodeId, clusterName: 'demo' };
-const peer = { incarnation: 3, nonce: 'b'.repeat(32) };
+const peer = { startCount: 3, nonce: 'b'.repeat(32) };
 const formation = { phase: 'formed', clusterId: 'c'.repeat(32), founding: '{"founders":"n1 n2 n3"}' } as const;
 
 /** Copies of the directory after some rounds, including the last. */
@@ -62,8 +62,8 @@ interface Opened {
 async function open(directory: string, logStore: LogStoreName = 'wal'): Promise<Opened> {
   const identity = await openIdentity({ directory, ...who, logStore });
   try {
-    const { incarnation } = identity.identity();
-    const storage = await openLevelStorage({ directory, config, incarnation, onFailure: rethrow });
+    const { startCount } = identity.identity();
+    const storage = await openLevelStorage({ directory, config, startCount, onFailure: rethrow });
     return {
       identity,
       storage,
@@ -123,7 +123,7 @@ async function writeVersions(logStore: LogStoreName): Promise<void> {
 function verify({ identity, storage }: Opened): void {
   expect(identity.identity()).toMatchObject({ ...who, formation });
   // An identity from the previous start with current data can only be detected by peers that saw the later start.
-  expect([3, 4]).toContain(identity.identity().incarnation);
+  expect([3, 4]).toContain(identity.identity().startCount);
   expect(identity.peer('n2' as NodeId)).toEqual(peer);
   expect(storage.partitions()).toEqual(partitions);
   for (const partition of partitions) {

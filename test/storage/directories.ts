@@ -46,7 +46,7 @@ export function open(
   overrides: Partial<StorageConfig> = {},
   onFailure: (error: unknown) => void = rethrow,
 ): Promise<LevelStorage> {
-  return openLevelStorage({ directory, config: { ...testConfig, ...overrides }, incarnation: 1, onFailure });
+  return openLevelStorage({ directory, config: { ...testConfig, ...overrides }, startCount: 1, onFailure });
 }
 
 function rethrow(error: unknown): never {

@@ -156,7 +156,7 @@ test('on disk, the recovery survives reopening', async () => {
     const onFailure = (error: unknown): never => {
       throw error;
     };
-    const open = (incarnation: number) => openLevelStorage({ directory, config, incarnation, onFailure });
+    const open = (startCount: number) => openLevelStorage({ directory, config, startCount, onFailure });
     const storage = await open(1);
     await founded(storage);
     await storage.close();

@@ -81,7 +81,7 @@ describe('log writes', () => {
         close: nothing,
       },
       config: testConfig,
-      incarnation: 1,
+      startCount: 1,
       after: manualClock().after,
       onFailure: (error) => expect.unreachable(String(error)),
     });

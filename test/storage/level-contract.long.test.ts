@@ -16,13 +16,13 @@ function harnessOf(logStore: LogStoreName): StorageHarness {
   const opened: Storage[] = [];
   let directory = '';
   let config = testConfig;
-  let incarnation = 0;
+  let startCount = 0;
   const openAgain = async (): Promise<Storage> => {
-    incarnation += 1;
+    startCount += 1;
     const storage = await openLevelStorage({
       directory,
       config,
-      incarnation,
+      startCount,
       onFailure: (error) => {
         throw error;
       },

@@ -4,14 +4,18 @@ import { storageContract } from './contract.ts';
 
 storageContract('memory', () => {
   let storage: MemoryStorage;
-  let incarnation = 1;
+  let startCount = 1;
   return {
     open: async (config) =>
-      (storage = await openMemoryStorage({ automatic: true, config: { ...testConfig, ...config }, incarnation })),
+      (storage = await openMemoryStorage({
+        automatic: true,
+        config: { ...testConfig, ...config },
+        startCount,
+      })),
     reopen: async () => {
       await storage.close();
-      incarnation += 1;
-      return (storage = await storage.crash({ incarnation }));
+      startCount += 1;
+      return (storage = await storage.crash({ startCount }));
     },
     cleanUp: async () => undefined,
   };

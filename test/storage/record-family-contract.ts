@@ -95,7 +95,7 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
         expect(storage.state(p1).header(bytes('k'))).toMatchObject({ revision: 1, expiresAt });
         expect(storage.state(p1).get(bytes('k'))).toEqual({ ...record('v', 1), expiresAt });
         const indexed = (await storage.expiringKeys(p1, allTimes)).map((due) => ({ ...due, key: text(due.key) }));
-        expect(indexed).toEqual(expiresAt === 0 ? [] : [{ key: 'k', expiresAt, revision: 1, incarnation: 1 }]);
+        expect(indexed).toEqual(expiresAt === 0 ? [] : [{ key: 'k', expiresAt, revision: 1, generation: 1 }]);
       });
     });
 
@@ -137,7 +137,7 @@ export function recordFamilyContract(name: string, makeHarness: () => StorageHar
             at: 1,
             timeoutMs: 1000,
             revision: 1,
-            incarnation: 1,
+            generation: 1,
             keys: [bytes(key)],
             share,
           },

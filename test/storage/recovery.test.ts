@@ -113,9 +113,9 @@ describe('the batch sequence', () => {
   });
 
   test('an identity older than the data it finds', async () => {
-    const later = await storage.crash({ incarnation: 5 });
+    const later = await storage.crash({ startCount: 5 });
     await append(later, logWrite(p1, { hardState: hardState(3) }));
-    await expect(later.crash({ incarnation: 4 })).rejects.toThrow(
+    await expect(later.crash({ startCount: 4 })).rejects.toThrow(
       'log batches were written by start 5 of this node, but this is start 4',
     );
   });

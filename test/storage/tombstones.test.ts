@@ -42,7 +42,7 @@ async function open(): Promise<Storage> {
       close: () => undefined,
     },
     config: { ...testConfig, stateFlushDelayMs: 0 },
-    incarnation: 1,
+    startCount: 1,
     after: (_delayMs, callback) => {
       const waiting = setImmediate(callback);
       return () => clearImmediate(waiting);

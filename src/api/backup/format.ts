@@ -35,7 +35,7 @@ export interface BackupHeader {
   readonly clusterId: string;
   /** When the cut was taken, in ISO 8601. */
   readonly createdAt: string;
-  /** The highest recovery generation (`incarnation`) of any partition. A restore must start above it. */
+  /** The highest recovery generation of any partition. A restore must start above it. */
   readonly generation: number;
   /** The revision of each data partition at the cut, in the order of their ids, which may have gaps. */
   readonly revisions: readonly number[];

@@ -11,7 +11,7 @@
 import * as v from 'valibot';
 import { hostPortPattern, httpUrlPattern } from '../../api/member-fields.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
+import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { Transport } from '../../core/ports/transport.ts';
@@ -32,7 +32,8 @@ export interface AnnouncementsPorts {
   readonly logger: Pick<Logger, 'info'>;
 }
 
-type Announcement = Announced & PeerIncarnation;
+/** `incarnation` is the sender's start count. */
+type Announcement = Announced & { readonly incarnation: number; readonly nonce: string };
 
 export const peerAddressSchema = v.pipe(v.string(), v.regex(new RegExp(hostPortPattern)));
 
@@ -115,19 +116,25 @@ export class Announcements {
   }
 
   /** A node that rejoins without its data has a later membership, and its join records its address. */
-  #isCurrent(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): boolean {
+  #isCurrent(nodeId: NodeId, { incarnation: startCount, nonce }: Announcement): boolean {
     const { identity, map } = this.#ports;
     const newest = identity.peer(nodeId);
-    const isNewestStart = newest?.incarnation === incarnation && newest.nonce === nonce;
-    return isNewestStart && membershipOf(incarnation) >= map.membershipOf(nodeId);
+    const isNewestStart = newest?.startCount === startCount && newest.nonce === nonce;
+    return isNewestStart && membershipOf(startCount) >= map.membershipOf(nodeId);
   }
 
   async #announce(peer: NodeId): Promise<void> {
     const { identity, advertised, transport, clock } = this.#ports;
-    const { incarnation, nonce, formation } = identity.identity();
+    const { startCount, nonce, formation } = identity.identity();
     // A node reconnects to all its peers once its cluster is formed.
     if (formation.phase !== 'formed' || !transport.connected(peer)) return;
-    const response = await tryCall(transport, peer, announceRpc, { ...advertised, incarnation, nonce }, retryMs);
+    const response = await tryCall(
+      transport,
+      peer,
+      announceRpc,
+      { ...advertised, incarnation: startCount, nonce },
+      retryMs,
+    );
     if (response !== undefined || this.#stopped) return;
     this.#cancelRetry.get(peer)?.();
     this.#cancelRetry.set(

@@ -48,7 +48,7 @@ export interface GroupHostOptions {
   readonly logHolds?: WatchedLogs;
   readonly nodeId: NodeId;
   /** The node's start counter. */
-  readonly incarnation: number;
+  readonly startCount: number;
   readonly storage: Storage;
   readonly transport: Transport;
   readonly clock: Clock;
@@ -124,7 +124,7 @@ export class GroupHost {
   #halted = false;
 
   constructor(options: GroupHostOptions) {
-    const { config, map, nodeId, incarnation, storage, transport, clock, random, schedule } = options;
+    const { config, map, nodeId, startCount, storage, transport, clock, random, schedule } = options;
     const { disks, logHolds, metadata, logger, onLeasesDue, onTransactionOverdue } = options;
     const replica = (partition: PartitionId): Replica | undefined => this.replicas.replica(partition);
     const replicas = (): readonly Replica[] => this.replicas.all();
@@ -167,7 +167,7 @@ export class GroupHost {
     const onTurn = (): void => this.scheduler.turnWrites();
     this.#loop = new DriveLoop({ transport, storage, schedule, onTurn, contain, onFailure });
     const termStamps: TermStamps = new TermStamps({
-      incarnation,
+      startCount,
       transport,
       responseTicksMax: (peer) =>
         config.raft.heartbeatTicks + Math.round((transport.roundTripMs(peer) ?? 0) / config.raft.tickMs),

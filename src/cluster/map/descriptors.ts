@@ -12,7 +12,7 @@ export interface PartitionDescriptor {
    */
   readonly epoch: number;
   /** The recovery generation, which distinguishes it from earlier partitions of the same range. Starts at 1. */
-  readonly incarnation: number;
+  readonly generation: number;
   readonly replicas: readonly ReplicaDescriptor[];
   /** Campaigns first at bootstrap, so that leaders start out evenly spread. */
   readonly preferredLeader: NodeId;

@@ -225,8 +225,8 @@ export class LiveMap implements PartitionMap {
     const current = (partition: PartitionDescriptor): PartitionDescriptor => {
       const record = this.#partitions.get(partition.id)?.record;
       if (record === undefined) return partition;
-      const { epoch: own, incarnation, replicas, preferredLeader } = record;
-      return { ...partition, epoch: own, incarnation, replicas, preferredLeader };
+      const { epoch: own, incarnation: generation, replicas, preferredLeader } = record;
+      return { ...partition, epoch: own, generation, replicas, preferredLeader };
     };
     const isForming = ({ child, phase }: SplitRecord): boolean => phase === 'copy' && !this.#handedOver.has(child);
     const children = this.splits.filter((split) => !isForming(split)).map(childOf);

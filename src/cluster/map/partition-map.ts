@@ -108,7 +108,7 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     from: rangeStart(i, count),
     to: rangeStart(i + 1, count) - 1,
     epoch: 1,
-    incarnation: 1,
+    generation: 1,
     replicas: (placements[i] ?? []).map((nodeId, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: leaders[i] as NodeId,
   }));
@@ -118,7 +118,7 @@ export function buildPartitionMap(bootstrap: BootstrapConfig): PartitionMap {
     from: 0,
     to: 0,
     epoch: 1,
-    incarnation: 1,
+    generation: 1,
     replicas: metadataNodes.map(({ nodeId }, r) => ({ replicaId: (r + 1) as ReplicaId, nodeId })),
     preferredLeader: metadataNodes[0]?.nodeId as NodeId,
   };

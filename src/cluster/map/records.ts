@@ -36,7 +36,7 @@ export interface NodeRecord extends NodeDescriptor {
   readonly standing: NodeStanding;
   /**
    * Numbers the node's memberships from 0: each rejoin with an empty directory begins a new one. Each has its own range
-   * of incarnations, above those of the previous one (`incarnationOf`), so peers cannot mistake a wiped node for a stale
+   * of start counts, above those of the previous one (`baseStartCount`), so peers cannot mistake a wiped node for a stale
    * copy of its directory, or the reverse.
    */
   readonly stay: number;
@@ -49,6 +49,7 @@ export interface PartitionRecord {
   /** Increases with every membership change. It is 1 in the bootstrap map. */
   readonly epoch: number;
   /** The generation, copied from the group's configuration. 1 until a forced recovery or a restore. */
+  /** The partition's generation, under its stored name. */
   readonly incarnation: number;
   readonly replicas: readonly ReplicaDescriptor[];
   /** The node that should lead, to keep leaders balanced. */
@@ -130,16 +131,16 @@ export interface MapChange {
   readonly revocations?: Revised<RevocationsRecord>;
 }
 
-const incarnationsPerMembership = 2 ** 20;
+const startsPerMembership = 2 ** 20;
 
-/** The base incarnation of a membership. It exceeds those of earlier ones, assuming fewer than 2^20 starts in each. */
-export function incarnationOf(membership: number): number {
-  return membership * incarnationsPerMembership;
+/** The base start count of a membership. It exceeds those of earlier ones, assuming fewer than 2^20 starts in each. */
+export function baseStartCount(membership: number): number {
+  return membership * startsPerMembership;
 }
 
 /** The membership to which a start belongs. */
-export function membershipOf(incarnation: number): number {
-  return Math.floor(incarnation / incarnationsPerMembership);
+export function membershipOf(startCount: number): number {
+  return Math.floor(startCount / startsPerMembership);
 }
 
 /** Replaces the nonce of a node that was declared lost, so that no start from its earlier memberships is accepted. */

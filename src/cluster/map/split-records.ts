@@ -96,7 +96,7 @@ export function toSplitRecord(fields: Fields): SplitRecord | undefined {
 /** The child as it was created. */
 export function childOf(record: SplitRecord): PartitionDescriptor {
   const { child: id, parent, from, to, incarnation, replicas, preferredLeader } = record;
-  return { id, from, to, epoch: 1, incarnation, replicas, preferredLeader, parent };
+  return { id, from, to, epoch: 1, generation: incarnation, replicas, preferredLeader, parent };
 }
 
 /** Takes partitions as they were created, and returns them by range, each without what its children have taken. */

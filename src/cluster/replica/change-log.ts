@@ -34,7 +34,7 @@ import type { WatchedEvents } from './subscriptions.ts';
 /** A position in the history of a partition. */
 export interface ChangePoint {
   /** The partition's recovery generation. Indexes of different generations are not comparable. */
-  readonly incarnation: number;
+  readonly generation: number;
   /** Covers all entries up to and including this one. */
   readonly index: number;
 }
@@ -94,7 +94,7 @@ export interface KeySlice {
 
 export interface LoggedEntry {
   /** Undefined for an entry without a command. */
-  readonly stamp?: { readonly logTime: number; readonly incarnation: number };
+  readonly stamp?: { readonly logTime: number; readonly generation: number };
   /** Undefined also for a command that was skipped. */
   readonly decoded?: DecodedCommand;
   readonly changes: readonly Change[];
@@ -177,7 +177,7 @@ export class ChangeLog {
   fingerprintAt(point: ChangePoint): number | undefined {
     const { firstIndex, now, entries } = this.#options;
     const index = point.index as LogIndex;
-    if (point.incarnation !== now().incarnation || index < firstIndex() || index > now().index) return undefined;
+    if (point.generation !== now().generation || index < firstIndex() || index > now().index) return undefined;
     const [entry] = entries(index, index, 1);
     return entry && crc32(entry.body.subarray(0, fingerprintedBytes), entry.term % 2 ** 32);
   }
@@ -192,7 +192,7 @@ export class ChangeLog {
       index >= firstIndex() && index <= now().index ? entries(index as LogIndex, index as LogIndex, 1) : [];
     if (entry?.kind !== EntryKind.command) return entry && { changes: [], bytes: 0 };
     const body = asBuffer(entry.body);
-    const stamp = { logTime: stampedTime(body), incarnation: stampedGeneration(body) };
+    const stamp = { logTime: stampedTime(body), generation: stampedGeneration(body) };
     const isSkipped = isOperationOrBatch(body) && prefix !== undefined && !body.includes(asBuffer(prefix));
     if (isSkipped) return { stamp, changes: [], bytes: body.length };
     const kept = storage.keptChanges(partition, index as LogIndex);
@@ -204,7 +204,7 @@ export class ChangeLog {
   /** The index of the entry with this revision. It lies outside the log for a revision of another generation. */
   indexOf(revision: number): number {
     const { now, range } = this.#options;
-    return revision - revisionOf(now().incarnation, range().revisionBase);
+    return revision - revisionOf(now().generation, range().revisionBase);
   }
 
   /** The applied command with this revision. Undefined if it is compacted or of another generation. */
@@ -218,9 +218,9 @@ export class ChangeLog {
 
   #read(after: ChangePoint, bytesMax: number, visit: EntryVisitor | undefined): ChangesOutcome {
     const { partition, firstIndex, now, entries, storage } = this.#options;
-    const { incarnation, index: applied } = now();
-    if (after.incarnation !== incarnation) {
-      const detail = `partition ${partition} was force-recovered or restored and is now at incarnation ${incarnation}`;
+    const { generation, index: applied } = now();
+    if (after.generation !== generation) {
+      const detail = `partition ${partition} was force-recovered or restored and is now at incarnation ${generation}`;
       return { type: 'too_old', detail };
     }
     const from = (after.index + 1) as LogIndex;
@@ -247,7 +247,7 @@ export class ChangeLog {
       through = entry.index;
       visit?.(entry, changes, kept?.length ?? 0);
     }
-    return { type: 'changes', entries: changed, through: { incarnation, index: through }, ...lineageOf(range) };
+    return { type: 'changes', entries: changed, through: { generation, index: through }, ...lineageOf(range) };
   }
 
   #transactionOf(command: Command, entry: Entry, changes: readonly Change[]): EntryTransaction | undefined {

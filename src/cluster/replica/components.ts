@@ -170,7 +170,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
     state: reader,
     machineState: () => applier.state,
     leadership,
-    incarnation: () => raft.incarnation,
+    generation: () => raft.generation,
     range,
     now,
     isCold: (read) => storage.prefetcher.isCold(partition, read),
@@ -232,7 +232,7 @@ export function createComponents(options: ReplicaOptions, wake: () => void, isSt
   });
 
   // Reads and watches.
-  const point = (): ChangePoint => ({ incarnation: raft.incarnation, index: applier.state.appliedIndex });
+  const point = (): ChangePoint => ({ generation: raft.generation, index: applier.state.appliedIndex });
   const changes = new ChangeLog({
     partition,
     entries: (from, to, bytesMax) => raft.entries(from, to, bytesMax),

@@ -18,5 +18,5 @@ export function bootstrapConfiguration(members: readonly ReplicaDescriptor[]): C
   const voters = members.map((member) => member.replicaId);
   const hosts = new Map(members.map((member) => [member.replicaId, member.nodeId]));
   const replicaIdMax = Math.max(...voters) as ReplicaId;
-  return { voters, votersOutgoing: [], learners: [], replicaIdMax, incarnation: 1, hosts };
+  return { voters, votersOutgoing: [], learners: [], replicaIdMax, generation: 1, hosts };
 }

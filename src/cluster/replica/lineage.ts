@@ -1,5 +1,5 @@
 /** What a partition tells other nodes about its splits, whose partition maps may be older than its log. */
-import { decodeAll, fieldsOf, isCount } from '../../base/shapes.ts';
+import { decodeAll, fieldsOf, isCount, type Fields } from '../../base/shapes.ts';
 import type { ChildRecord, RangeRecord } from '../../core/kv/range-record.ts';
 
 export type Lineage = Pick<RangeRecord, 'revisionBase' | 'children'>;
@@ -23,7 +23,16 @@ export function lineageOf({ revisionBase, children }: RangeRecord): { readonly l
   return revisionBase === 0 && children.length === 0 ? {} : { lineage: { revisionBase, children } };
 }
 
-/** A lineage travels as its plain fields. Undefined if it is absent or malformed. */
+/** Messages between nodes call the generation of a log position `incarnation`. */
+export function encodePoint({ generation, ...rest }: ChildRecord['start']): Fields {
+  return { incarnation: generation, ...rest };
+}
+
+export function encodeLineage({ revisionBase, children }: Lineage): Fields {
+  return { revisionBase, children: children.map((child) => ({ ...child, start: encodePoint(child.start) })) };
+}
+
+/** Undefined if it is absent or malformed. */
 export function decodeLineage(lineage: unknown): Lineage | undefined {
   const { revisionBase, children: encoded } = fieldsOf(lineage);
   const children = decodeAll(encoded, decodeChild);
@@ -32,8 +41,8 @@ export function decodeLineage(lineage: unknown): Lineage | undefined {
 
 function decodeChild(child: unknown): ChildRecord | undefined {
   const { partition, from, to, index, revision, start } = fieldsOf(child);
-  const { incarnation, index: startIndex } = fieldsOf(start);
+  const { incarnation: generation, index: startIndex } = fieldsOf(start);
   if (!isCount(partition) || !isCount(from) || !isCount(to) || !isCount(index) || !isCount(revision)) return undefined;
-  if (!isCount(incarnation) || !isCount(startIndex)) return undefined;
-  return { partition, from, to, index, revision, start: { incarnation, index: startIndex } };
+  if (!isCount(generation) || !isCount(startIndex)) return undefined;
+  return { partition, from, to, index, revision, start: { generation, index: startIndex } };
 }

@@ -138,7 +138,7 @@ export class Replica implements Driven {
   /** The versions of keys as applied here, in any role, unless they are cold. Throws a StorageCorruption. */
   observe(keys: readonly Uint8Array[]): Observation | undefined {
     const { raft, applier, prefetchGate } = this.#parts;
-    const point = { incarnation: raft.incarnation, index: applier.state.appliedIndex };
+    const point = { generation: raft.generation, index: applier.state.appliedIndex };
     if (this.isStopped || point.index === 0 || keys.some((key) => prefetchGate.isHeaderCold(key))) return undefined;
     // Safety: what a child holds before it opens was never the state of its keys.
     if (!keys.every((key) => ownsKey(this.range(), key))) return undefined;
@@ -212,9 +212,9 @@ export class Replica implements Driven {
   }
 
   /** Like `trimLog`, for the entries up to a position that no watch reads. One of another generation is ignored. */
-  discardLog({ index, incarnation }: { readonly index: number; readonly incarnation?: number }): void {
+  discardLog({ index, generation }: { readonly index: number; readonly generation?: number }): void {
     const { raft, compactor } = this.#parts;
-    if (this.isStopped || (incarnation !== undefined && incarnation !== raft.incarnation)) return;
+    if (this.isStopped || (generation !== undefined && generation !== raft.generation)) return;
     compactor.discard(index);
     if (raft.hasReady()) this.#wake();
   }
@@ -289,14 +289,14 @@ export class Replica implements Driven {
   /** Throws a StorageCorruption. */
   logEnd(): LogEnd {
     const { raft } = this.#parts;
-    const revision = revisionOf(raft.incarnation, this.range().revisionBase + raft.status().lastIndex);
+    const revision = revisionOf(raft.generation, this.range().revisionBase + raft.status().lastIndex);
     return { term: raft.lastTerm, revision };
   }
 
   /** The term of the committed entry that follows an earlier `logEnd`, if there is one yet. Throws like `logEnd`. */
   committedTermAfter({ revision }: LogEnd): number | undefined {
     const { raft } = this.#parts;
-    const index = revision - revisionOf(raft.incarnation, this.range().revisionBase);
+    const index = revision - revisionOf(raft.generation, this.range().revisionBase);
     return raft.committedTerm((index + 1) as LogIndex);
   }
 

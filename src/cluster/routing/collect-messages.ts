@@ -5,10 +5,11 @@ import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/
 import { anyCommand } from '../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { isBytes } from '../../network/rpc/shapes.ts';
+import { encodePoint } from '../replica/lineage.ts';
 import type { Collected, CollectQuery, Observation } from '../replica/read/atomic-reads.ts';
 
 export function encodeCollect({ type, share, readBytesMax, previous }: CollectQuery): Fields {
-  return { type, share: encodeCommand(share), readBytesMax, previous: previous ?? null };
+  return { type, share: encodeCommand(share), readBytesMax, previous: previous ? encodePoint(previous) : null };
 }
 
 /** `isOwnKey` tells whether a key belongs to the partition that is asked. */
@@ -21,6 +22,10 @@ export function decodeCollect(fields: Fields, isOwnKey: (key: Uint8Array) => boo
   return { type: 'collect', share, readBytesMax, previous: decodeObservation(fields['previous']) };
 }
 
+export function encodeCollected({ isUnchanged, ...observation }: Collected): Fields {
+  return { isUnchanged, ...encodePoint(observation) };
+}
+
 export function decodeCollected(collected: unknown): Collected | undefined {
   const observation = decodeObservation(collected);
   return observation && { isUnchanged: fieldsOf(collected)['isUnchanged'] === true, ...observation };
@@ -28,9 +33,9 @@ export function decodeCollected(collected: unknown): Collected | undefined {
 
 /** Without a valid observation, the keys count as changed. */
 function decodeObservation(observation: unknown): Observation | undefined {
-  const { incarnation, index, versions } = fieldsOf(observation);
-  if (!isCount(incarnation) || !isCount(index) || !Array.isArray(versions)) return undefined;
-  return versions.every(isCount) ? { incarnation, index, versions } : undefined;
+  const { incarnation: generation, index, versions } = fieldsOf(observation);
+  if (!isCount(generation) || !isCount(index) || !Array.isArray(versions)) return undefined;
+  return versions.every(isCount) ? { generation, index, versions } : undefined;
 }
 
 function decodeShare(body: unknown): TransactionCommand | undefined {

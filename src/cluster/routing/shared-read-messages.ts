@@ -78,16 +78,16 @@ function encodeShared(outcome: KvOutcome | undefined): unknown {
   const { origin, logTime, page } = outcome;
   const { values, counted = values.length, moreAfter, lockedAt, point } = page;
   if (counted > 0 || moreAfter !== undefined || lockedAt !== undefined) return encodeOutcome(outcome);
-  return point === undefined ? [origin.term, logTime] : [origin.term, logTime, point.incarnation, point.index];
+  return point === undefined ? [origin.term, logTime] : [origin.term, logTime, point.generation, point.index];
 }
 
 function decodeShared(encoded: unknown, read: ReadRequest, nodeId: NodeId): KvOutcome | undefined {
   if (!Array.isArray(encoded)) return decodeOutcome(encoded, read.type);
-  const [term, logTime, incarnation, index] = encoded as unknown[];
+  const [term, logTime, generation, index] = encoded as unknown[];
   if (read.type !== 'range' || !isTerm(term) || !isCount(logTime)) return undefined;
   const page =
-    isCount(incarnation) && isCount(index)
-      ? { values: [], moreAfter: undefined, point: { incarnation, index } }
+    isCount(generation) && isCount(index)
+      ? { values: [], moreAfter: undefined, point: { generation, index } }
       : { values: [], moreAfter: undefined };
   return { type: 'values', origin: { partition: read.partition, term, nodeId }, page, logTime };
 }

@@ -35,16 +35,16 @@ export function decodeCondition(condition: unknown): RangeCondition | undefined 
   return ranges !== undefined && ranges.length > 0 && isCount(splits) ? { ranges, splits } : undefined;
 }
 
-function encodeRange({ from, to, incarnation, index, expiresAt }: ComparedRange): unknown[] {
-  return [from, to ?? null, incarnation, index, expiresAt];
+function encodeRange({ from, to, generation, index, expiresAt }: ComparedRange): unknown[] {
+  return [from, to ?? null, generation, index, expiresAt];
 }
 
 function decodeRange(range: unknown): ComparedRange | undefined {
   if (!Array.isArray(range)) return undefined;
-  const [from, to, incarnation, index, expiresAt] = range as unknown[];
+  const [from, to, generation, index, expiresAt] = range as unknown[];
   if (!isBytes(from) || (to !== null && !isBytes(to))) return undefined;
-  if (!isCount(incarnation) || !isCount(index) || !isCount(expiresAt)) return undefined;
-  return { from, to: to ?? undefined, incarnation, index, expiresAt };
+  if (!isCount(generation) || !isCount(index) || !isCount(expiresAt)) return undefined;
+  return { from, to: to ?? undefined, generation, index, expiresAt };
 }
 
 export function isVerdict(value: unknown): value is RangeStatus {

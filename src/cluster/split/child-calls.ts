@@ -118,9 +118,9 @@ async function takeStep(
   deadlineAt: number,
 ): Promise<ChildState | Blocked | undefined> {
   const { isOpen } = replica.range();
-  const generation = (): number => replica.configuration().configuration.incarnation;
+  const generation = (): number => replica.configuration().configuration.generation;
   if (!isOpen && generation() < incarnation) {
-    const raised = replica.changeConfiguration({ type: 'raiseIncarnation', incarnation });
+    const raised = replica.changeConfiguration({ type: 'raiseGeneration', generation: incarnation });
     if (raised.type !== 'appended') return blocked("the child cannot take its parent's generation yet");
   }
   if (!isOpen && logTime > 0) {

@@ -113,7 +113,7 @@ async function maybeNarrow(parent: Parent, copy: Copy, { workMs, pauseMs }: Hand
 
 function narrowing({ attempt, loads, child }: Copy, state: ChildState, index: number): Narrow {
   const { partition, from, to } = child;
-  const start = { incarnation: state.incarnation, index: state.index };
+  const start = { generation: state.incarnation, index: state.index };
   const { keys, bytes } = state;
   return { step: 'narrow', attempt, loads, child: { partition, from, to, index, revision: 0, start }, keys, bytes };
 }

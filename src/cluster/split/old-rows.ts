@@ -31,9 +31,9 @@ export class OldRows {
   constructor(parent: Parent) {
     const { replica } = parent.leadership;
     const { appliedIndex, logTime, keys, remembered } = replica.machineState();
-    const { incarnation } = replica.configuration().configuration;
+    const { generation } = replica.configuration().configuration;
     this.#parent = parent;
-    this.#revision = revisionOf(incarnation, replica.range().revisionBase + appliedIndex);
+    this.#revision = revisionOf(generation, replica.range().revisionBase + appliedIndex);
     this.#logTime = Math.max(logTime, replica.logClock.now());
     this.#rowsExpected = Math.max(1, keys + remembered);
     this.#pages = this.#pagesForRate();

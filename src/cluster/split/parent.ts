@@ -200,9 +200,9 @@ export class Parent {
     if (body.length > this.ports.limits.entryBytesMax) {
       throw new AttemptFailed(`a row of ${body.length} bytes cannot be sent; raise transport.frameBytesMax`);
     }
-    const { incarnation } = replica.committedConfiguration();
+    const { generation } = replica.committedConfiguration();
     const logTime = step.step === 'open' ? replica.logClock.now() : 0;
-    return this.ports.children.step(child, { body, incarnation, logTime }, deadlineAt);
+    return this.ports.children.step(child, { body, incarnation: generation, logTime }, deadlineAt);
   }
 
   #nodesOf(partition: PartitionId): readonly NodeId[] {

@@ -13,7 +13,7 @@
  * leader had been elected by then, and none had committed anything. This depends on three rules:
  * - Terms never decrease, and the stamp changes in the same event loop step as the term, before the replica can send a
  *   message in it.
- * - Delayed messages from an earlier process of either node do not count. A stamp includes its node's incarnation, and
+ * - Delayed messages from an earlier process of either node do not count. A stamp includes its node's start count, and
  *   a response echoes the caller's. A leader also forgets the stamps of a node that has restarted.
  * - Responses may be lost or late. A response confirms its own round and earlier ones, never a later one.
  */
@@ -36,7 +36,7 @@ export interface TermStampService {
 
 export interface TermStampsOptions {
   /** The node's start counter. */
-  readonly incarnation: number;
+  readonly startCount: number;
   readonly transport: Pick<Transport, 'send' | 'flush' | 'connected'>;
   /** Reads fall back to their own group's round if no response arrives within this many ticks. */
   readonly responseTicksMax: (nodeId: NodeId) => number;
@@ -64,9 +64,9 @@ interface Peer {
   isLate: boolean;
 }
 
-/** A stamp has 24 bits for term changes and 29 for the incarnation: the 53 bits that a number holds exactly. */
+/** A stamp has 24 bits for term changes and 29 for the start count: the 53 bits that a number holds exactly. */
 const termsPerStart = 2 ** 24;
-const incarnationsMax = 2 ** 29;
+const startCountsMax = 2 ** 29;
 /** These messages are addressed to a node, so their partition is ignored. */
 const noPartition = 0 as PartitionId;
 
@@ -82,7 +82,7 @@ export class TermStamps implements TermStampService {
   constructor(options: TermStampsOptions) {
     this.#options = options;
     // 0 means no stamp.
-    this.#current = (options.incarnation % incarnationsMax) * termsPerStart + 1;
+    this.#current = (options.startCount % startCountsMax) * termsPerStart + 1;
   }
 
   get current(): number {
@@ -106,7 +106,7 @@ export class TermStamps implements TermStampService {
       case 'TermStampRequest':
         return this.#respond(from, message);
       case 'TermStampResponse':
-        if (message.incarnation === this.#options.incarnation) this.#takeResponse(this.#peer(from), message);
+        if (message.startCount === this.#options.startCount) this.#takeResponse(this.#peer(from), message);
         return;
       default:
         return unreachable(message);
@@ -167,9 +167,9 @@ export class TermStamps implements TermStampService {
   }
 
   /** Responds at once. A whole turn of the peer's reads is waiting, and this node's next turn may be far off. */
-  #respond(from: NodeId, { incarnation, round }: TermStampRequest): void {
+  #respond(from: NodeId, { startCount, round }: TermStampRequest): void {
     const { transport } = this.#options;
-    transport.send(from, noPartition, { type: 'TermStampResponse', incarnation, round, termStamp: this.#current });
+    transport.send(from, noPartition, { type: 'TermStampResponse', startCount, round, termStamp: this.#current });
     transport.flush();
   }
 
@@ -177,8 +177,8 @@ export class TermStamps implements TermStampService {
     this.#round += 1;
     if (peer.unsent.length > 0) peer.rounds.push({ number: this.#round, checks: peer.unsent, ticks: 0 });
     peer.unsent = [];
-    const { transport, incarnation } = this.#options;
-    transport.send(nodeId, noPartition, { type: 'TermStampRequest', incarnation, round: this.#round });
+    const { transport, startCount } = this.#options;
+    transport.send(nodeId, noPartition, { type: 'TermStampRequest', startCount, round: this.#round });
   }
 
   #takeResponse(peer: Peer, { round, termStamp }: TermStampResponse): void {

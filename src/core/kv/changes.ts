@@ -38,13 +38,13 @@ export type Change =
       /** Empty for `application/octet-stream`. */
       readonly contentType: string;
       readonly revision: number;
-      readonly incarnation: number;
+      readonly generation: number;
     }
   | {
       readonly type: 'delete' | 'expire';
       readonly key: Uint8Array;
       readonly revision: number;
-      readonly incarnation: number;
+      readonly generation: number;
     };
 
 type RecordedChange =
@@ -74,17 +74,17 @@ export function changesOf(
   { command, stamp }: DecodedCommand = decodeCommand(asBuffer(body)),
 ): readonly Change[] {
   const { changes, prepared } = kept === undefined ? { changes: impliedChanges(command) } : decode(asBuffer(kept));
-  const { incarnation } = prepared ?? stamp;
-  const revision = prepared?.revision ?? revisionOf(incarnation, revisionBase + index);
+  const { generation } = prepared ?? stamp;
+  const revision = prepared?.revision ?? revisionOf(generation, revisionBase + index);
   const operations = operationsOf(command);
   return changes.map((change): Change => {
     const { type, key } = change;
-    if (type === 'delete' || type === 'expire') return { type, key, revision, incarnation };
+    if (type === 'delete' || type === 'expire') return { type, key, revision, generation };
     const source = type === 'computed' ? change : operations[change.operation];
     if (source?.type !== 'put' && source?.type !== 'computed') {
       throw new CommandFormatError('a change record refers to an operation that is not a put');
     }
-    return { type: 'put', key, value: source.value, contentType: source.contentType, revision, incarnation };
+    return { type: 'put', key, value: source.value, contentType: source.contentType, revision, generation };
   });
 }
 

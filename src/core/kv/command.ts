@@ -9,7 +9,7 @@
  *  3  u8   reserved, 0
  *  4  u64  log time in ms, stamped by the leader that appends it
  * 12  u32  range epoch under which it was routed, checked again at apply
- * 16  u32  partition incarnation
+ * 16  u32  partition generation
  * 20  idempotency block (`idempotency.ts`)      if flags bit 0
  *     the command, as its module in `commands/` describes
  * ```
@@ -39,7 +39,7 @@ const estimatedOperationsMax = 256;
 export interface CommandStamp {
   readonly logTime: number;
   readonly rangeEpoch: number;
-  readonly incarnation: number;
+  readonly generation: number;
   /**
    * Multiplies the limits on leases, transaction records and touched bytes for this entry. Default: 1. Safety: it is in
    * the entry, so every replica applies the same limits, and an older entry keeps the result that it had.
@@ -72,7 +72,7 @@ export function stampCommand(body: Buffer, stamp: CommandStamp): void {
   body[2] = (stamp.limitFactor ?? 1) - 1;
   writeU64(body, stamp.logTime, 4);
   writeU32(body, stamp.rangeEpoch, 12);
-  writeU32(body, stamp.incarnation, 16);
+  writeU32(body, stamp.generation, 16);
 }
 
 export function stampedTime(body: Uint8Array): number {
@@ -95,7 +95,7 @@ export function decodeCommand(body: Buffer): DecodedCommand {
   if (flags > dedupFlag || limitFactor > limitFactorMax || reader.u8() !== 0) {
     throw new CommandFormatError('unknown command flags');
   }
-  const stamp = { logTime: reader.u64(), rangeEpoch: reader.u32(), incarnation: reader.u32(), limitFactor };
+  const stamp = { logTime: reader.u64(), rangeEpoch: reader.u32(), generation: reader.u32(), limitFactor };
   const dedup = flags === dedupFlag ? readDedup(reader) : undefined;
   if (flags === dedupFlag && dedup === undefined) throw new CommandFormatError('an empty idempotency key');
   return { stamp, dedup, command: anyCommand.read(reader) };

@@ -12,12 +12,12 @@ function matches(wanted: 'any' | readonly Version[], current: Version | undefine
   return wanted.some((version) => isVersion(current, version));
 }
 
-export function isVersion(current: Version | undefined, { revision, incarnation }: Version): boolean {
-  return current?.revision === revision && current.incarnation === incarnation;
+export function isVersion(current: Version | undefined, { revision, generation }: Version): boolean {
+  return current?.revision === revision && current.generation === generation;
 }
 
 export function conditionFailed(current: Version | undefined): OperationResult {
   if (current === undefined) return { type: 'condition_failed', current };
-  const { revision, incarnation } = current;
-  return { type: 'condition_failed', current: { revision, incarnation } };
+  const { revision, generation } = current;
+  return { type: 'condition_failed', current: { revision, generation } };
 }

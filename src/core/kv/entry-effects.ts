@@ -42,9 +42,9 @@ interface EntryStamp extends Version {
 const linearSearchMax = 16;
 
 export class EntryEffects {
-  /** With `incarnation`, the version of every value that the entry writes. */
+  /** With `generation`, the version of every value that the entry writes. */
   revision: number;
-  incarnation: number;
+  generation: number;
   /** Keys that expire by this time are absent. */
   logTime: number;
   /** See `CommandStamp`. */
@@ -69,15 +69,11 @@ export class EntryEffects {
   #recordsAdded = 0;
   #rewrittenBytes = 0;
 
-  constructor(
-    reader: StateReader,
-    { revision, incarnation, logTime, limitFactor = 1 }: EntryStamp,
-    keysBefore: number,
-  ) {
+  constructor(reader: StateReader, { revision, generation, logTime, limitFactor = 1 }: EntryStamp, keysBefore: number) {
     this.keysBefore = keysBefore;
     this.#reader = reader;
     this.revision = revision;
-    this.incarnation = incarnation;
+    this.generation = generation;
     this.logTime = logTime;
     this.limitFactor = limitFactor;
   }
@@ -137,7 +133,7 @@ export class EntryEffects {
   /** Removes the key if it has expired. Returns whether it had, and was at `version`. */
   expire(key: Uint8Array, version: Version): boolean {
     const { expired, original } = this.#touch(key);
-    return expired && original?.revision === version.revision && original.incarnation === version.incarnation;
+    return expired && original?.revision === version.revision && original.generation === version.generation;
   }
 
   /** The table as it was before this entry. */
@@ -168,10 +164,10 @@ export class EntryEffects {
    * Runs `write` with the version and log time of an intent. The entry must access no key outside it. Safety: no limit
    * applies, because the prepare has passed its own, and this entry may have a lower factor.
    */
-  asOf({ revision, incarnation, at }: Intent, write: () => void): void {
+  asOf({ revision, generation, at }: Intent, write: () => void): void {
     const { logTime, limitFactor } = this;
-    this.preparedVersion = { revision, incarnation };
-    Object.assign(this, { revision, incarnation, logTime: at, limitFactor: Infinity });
+    this.preparedVersion = { revision, generation };
+    Object.assign(this, { revision, generation, logTime: at, limitFactor: Infinity });
     write();
     this.logTime = logTime;
     this.limitFactor = limitFactor;

@@ -107,7 +107,7 @@ export function encodeTransactionRecord(record: TransactionRecord): Buffer {
   const writer = new ByteWriter().flag(record.type === 'commit');
   writeTransactionId(writer, record.id).u64(record.at).u32(record.timeoutMs);
   if (record.type === 'commit') return writeDecision(writer, record.decision).finish();
-  writer.u32(record.incarnation).u64(record.revision);
+  writer.u32(record.generation).u64(record.revision);
   return writer
     .list(record.keys, (key) => writer.key(key))
     .bytes(record.share)
@@ -118,7 +118,7 @@ export function readTransactionRecord(reader: ByteReader): TransactionRecord {
   const isCommit = reader.flag();
   const timed = { id: readTransactionId(reader), at: reader.u64(), timeoutMs: reader.u32() };
   if (isCommit) return { type: 'commit', ...timed, decision: readDecision(reader) };
-  const version = { incarnation: reader.u32(), revision: reader.u64() };
+  const version = { generation: reader.u32(), revision: reader.u64() };
   const keys = reader.list(() => reader.bytes(reader.u16()));
   return { type: 'intent', ...timed, ...version, keys, share: reader.rest() };
 }

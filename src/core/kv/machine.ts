@@ -73,10 +73,10 @@ export function applyCommand(
   const { stamp, dedup, command } = decodeCommand(asBuffer(entry.body));
   // Log time never goes back, whatever a leader stamps.
   const logTime = Math.max(state.logTime, stamp.logTime);
-  const { incarnation, limitFactor } = stamp;
+  const { generation, limitFactor } = stamp;
   const range = reader.rangeRecord() ?? identity.initial ?? neverSplit;
-  const revision = revisionOf(incarnation, range.revisionBase + entry.index);
-  const effects = new EntryEffects(reader, { revision, incarnation, logTime, limitFactor }, state.keys);
+  const revision = revisionOf(generation, range.revisionBase + entry.index);
+  const effects = new EntryEffects(reader, { revision, generation, logTime, limitFactor }, state.keys);
   if (command.type === 'split') {
     const result = anyCommand.apply(effects, command);
     const outcome = withoutMovedKeys(range, reader, effects.outcome(state, entry));

@@ -7,7 +7,7 @@
  *            bits 3 to 5: see `commands/put.ts` and `commands/increment.ts`
  * u16 key length | key
  * u64 TTL in ms                                                         if bit 0
- * u8  count, 0 for "any" | count x (u32 incarnation, u64 revision)      if bit 1
+ * u8  count, 0 for "any" | count x (u32 generation, u64 revision)      if bit 1
  * the same                                                              if bit 2
  * ```
  */
@@ -70,15 +70,15 @@ export function writeKey(body: Buffer, at: number, key: Uint8Array): number {
   return at + 2 + key.length;
 }
 
-export function writeVersion(body: Buffer, at: number, { incarnation, revision }: Version): number {
-  writeU32(body, incarnation, at);
+export function writeVersion(body: Buffer, at: number, { generation, revision }: Version): number {
+  writeU32(body, generation, at);
   writeU64(body, revision, at + 4);
   return at + versionBytes;
 }
 
 export function readVersion(reader: ByteReader): Version {
   const bytes = reader.bytes(versionBytes);
-  return { incarnation: readU32(bytes, 0), revision: readU64(bytes, 4) };
+  return { generation: readU32(bytes, 0), revision: readU64(bytes, 4) };
 }
 
 function wantedBytes(wanted: Wanted): number {

@@ -5,7 +5,7 @@ import type { KeyBounds } from './key-bounds.ts';
 /** Where a scan found one partition. */
 export interface ScanPosition {
   /** The partition's generation. */
-  readonly incarnation: number;
+  readonly generation: number;
   /** The scan saw every entry up to and including this one. */
   readonly index: number;
   /** The log time at which the first of the returned keys expires, or 0. */

@@ -53,7 +53,7 @@ export interface ChildRecord extends HashRange {
   readonly index: number;
   readonly revision: number;
   /** A position in the child's log that precedes every write of a client. */
-  readonly start: { readonly incarnation: number; readonly index: number };
+  readonly start: { readonly generation: number; readonly index: number };
 }
 
 export interface MovedRows {
@@ -153,7 +153,7 @@ export function readHashRange(reader: ByteReader): HashRange {
 
 export function writeChildRecord(writer: ByteWriter, child: ChildRecord): ByteWriter {
   writeHashRange(writer.u32(child.partition), child).u64(child.index).u64(child.revision);
-  return writer.u32(child.start.incarnation).u64(child.start.index);
+  return writer.u32(child.start.generation).u64(child.start.index);
 }
 
 export function readChildRecord(reader: ByteReader): ChildRecord {
@@ -162,7 +162,7 @@ export function readChildRecord(reader: ByteReader): ChildRecord {
     ...readHashRange(reader),
     index: reader.u64(),
     revision: reader.u64(),
-    start: { incarnation: reader.u32(), index: reader.u64() },
+    start: { generation: reader.u32(), index: reader.u64() },
   };
 }
 

@@ -301,8 +301,8 @@ function readReason(reader: ByteReader): RejectionReason {
 }
 
 function readRecord(reader: ByteReader): ValueRecord {
-  const { revision, incarnation } = readVersion(reader);
+  const { revision, generation } = readVersion(reader);
   const expiresAt = reader.u64();
   const contentType = reader.text(reader.u16());
-  return { revision, incarnation, expiresAt, contentType, value: reader.bytes(reader.u32()) };
+  return { revision, generation, expiresAt, contentType, value: reader.bytes(reader.u32()) };
 }

@@ -8,7 +8,7 @@
  */
 const revisionsPerGeneration = 2 ** 44;
 
-/** `incarnation` is the partition's generation, which is 1 at bootstrap. */
-export function revisionOf(incarnation: number, index: number): number {
-  return (incarnation - 1) * revisionsPerGeneration + index;
+/** A partition's `generation` is 1 at bootstrap. */
+export function revisionOf(generation: number, index: number): number {
+  return (generation - 1) * revisionsPerGeneration + index;
 }

@@ -100,13 +100,13 @@ function readOptional<Row>(reader: ByteReader, read: (reader: ByteReader) => Row
 }
 
 function writeValue(writer: ByteWriter, record: ValueRecord): ByteWriter {
-  writer.u32(record.incarnation).u64(record.revision).u64(record.expiresAt).key(Buffer.from(record.contentType));
+  writer.u32(record.generation).u64(record.revision).u64(record.expiresAt).key(Buffer.from(record.contentType));
   return writer.u32(record.value.length).bytes(record.value);
 }
 
 function readValue(reader: ByteReader): ValueRecord {
   return {
-    incarnation: reader.u32(),
+    generation: reader.u32(),
     revision: reader.u64(),
     expiresAt: reader.u64(),
     contentType: reader.text(reader.u16()),

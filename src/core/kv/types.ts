@@ -15,7 +15,7 @@ export interface ValueRecord {
   /** The revision of the write that stored the value (`revision.ts`). */
   readonly revision: number;
   /** The partition's generation at that write. Together with `revision`, it forms the ETag. */
-  readonly incarnation: number;
+  readonly generation: number;
   /** The expiry time in ms of log time, or 0 for none. */
   readonly expiresAt: number;
 }
@@ -29,13 +29,13 @@ export function isExpired({ expiresAt }: { readonly expiresAt: number }, logTime
 export interface RecordHeader {
   readonly valueBytes: number;
   readonly revision: number;
-  readonly incarnation: number;
+  readonly generation: number;
   readonly expiresAt: number;
 }
 
 /** Identifies the write that stored a value, and appears in HTTP as the ETag. Unique within a partition. */
 export interface Version {
-  readonly incarnation: number;
+  readonly generation: number;
   readonly revision: number;
 }
 
@@ -128,7 +128,7 @@ export interface RangePage {
   /** With `countOnly`: the number of keys in the page. `values` is empty. */
   readonly counted?: number | undefined;
   /** With `reportsPoint`: the partition's generation, and the applied index whose state the page shows exactly. */
-  readonly point?: { readonly incarnation: number; readonly index: number } | undefined;
+  readonly point?: { readonly generation: number; readonly index: number } | undefined;
 }
 
 /** Identifies a command across retries: the idempotency key, followed by the position in a batch. */
@@ -237,7 +237,7 @@ export type OperationResult =
   | {
       readonly type: 'put';
       readonly revision: number;
-      readonly incarnation: number;
+      readonly generation: number;
       readonly created: boolean;
       /** Log time in ms; 0 for never. */
       readonly expiresAt: number;

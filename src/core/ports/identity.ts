@@ -15,15 +15,15 @@ export interface NodeIdentity {
   readonly nodeId: NodeId;
   readonly clusterName: string;
   /** Incremented at each start, and durable before the node opens any connection. */
-  readonly incarnation: number;
+  readonly startCount: number;
   /** Random for each start. Distinguishes two copies of one data directory. */
   readonly nonce: string;
   readonly formation: FormationState;
 }
 
-/** A peer's last known start. A lower incarnation, or an equal one with another nonce, means a stale data directory. */
-export interface PeerIncarnation {
-  readonly incarnation: number;
+/** A peer's last known start. A lower start count, or an equal one with another nonce, means a stale data directory. */
+export interface PeerStart {
+  readonly startCount: number;
   readonly nonce: string;
 }
 
@@ -38,12 +38,12 @@ export interface StoredLevels {
 /** The node's identity on disk. All writes are fsynced when they return. */
 export interface IdentityStore {
   identity(): NodeIdentity;
-  peer(nodeId: NodeId): PeerIncarnation | undefined;
+  peer(nodeId: NodeId): PeerStart | undefined;
   /** The last stored partition map, as plain JSON. The caller validates it. */
   map(): unknown;
   saveMap(map: object): void;
-  /** Records that this node has become a member, and raises its incarnation to at least `incarnation`. */
-  recordJoin(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void;
+  /** Records that this node has become a member, and raises its start count to at least `startCount`. */
+  recordJoin(formation: FormationState, startCount: number, levels: StoredLevels, authPromised: boolean): void;
   /** Stores the levels, if given, in the same write. */
   saveFormation(state: FormationState, levels?: StoredLevels): void;
   levels(): StoredLevels;
@@ -51,5 +51,5 @@ export interface IdentityStore {
   /** Whether the node has promised its cluster to require tokens, whatever its settings say. */
   authPromised(): boolean;
   saveAuthPromised(promised: boolean): void;
-  savePeer(nodeId: NodeId, seen: PeerIncarnation): void;
+  savePeer(nodeId: NodeId, seen: PeerStart): void;
 }

@@ -5,7 +5,7 @@
  * ```
  *  0  u8   version: 1, or 2 if the generation is above 1
  *  1  u32  highest replicaId ever assigned
- *     u32  generation (`incarnation`), in version 2 only
+ *     u32  generation, in version 2 only
  *     u16  number of members
  *     each: u32 replicaId | u8 roles: 1 voter, 2 outgoing voter, 4 learner | u8 length | host, latin1
  * ```
@@ -29,7 +29,7 @@ export const emptyConfiguration: Configuration = {
   votersOutgoing: [],
   learners: [],
   replicaIdMax: noReplica,
-  incarnation: 1,
+  generation: 1,
   hosts: new Map(),
 };
 
@@ -41,8 +41,8 @@ export function membersOf({ voters, votersOutgoing, learners }: Configuration): 
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const members = membersOf(configuration);
   const hosts = members.map((id) => configuration.hosts.get(id) ?? '');
-  const { incarnation } = configuration;
-  const hasGeneration = incarnation > 1;
+  const { generation } = configuration;
+  const hasGeneration = generation > 1;
   const memberBytes = hosts.reduce((sum, host) => sum + 6 + host.length, 0);
   const bytes = new Uint8Array(headerBytes + (hasGeneration ? generationBytes : 0) + memberBytes);
   const view = new DataView(bytes.buffer);
@@ -50,7 +50,7 @@ export function encodeConfiguration(configuration: Configuration): Uint8Array {
   view.setUint32(1, configuration.replicaIdMax);
   let at = 5;
   if (hasGeneration) {
-    view.setUint32(at, incarnation);
+    view.setUint32(at, generation);
     at += generationBytes;
   }
   view.setUint16(at, members.length);
@@ -93,11 +93,11 @@ function decode(view: DataView): Configuration {
   const hosts = new Map<ReplicaId, string>();
   let previous: ReplicaId = noReplica;
   let at = 5;
-  let incarnation = 1;
+  let generation = 1;
   if (version === versions.withGeneration) {
-    incarnation = view.getUint32(at);
+    generation = view.getUint32(at);
     at += generationBytes;
-    if (incarnation < 2) throw new ConfigurationFormatError(`a configuration names the incarnation ${incarnation}`);
+    if (generation < 2) throw new ConfigurationFormatError(`a configuration names the generation ${generation}`);
   }
   const count = view.getUint16(at);
   at += 2;
@@ -119,7 +119,7 @@ function decode(view: DataView): Configuration {
     previous = id;
   }
   if (at !== view.byteLength) throw new ConfigurationFormatError('bytes after a configuration');
-  return { voters, votersOutgoing, learners, replicaIdMax, incarnation, hosts };
+  return { voters, votersOutgoing, learners, replicaIdMax, generation, hosts };
 }
 
 function rolesOf({ voters, votersOutgoing, learners }: Configuration, id: ReplicaId): number {

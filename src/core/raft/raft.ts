@@ -203,8 +203,8 @@ export class Raft implements RaftCore {
   }
 
   /** The partition's generation, which a forced recovery or a restore raises. It is part of the configuration. */
-  get incarnation(): number {
-    return this.#member.membership.configuration.incarnation;
+  get generation(): number {
+    return this.#member.membership.configuration.generation;
   }
 
   get committedConfiguration(): ConfigurationAt {

@@ -24,9 +24,9 @@ export function planChange(member: Member, role: Leader, change: ConfigurationCh
       return addLearner(configuration, change.host);
     case 'removeLearner':
       return removeLearner(configuration, change.replicaId);
-    case 'raiseIncarnation':
-      if (change.incarnation <= configuration.incarnation) return refused('the generation must increase');
-      return planned({ ...configuration, incarnation: change.incarnation });
+    case 'raiseGeneration':
+      if (change.generation <= configuration.generation) return refused('the generation must increase');
+      return planned({ ...configuration, generation: change.generation });
     case 'changeVoters':
       return changeVoters(member, role, [...new Set(change.voters)]);
   }

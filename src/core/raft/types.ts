@@ -55,7 +55,7 @@ export interface Configuration {
    * The partition's generation: 1 at bootstrap, and raised by a forced recovery or a restore. It never decreases, and
    * membership changes keep it.
    */
-  readonly incarnation: number;
+  readonly generation: number;
   /** The node of each member. Opaque to the core. */
   readonly hosts: ReadonlyMap<ReplicaId, string>;
 }
@@ -71,7 +71,7 @@ export type ConfigurationChange =
   | { readonly type: 'addLearner'; readonly host: string }
   | { readonly type: 'removeLearner'; readonly replicaId: ReplicaId }
   /** Keeps the members, and therefore every quorum. */
-  | { readonly type: 'raiseIncarnation'; readonly incarnation: number }
+  | { readonly type: 'raiseGeneration'; readonly generation: number }
   /** Uses joint consensus. New voters must be reachable, caught-up learners. Omitted voters are removed. */
   | { readonly type: 'changeVoters'; readonly voters: readonly ReplicaId[] };
 

@@ -59,7 +59,7 @@ export function encodeHello(page: Buffer, at: number, hello: Hello): number {
   at += page.write(hello.nodeId, at, 'latin1');
   at = page.writeUInt8(hello.to.length, at);
   at += page.write(hello.to, at, 'latin1');
-  writeU64(page, hello.incarnation, at);
+  writeU64(page, hello.startCount, at);
   at += 8;
   at += page.write(hello.nonce, at, 'hex');
   const extension = extensionOf(hello);
@@ -86,7 +86,7 @@ export function decodeHello(reader: WireReader): Hello {
   const clusterId = reader.view(idBytes).toString('hex');
   const nodeId = decodeNodeId(reader);
   const to = decodeNodeId(reader);
-  const incarnation = reader.u64();
+  const startCount = reader.u64();
   const nonce = reader.view(idBytes).toString('hex');
   const [flags = 0] = reader.view(reader.u16());
   reader.end();
@@ -96,7 +96,7 @@ export function decodeHello(reader: WireReader): Hello {
     clusterId: clusterId === noCluster ? undefined : clusterId,
     nodeId,
     to,
-    incarnation,
+    startCount,
     nonce,
     ...((flags & supportedVersionBit) === 0 && { mayBeTooOld: true }),
     ...((flags & probeBit) !== 0 && { isProbe: true }),

@@ -41,7 +41,7 @@ type ReceivedRequest = Extract<Frame, { type: 'request' }>;
 interface Inbound {
   readonly peer: NodeId;
   readonly lane: PeerLane;
-  readonly incarnation: number;
+  readonly startCount: number;
   readonly clusterId: string | undefined;
   readonly connection: PeerConnection;
   readonly carriesRaft: boolean;
@@ -224,11 +224,11 @@ export class PeerListener {
 
   #establish(connection: PeerConnection, hello: Hello): Inbound {
     const peer = hello.nodeId;
-    const { lane, incarnation } = hello;
+    const { lane, startCount } = hello;
     // A peer has one outbound connection per lane, so any older one on this lane is stale. So are all connections from
     // an earlier start of that peer.
     for (const older of [...this.#established]) {
-      if (older.peer !== peer || (older.lane !== lane && older.incarnation === incarnation)) continue;
+      if (older.peer !== peer || (older.lane !== lane && older.startCount === startCount)) continue;
       older.connection.close('replaced by a newer connection');
     }
     const self = this.#context.self();
@@ -241,7 +241,7 @@ export class PeerListener {
     const inbound: Inbound = {
       peer,
       lane,
-      incarnation,
+      startCount,
       clusterId: hello.clusterId,
       connection,
       carriesRaft: carriesRaft(self, hello),

@@ -134,7 +134,7 @@ export function encodeMessage(page: Buffer, at: number, { partition, message }: 
     case 'TermStampRequest':
     case 'TermStampResponse':
       page[at] = MessageType[message.type];
-      writeU64(page, message.incarnation, at + addressBytes);
+      writeU64(page, message.startCount, at + addressBytes);
       writeU64(page, message.round, at + addressBytes + 8);
       if (message.type === 'TermStampRequest') return at + addressBytes + 16;
       writeU64(page, message.termStamp, at + addressBytes + 16);
@@ -190,7 +190,7 @@ function decodeMessage(reader: WireReader): RaftEnvelope {
   const type = reader.u8();
   const partition = reader.u32() as PartitionId;
   if (type === MessageType.TermStampRequest || type === MessageType.TermStampResponse) {
-    const fields = { incarnation: reader.u64(), round: reader.u64() };
+    const fields = { startCount: reader.u64(), round: reader.u64() };
     if (type === MessageType.TermStampRequest) return { partition, message: { type: 'TermStampRequest', ...fields } };
     return { partition, message: { type: 'TermStampResponse', ...fields, termStamp: reader.u64() } };
   }

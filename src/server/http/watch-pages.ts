@@ -40,7 +40,7 @@ export function withPages(
     ...sink,
     listed: (put, partition, cursor) => {
       if (put.type !== 'put' || put.value.length >= sharedValueBytesMin) return event(put, partition, cursor());
-      const { key, value, contentType, revision, incarnation: generation } = put;
+      const { key, value, contentType, revision, generation } = put;
       items.push({ key, value, contentType, generation, revision, expiresAtMs: 0, ttlMs: 0, leased: false });
       bytes += bytesOfChange(put);
       lastCursor = cursor;

@@ -57,7 +57,7 @@ export class SharedBodies {
 
   /** A key's version identifies its value, so live events, catch-up reads and listings all find the same body. */
   use(put: Change, partition: number): BodyUse {
-    const name = `${partition} ${put.incarnation} ${put.revision} ${asBuffer(put.key).toString('latin1')}`;
+    const name = `${partition} ${put.generation} ${put.revision} ${asBuffer(put.key).toString('latin1')}`;
     const shared = this.#bodies.get(name) ?? {
       body: this.#byChange.get(put) ?? Buffer.from(changeInJson(put, partition)),
       users: 0,
@@ -135,7 +135,7 @@ export function sinkOf({ exchange, stream, format, bodies, problemOf }: SinkOpti
 type ChangeData = Extract<OutgoingBody<'watchLine'>['data'], { readonly etag: string }>;
 
 function changeInJson(change: Change, partition: number): string {
-  const { incarnation, revision } = change;
+  const { generation, revision } = change;
   const key = asText(change.key);
   const value = change.type === 'put' ? asText(change.value) : undefined;
   const contentType = change.type === 'put' && change.contentType !== '' ? change.contentType : undefined;
@@ -146,7 +146,7 @@ function changeInJson(change: Change, partition: number): string {
     valueBase64: value?.base64,
     contentType,
     revision,
-    etag: formatETag(incarnation, revision),
+    etag: formatETag(generation, revision),
     partition,
   };
   return oneLineJson(data);

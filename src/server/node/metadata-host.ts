@@ -224,8 +224,8 @@ export class MetadataHost {
     this.#largeTags.register(server);
     this.revocations.register(server);
     server.register(joinStateRpc, () => {
-      const { incarnation } = identity.identity();
-      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation, levels: levels.report() };
+      const { startCount } = identity.identity();
+      return { phase: 'member', clusterId: clusterIdOf(identity), incarnation: startCount, levels: levels.report() };
     });
   }
 

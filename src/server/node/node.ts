@@ -214,7 +214,7 @@ async function startOn(options: NodeOptions, inherited: Inherited): Promise<Runn
     const opening = openLevelStorage({
       directory: config.dataDir,
       config: config.storage,
-      incarnation: identity.identity().incarnation,
+      startCount: identity.identity().startCount,
       snapshotResumeMs: config.snapshots.resumeMs,
       onFailure: failure.report,
       logger,

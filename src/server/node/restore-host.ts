@@ -7,7 +7,7 @@ import type { LiveMap } from '../../cluster/map/live-map.ts';
 import { metadataPartition } from '../../cluster/map/records.ts';
 import type { MetadataState } from '../../cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../cluster/metadata/writer.ts';
-import { decodeLineage, lineageOf } from '../../cluster/replica/lineage.ts';
+import { decodeLineage, encodeLineage, lineageOf } from '../../cluster/replica/lineage.ts';
 import {
   isUnanswered,
   LeaderCalls,
@@ -56,7 +56,8 @@ const appliedSchema = v.object({
     field.bytes,
     v.check((result) => isRestore(result, decodeResult)),
   ),
-  lineage: field.lenient(field.decodedBy(decodeLineage)),
+  /** It is checked here, but stays encoded, because a local leader's response passes no decoder. */
+  lineage: field.lenient(v.pipe(field.decodedBy(decodeLineage), v.transform(encodeLineage))),
 });
 type Applied = Infer<typeof appliedSchema>;
 
@@ -132,7 +133,7 @@ export class RestoreHost implements RestoreBackend {
     if (response.type === 'blocked') return response;
     // Safety: the restore must close every partition, so the map must have all that were split from this one.
     const { map } = this.#ports;
-    const children = response.lineage?.children ?? [];
+    const children = decodeLineage(response.lineage)?.children ?? [];
     map.learnSplits(children);
     if ((map.partition(partition)?.splits ?? 0) < children.length)
       return blocked('this node does not know its split yet');
@@ -165,8 +166,12 @@ export class RestoreHost implements RestoreBackend {
     const request = { type: 'write', partition, body: Buffer.from(body) } as const;
     const outcome = await this.#ports.replicas.execute(partition, request, deadlineAt);
     const range = this.#ports.replicas.replica(partition)?.range();
-    if (outcome.type === 'done')
-      return range && { type: 'applied', result: encodeResult(outcome.result), ...lineageOf(range) };
+    if (outcome.type === 'done') {
+      if (range === undefined) return undefined;
+      const { lineage } = lineageOf(range);
+      const result = encodeResult(outcome.result);
+      return { type: 'applied', result, ...(lineage && { lineage: encodeLineage(lineage) }) };
+    }
     return 'detail' in outcome ? blocked(outcome.detail, outcome.type === 'disk_full') : undefined;
   }
 
@@ -210,7 +215,7 @@ export class RestoreHost implements RestoreBackend {
     const { map, metadata, replicas } = this.#ports;
     if (!metadata.loaded) return blocked('its leader is still starting');
     const changes = map.partitions.flatMap(({ id }) => {
-      const { epoch, incarnation, replicas, preferredLeader } = map.created(id) as PartitionDescriptor;
+      const { epoch, generation: incarnation, replicas, preferredLeader } = map.created(id) as PartitionDescriptor;
       const stored = metadata.partitions.get(id);
       const known = stored?.record ?? { id, epoch, incarnation, replicas, preferredLeader };
       const record = { type: 'partition', record: { ...known, incarnation: generation } } as const;
@@ -240,10 +245,10 @@ export class RestoreHost implements RestoreBackend {
  */
 function raiseGeneration(replica: Replica, { attempt, generation }: RaiseRequest): Done | Blocked {
   const record = replica.restoreRecord();
-  if (record.attempt > attempt || replica.configuration().configuration.incarnation >= generation) return done;
+  if (record.attempt > attempt || replica.configuration().configuration.generation >= generation) return done;
   const isIdle = replica.machineState().appliedIndex === replica.status().lastIndex;
   if (!isIdle || record.attempt < attempt || record.phase !== 'closed') return blocked('its log has entries in flight');
-  const result = replica.changeConfiguration({ type: 'raiseIncarnation', incarnation: generation });
+  const result = replica.changeConfiguration({ type: 'raiseGeneration', generation });
   return result.type === 'refused' ? blocked(result.reason) : done;
 }
 

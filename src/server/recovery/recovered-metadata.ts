@@ -46,7 +46,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
   const own = verdicts.find(({ partition }) => partition === metadataPartition);
   if (own === undefined || !('beginning' in own)) return undefined;
   const { beginning } = own;
-  const { incarnation, term } = beginning;
+  const { incarnation: generation, term } = beginning;
   // The recovered log already has every record up to this revision.
   const logRevision = own.type === 'empty' ? 0 : lastRevision(own.from);
   const records = [
@@ -58,7 +58,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
   const stamp = {
     logTime: own.type === 'empty' ? 0 : own.from.replica.logTime,
     rangeEpoch: map.initial.metadata.epoch,
-    incarnation,
+    generation,
   };
   const entries: Entry[] = [];
   const splits: Revised<SplitRecord>[] = [];
@@ -66,7 +66,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
   for (let at = 0; at < records.length; at += recordsPerEntry) {
     const some = records.slice(at, at + recordsPerEntry);
     const index = (beginning.index + 1 + entries.length) as LogIndex;
-    const revision = revisionOf(incarnation, index);
+    const revision = revisionOf(generation, index);
     for (const { type, record } of some) {
       if (type === 'node') change.nodes.push({ record, revision });
       if (type === 'partition') change.partitions.push({ record, revision });
@@ -80,7 +80,7 @@ export function recoveredMetadataOf(input: RecoveredMetadataInput): RecoveredMet
 }
 
 function lastRevision({ replica: { configuration, lastIndex } }: SurvivingReplica): number {
-  return revisionOf(configuration.incarnation, lastIndex);
+  return revisionOf(configuration.generation, lastIndex);
 }
 
 function itemOf(record: MetadataRecord) {
@@ -125,7 +125,7 @@ function partitionRecords({ map, verdicts }: RecoveredMetadataInput, logRevision
   return verdicts.flatMap((verdict): MetadataRecord[] => {
     const known = map.partition(verdict.partition);
     if (known === undefined) return [];
-    const { id, epoch, incarnation, preferredLeader } = known;
+    const { id, epoch, generation, preferredLeader } = known;
     if ('beginning' in verdict) {
       const { nodeId, replicaId, incarnation: own } = verdict.beginning;
       const replicas = [{ replicaId, nodeId }];
@@ -136,8 +136,8 @@ function partitionRecords({ map, verdicts }: RecoveredMetadataInput, logRevision
     const isSame = members === undefined || sameNodes(members, known.replicas);
     if (isSame && !missing.has(id)) return [];
     const record: PartitionRecord = isSame
-      ? { id, epoch, incarnation, replicas: known.replicas, preferredLeader }
-      : { id, epoch: epoch + 1, incarnation, replicas: members, preferredLeader };
+      ? { id, epoch, incarnation: generation, replicas: known.replicas, preferredLeader }
+      : { id, epoch: epoch + 1, incarnation: generation, replicas: members, preferredLeader };
     return [{ type: 'partition', record }];
   });
 }

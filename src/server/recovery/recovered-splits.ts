@@ -31,12 +31,12 @@ export function addUnrecordedSplits(map: LiveMap, surveys: readonly SurvivorInve
   const isAbandoned = (id: PartitionId): boolean => map.abandoned.some(({ child }) => child === id);
   for (const { partition: parent, split } of replicas) {
     if (isAbandoned(parent)) continue;
-    const { incarnation, preferredLeader, replicas: hosts } = map.partition(parent) as PartitionDescriptor;
+    const { generation, preferredLeader, replicas: hosts } = map.partition(parent) as PartitionDescriptor;
     for (const { partition, from, to } of split?.children ?? []) {
       const child = partition as PartitionId;
       if (map.created(child) !== undefined || isAbandoned(child)) continue;
       const initial = hosts.map(({ nodeId }, at) => ({ replicaId: (at + 1) as ReplicaId, nodeId }));
-      const created = { child, parent, from, to, incarnation, replicas: initial, preferredLeader };
+      const created = { child, parent, from, to, incarnation: generation, replicas: initial, preferredLeader };
       const record: SplitRecord = { ...created, phase: 'copy', sinceMs: 0 };
       map.merge({ nodes: [], partitions: [], splits: [{ record, revision: unrecordedRevision }] });
     }
@@ -163,10 +163,10 @@ interface RangeRecovery {
   readonly logTime: number;
 }
 
-function recoverEntry({ index, term, incarnation }: RecoveredReplica, recovery: RangeRecovery): Entry {
+function recoverEntry({ index, term, incarnation: generation }: RecoveredReplica, recovery: RangeRecovery): Entry {
   const { range, opens, abandoned, logTime } = recovery;
   // No generation is 0, so a watch that reaches this entry ends, and does not miss the child's earlier changes.
-  const unknown = { index: 0, revision: 0, start: { incarnation: 0, index: 0 } };
+  const unknown = { index: 0, revision: 0, start: { generation: 0, index: 0 } };
   const children = recovery.children.map(({ child, from, to }) => ({ partition: child, from, to, ...unknown }));
   const body = encodeCommand({
     type: 'split',
@@ -176,6 +176,6 @@ function recoverEntry({ index, term, incarnation }: RecoveredReplica, recovery: 
     children,
     ...(abandoned.length > 0 && { abandoned }),
   });
-  stampCommand(body, { logTime, rangeEpoch: range.epoch, incarnation });
+  stampCommand(body, { logTime, rangeEpoch: range.epoch, generation });
   return { index: (index + 1) as LogIndex, term, kind: EntryKind.command, body };
 }

@@ -17,7 +17,7 @@ import { decodeConfiguration } from '../../core/raft/configuration.ts';
 import { Configurations, isConfiguration, hasRemoved } from '../../core/raft/membership.ts';
 import type { Configuration, LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
 import { configurationOf } from '../../cluster/replica/initial-configuration.ts';
-import type { IdentityStore, PeerIncarnation } from '../../core/ports/identity.ts';
+import type { IdentityStore, PeerStart } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId, ReplicaDescriptor } from '../../core/ports/ids.ts';
 import type { QuarantineStore, Storage } from '../../core/ports/storage.ts';
 import { appliedSplit, splitOutcomesIn, withEntry, type SurveyedSplit } from './split-survey.ts';
@@ -138,8 +138,8 @@ export function mapOfBootstrap(founding: string): PartitionMap {
 }
 
 /** A fenced peer is recorded with a fictitious start in its next membership, which must not be counted. */
-function lastMembership({ incarnation, nonce }: PeerIncarnation): number {
-  return membershipOf(incarnation) - (nonce === givenUpNonce ? 1 : 0);
+function lastMembership({ startCount, nonce }: PeerStart): number {
+  return membershipOf(startCount) - (nonce === givenUpNonce ? 1 : 0);
 }
 
 /** The replica that this node would run if it were started. */

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import { asError } from '../../base/errors.ts';
 import { defaults } from '../../config/config.ts';
-import { encodeMapChange, givenUpNonce, incarnationOf, metadataPartition } from '../../cluster/map/records.ts';
+import { encodeMapChange, givenUpNonce, baseStartCount, metadataPartition } from '../../cluster/map/records.ts';
 import { encodeConfiguration } from '../../core/raft/configuration.ts';
 import { EntryKind, type Entry } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -84,8 +84,8 @@ async function openDisk(directory: string, identity: OpenIdentity): Promise<Disk
   const fail = (error: unknown): void => reject(asError(error));
   // Only writers await this. Without a write, the failure does not matter.
   failed.catch(() => undefined);
-  const { incarnation } = identity.identity();
-  const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation, onFailure: fail });
+  const { startCount } = identity.identity();
+  const storage = await openLevelStorage({ directory, config: defaults.storage, startCount, onFailure: fail });
   return { storage, failed };
 }
 
@@ -137,10 +137,10 @@ class StoppedNode implements Survivor {
     // Fence the lost nodes. One that returns with its old data learns that it is stale before it takes part in any
     // group (`server/node/lifecycle/stale-copy.ts`).
     for (const { nodeId, stay } of lost) {
-      const incarnation = incarnationOf(stay + 1);
+      const startCount = baseStartCount(stay + 1);
       const seen = this.#identity.peer(nodeId as NodeId);
-      if (seen !== undefined && seen.incarnation > incarnation) continue;
-      this.#identity.savePeer(nodeId as NodeId, { incarnation, nonce: givenUpNonce });
+      if (seen !== undefined && seen.startCount > startCount) continue;
+      this.#identity.savePeer(nodeId as NodeId, { startCount, nonce: givenUpNonce });
     }
     // The operator chose this directory, so the node must not wait for the lost nodes to vouch for a copy.
     this.#identity.markStopped();

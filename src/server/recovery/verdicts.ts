@@ -16,6 +16,7 @@ export interface RecoveredReplica {
   readonly partition: PartitionId;
   readonly nodeId: NodeId;
   readonly replicaId: ReplicaId;
+  /** Its generation. The field's name is part of the hash that names a plan (`decide.ts`). */
   readonly incarnation: number;
   /** The index and term of the new configuration entry. */
   readonly index: LogIndex;
@@ -123,8 +124,8 @@ function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefi
     )) as ReplicaId;
   // A child continues its parent's revisions, and may not have taken its generation yet.
   const parents = surveys.flatMap((survey) => survey.replicas.filter((one) => one.partition === partition.parent));
-  const generations = [...replicas, ...parents].map(({ configuration }) => configuration.incarnation);
-  const known = Math.max(partition.incarnation, ...generations);
+  const generations = [...replicas, ...parents].map(({ configuration }) => configuration.generation);
+  const known = Math.max(partition.generation, ...generations);
   // Every earlier recovery also added `termGap`, even if no survivor knows the resulting terms.
   const term = (Math.max((known - 1) * termGap, ...replicas.map(({ currentTerm }) => currentTerm)) + termGap) as Term;
   const nodeId = from?.nodeId ?? leastLoadedNode(input);
@@ -141,7 +142,7 @@ function recoveredReplicaOf(input: VerdictInput, from: SurvivingReplica | undefi
       votersOutgoing: [],
       learners: [],
       replicaIdMax: replicaId,
-      incarnation: known + 1,
+      generation: known + 1,
       hosts,
     },
   };

@@ -85,9 +85,9 @@ async function verify({ to: directory, owner: { nodeId, clusterName } }: CopyOpt
     identity.map();
     openQuarantineStore(directory);
     const failures: unknown[] = [];
-    const { incarnation } = identity.identity();
+    const { startCount } = identity.identity();
     const onFailure = (error: unknown): void => void failures.push(error);
-    const storage = await openLevelStorage({ directory, config: defaults.storage, incarnation, onFailure });
+    const storage = await openLevelStorage({ directory, config: defaults.storage, startCount, onFailure });
     await storage.close();
     if (failures.length > 0) throw failures[0];
     identity.markStopped();

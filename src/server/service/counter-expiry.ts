@@ -130,7 +130,7 @@ function permanentCounters(
       counters.delete(name);
       continue;
     }
-    const version = { incarnation: written.incarnation, revision: written.revision };
+    const version = { generation: written.generation, revision: written.revision };
     const counter = counters.get(name);
     if (counter !== undefined) {
       counter.version = version;

@@ -245,7 +245,7 @@ export class RaftChecker {
 
   /** The generation of the group's committed configuration. A restore raises it. */
   generation(id: PartitionId): number {
-    return this.#partition(id).committedConfiguration.content.incarnation;
+    return this.#partition(id).committedConfiguration.content.generation;
   }
 
   /** The group's newest committed configuration, and then the uncommitted ones that may follow it. */

@@ -207,8 +207,8 @@ export class SplitChecker {
 }
 
 function describe({ record }: Extract<StateWrite, { type: 'put' }>): string {
-  const { value, contentType, revision, incarnation, expiresAt } = record;
-  return JSON.stringify({ value: textOf(value), contentType, revision, incarnation, expiresAt });
+  const { value, contentType, revision, generation, expiresAt } = record;
+  return JSON.stringify({ value: textOf(value), contentType, revision, generation, expiresAt });
 }
 
 function violation(partition: PartitionId, what: string): Violation {

@@ -2,7 +2,7 @@
 import type { Mutant } from './patch.ts';
 
 export const restoreMutants = {
-  'restore-same-incarnation': {
+  'restore-same-generation': {
     description: "A restore continues in the backup's own generation, whose revisions the source has already issued.",
     storyOnly: true,
     edits: [

@@ -181,8 +181,8 @@ export class Requests {
     const { revision } = condition;
     if (revision === null) return { match: undefined, noneMatch: 'any' };
     if (revision === 'any') return { match: 'any', noneMatch: undefined };
-    const incarnation = this.seen.get(key)?.version.incarnation ?? 0;
-    return { match: [{ revision, incarnation }], noneMatch: undefined };
+    const generation = this.seen.get(key)?.version.generation ?? 0;
+    return { match: [{ revision, generation }], noneMatch: undefined };
   }
 
   #value(): string {

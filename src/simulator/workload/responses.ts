@@ -48,16 +48,16 @@ export function remember(requests: Requests, { parts, otherwise }: ClientRequest
   for (const [index, one] of resultsOf(result).entries()) {
     const part = request[index] as Part;
     if (one.type === 'put') {
-      const { revision, incarnation } = one;
-      requests.seen.set(part.key, { version: { revision, incarnation }, value: part.input ?? undefined });
+      const { revision, generation } = one;
+      requests.seen.set(part.key, { version: { revision, generation }, value: part.input ?? undefined });
     } else if (one.type === 'value') see(part.key, one.record);
     else if (one.type === 'not_found') requests.seen.delete(part.key);
   }
 
   function see(key: string, record: ValueRecord | undefined): void {
     if (record === undefined) return void requests.seen.delete(key);
-    const { revision, incarnation, value } = record;
-    requests.seen.set(key, { version: { revision, incarnation }, value: Buffer.from(value).toString() });
+    const { revision, generation, value } = record;
+    requests.seen.set(key, { version: { revision, generation }, value: Buffer.from(value).toString() });
   }
 }
 

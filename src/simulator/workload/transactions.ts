@@ -152,8 +152,8 @@ function versionOf({ etag }: StoreEntry): Version | undefined {
 
 function entryOf(key: string, record: ValueRecord | undefined): StoreEntry {
   if (record === undefined) return { key, value: undefined, etag: undefined };
-  const { value, incarnation, revision } = record;
-  return { key, value: Buffer.from(value).toString(), etag: JSON.stringify({ incarnation, revision }) };
+  const { value, generation, revision } = record;
+  return { key, value: Buffer.from(value).toString(), etag: JSON.stringify({ generation, revision }) };
 }
 
 /** Undefined if the request cannot have this response. */

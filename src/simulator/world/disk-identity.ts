@@ -2,7 +2,7 @@ import type {
   FormationState,
   IdentityStore,
   NodeIdentity,
-  PeerIncarnation,
+  PeerStart,
   StoredLevels,
 } from '../../core/ports/identity.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -10,17 +10,17 @@ import { floorLevel } from '../../core/feature-levels.ts';
 
 /** The content of identity.json, except the nonce, which is new at each start. */
 export interface IdentityContent {
-  readonly incarnation: number;
+  readonly startCount: number;
   readonly formation: FormationState;
   readonly levels: StoredLevels;
   readonly authPromised: boolean;
-  readonly peers: ReadonlyMap<NodeId, PeerIncarnation>;
+  readonly peers: ReadonlyMap<NodeId, PeerStart>;
   /** As JSON. */
   readonly map: string | undefined;
 }
 
 export const newIdentity: IdentityContent = {
-  incarnation: 0,
+  startCount: 0,
   formation: { phase: 'unformed' },
   levels: { promised: floorLevel, active: floorLevel },
   authPromised: false,
@@ -34,7 +34,7 @@ export class SimIdentity implements IdentityStore {
   readonly #save: (content: IdentityContent) => void;
   #content: IdentityContent;
 
-  /** Durably increments the incarnation. */
+  /** Durably increments the start count. */
   constructor(options: {
     readonly self: Pick<NodeIdentity, 'nodeId' | 'clusterName' | 'nonce'>;
     readonly stored: IdentityContent;
@@ -43,16 +43,16 @@ export class SimIdentity implements IdentityStore {
     const { self, stored, save } = options;
     this.#self = self;
     this.#save = save;
-    this.#content = { ...stored, incarnation: stored.incarnation + 1 };
+    this.#content = { ...stored, startCount: stored.startCount + 1 };
     save(this.#content);
   }
 
   identity(): NodeIdentity {
-    const { incarnation, formation } = this.#content;
-    return { ...this.#self, incarnation, formation };
+    const { startCount, formation } = this.#content;
+    return { ...this.#self, startCount, formation };
   }
 
-  peer(nodeId: NodeId): PeerIncarnation | undefined {
+  peer(nodeId: NodeId): PeerStart | undefined {
     return this.#content.peers.get(nodeId);
   }
 
@@ -76,8 +76,8 @@ export class SimIdentity implements IdentityStore {
     this.#change({ authPromised });
   }
 
-  savePeer(nodeId: NodeId, { incarnation, nonce }: PeerIncarnation): void {
-    this.#change({ peers: new Map(this.#content.peers).set(nodeId, { incarnation, nonce }) });
+  savePeer(nodeId: NodeId, { startCount, nonce }: PeerStart): void {
+    this.#change({ peers: new Map(this.#content.peers).set(nodeId, { startCount, nonce }) });
   }
 
   map(): unknown {
@@ -89,8 +89,8 @@ export class SimIdentity implements IdentityStore {
     this.#change({ map: JSON.stringify(map) });
   }
 
-  recordJoin(formation: FormationState, incarnation: number, levels: StoredLevels, authPromised: boolean): void {
-    this.#change({ formation, levels, authPromised, incarnation: Math.max(incarnation, this.#content.incarnation) });
+  recordJoin(formation: FormationState, startCount: number, levels: StoredLevels, authPromised: boolean): void {
+    this.#change({ formation, levels, authPromised, startCount: Math.max(startCount, this.#content.startCount) });
   }
 
   #change(change: Partial<IdentityContent>): void {

@@ -53,7 +53,7 @@ export interface DiskFaults {
 
 /** An event for the trace. The listener adds the time. */
 export type DiskEvent =
-  | { readonly type: 'open'; readonly incarnation: number; readonly log: number; readonly state: number }
+  | { readonly type: 'open'; readonly startCount: number; readonly log: number; readonly state: number }
   /** A batch was submitted. `checksum` is the CRC-32 of its keys and values. */
   | {
       readonly type: 'write';
@@ -154,8 +154,8 @@ export class SimDisk {
         if (!isDead()) this.#identity = content;
       },
     });
-    const { incarnation } = this.#identity;
-    this.#emit({ type: 'open', incarnation, log: log.batches(), state: state.batches() });
+    const { startCount } = this.#identity;
+    this.#emit({ type: 'open', startCount, log: log.batches(), state: state.batches() });
     return { databases, highWater: this.#mark.open(isDead), identity };
   }
 

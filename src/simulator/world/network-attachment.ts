@@ -68,8 +68,8 @@ export class Attachment {
   }
 
   hello(to: NodeId): Hello {
-    const { nodeId, featureLevel, incarnation, nonce } = this.endpoint.binding.self;
-    return { lane: 'main', featureLevel, clusterId: this.clusterId, nodeId, to, incarnation, nonce };
+    const { nodeId, featureLevel, startCount, nonce } = this.endpoint.binding.self;
+    return { lane: 'main', featureLevel, clusterId: this.clusterId, nodeId, to, startCount, nonce };
   }
 
   /** The checks of the real handshake: the peer is in the same cluster and is not running on a stale directory. */

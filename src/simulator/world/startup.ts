@@ -47,7 +47,7 @@ export async function startUp(startup: Startup): Promise<void> {
     databases: { log: machine.database(databases.log), state: machine.database(databases.state) },
     highWater,
     config: config.storage,
-    incarnation: identity.identity().incarnation,
+    startCount: identity.identity().startCount,
     after: (delayMs, callback) => clock.after(delayMs, callback),
     afterTurn: schedule,
     snapshotResumeMs: config.snapshots.resumeMs,

@@ -21,7 +21,7 @@ export function encodeExpiryEntry(scratch: Scratch, place: Place, expiring: Expi
   const keyEnd = writeTimedKey(bytes, place, expiryPrefix, expiring.expiresAt, expiring.key);
   bytes[keyEnd] = version;
   writeU64(bytes, expiring.revision, keyEnd + 1);
-  writeU32(bytes, expiring.incarnation, keyEnd + 9);
+  writeU32(bytes, expiring.generation, keyEnd + 9);
   return seal(bytes, keyEnd, keyEnd + contentBytes);
 }
 
@@ -29,5 +29,5 @@ export function decodeExpiryEntry(key: Buffer, value: Buffer): ExpiringKey {
   const what = (): string => 'expiry index entry';
   unseal(key, value, contentBytes, what);
   const { at: expiresAt, name } = decodeTimedKey(key, expiryPrefix, what);
-  return { key: name, expiresAt, revision: readU64(value, 1), incarnation: readU32(value, 9) };
+  return { key: name, expiresAt, revision: readU64(value, 1), generation: readU32(value, 9) };
 }

@@ -50,7 +50,7 @@ export interface SequenceRecord {
   /** The oldest sequence record that remains after this batch. */
   readonly firstSequence: number;
   /** The start counter of the node when it wrote the batch. */
-  readonly incarnation: number;
+  readonly startCount: number;
   /** The size of the batch's keys and values, excluding this record. */
   readonly batchBytes: number;
   readonly previousChecksum: number;
@@ -146,18 +146,18 @@ export function decodeLogStart(key: Buffer, value: Buffer): LogStart {
 }
 
 export function encodeSequence(scratch: Scratch, record: SequenceRecord): EncodedRecord {
-  const fields = [record.firstSequence, record.incarnation, record.batchBytes, record.previousChecksum];
+  const fields = [record.firstSequence, record.startCount, record.batchBytes, record.previousChecksum];
   return encodeNumbers(scratch, nodePartition, RecordKind.batchSequence, fields, { index: record.sequence });
 }
 
 export function decodeSequence(key: Buffer, value: Buffer): SequenceRecord & { readonly checksum: number } {
   const sequence: number = indexOfKey(key);
-  const [firstSequence = 0, incarnation = 0, batchBytes = 0, previousChecksum = 0] = decodeNumbers(
+  const [firstSequence = 0, startCount = 0, batchBytes = 0, previousChecksum = 0] = decodeNumbers(
     key,
     value,
     4,
     () => `batch sequence ${sequence}`,
   );
   const checksum = readU32(value, value.length - checksumBytes);
-  return { sequence, firstSequence, incarnation, batchBytes, previousChecksum, checksum };
+  return { sequence, firstSequence, startCount, batchBytes, previousChecksum, checksum };
 }

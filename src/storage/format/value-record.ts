@@ -46,7 +46,7 @@ export function encodeValue(
   bytes[offset + 1] =
     (record.expiresAt === 0 ? 0 : ValueFlag.expiresAt) | (typeBytes === 0 ? 0 : ValueFlag.contentType);
   writeU64(bytes, record.revision, offset + 2);
-  writeU32(bytes, record.incarnation, offset + 10);
+  writeU32(bytes, record.generation, offset + 10);
   offset += valueHeaderBytes;
   if (record.expiresAt !== 0) {
     writeU64(bytes, record.expiresAt, offset);
@@ -100,7 +100,7 @@ export function decodeValue(key: Buffer, value: Buffer): ValueRecord {
     value: viewOf(value, offset, contentEnd),
     contentType,
     revision: readU64(value, 2),
-    incarnation: readU32(value, 10),
+    generation: readU32(value, 10),
     expiresAt,
   };
 }

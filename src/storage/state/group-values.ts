@@ -127,8 +127,8 @@ export class GroupValues {
   cachedHeader(key: Uint8Array): ValueRecord | undefined {
     const header = this.#headers.get(this.#cacheGroup, key);
     if (header === undefined || header === 'absent') return undefined;
-    const { revision, incarnation, expiresAt } = header;
-    return { value: noBytes, contentType: '', revision, incarnation, expiresAt };
+    const { revision, generation, expiresAt } = header;
+    return { value: noBytes, contentType: '', revision, generation, expiresAt };
   }
 
   range(range: ValueRange): Promise<ValuePage> {
@@ -284,8 +284,8 @@ export class GroupValues {
   *#stagedExpiries(): Iterable<ExpiringKey> {
     for (const [name, { record }] of this.#overlay ?? []) {
       if (record === undefined || record.expiresAt === 0) continue;
-      const { expiresAt, revision, incarnation } = record;
-      yield { key: keyOfOverlay(name), expiresAt, revision, incarnation };
+      const { expiresAt, revision, generation } = record;
+      yield { key: keyOfOverlay(name), expiresAt, revision, generation };
     }
   }
 }
@@ -314,10 +314,10 @@ function encodeWrite(
     return key.length;
   }
   const bytes = putRecord(batch, encodeValue(scratch, partition, area, key, write.record));
-  const { expiresAt, revision, incarnation } = write.record;
+  const { expiresAt, revision, generation } = write.record;
   if (expiresAt === 0) return bytes;
   return (
-    bytes + putRecord(batch, encodeExpiryEntry(scratch, { partition, area }, { key, expiresAt, revision, incarnation }))
+    bytes + putRecord(batch, encodeExpiryEntry(scratch, { partition, area }, { key, expiresAt, revision, generation }))
   );
 }
 

@@ -46,8 +46,8 @@ const splitsPerInsert = 4;
 /** A cache that has overflowed is filled again once it holds only this share of the keys that it held then. */
 const refillsAt = 0.9;
 
-export function headerOf({ value, revision, incarnation, expiresAt }: ValueRecord): RecordHeader {
-  return new Header(value.length, revision, incarnation, expiresAt);
+export function headerOf({ value, revision, generation, expiresAt }: ValueRecord): RecordHeader {
+  return new Header(value.length, revision, generation, expiresAt);
 }
 
 /**
@@ -57,13 +57,13 @@ export function headerOf({ value, revision, incarnation, expiresAt }: ValueRecor
 class Header implements RecordHeader {
   declare readonly valueBytes: number;
   declare readonly revision: number;
-  declare readonly incarnation: number;
+  declare readonly generation: number;
   declare readonly expiresAt: number;
 
-  constructor(valueBytes: number, revision: number, incarnation: number, expiresAt: number) {
+  constructor(valueBytes: number, revision: number, generation: number, expiresAt: number) {
     this.valueBytes = valueBytes;
     this.revision = revision;
-    this.incarnation = incarnation;
+    this.generation = generation;
     this.expiresAt = expiresAt;
   }
 }
@@ -163,11 +163,11 @@ export class HeaderCache {
     const high = this.#word(at + Word.high);
     const revision = this.#word(at + Word.revision) + (high >>> 16) * 2 ** 32;
     if (revision === 0) return 'absent';
-    const incarnation = this.#generations[size >>> 24] as number;
+    const generation = this.#generations[size >>> 24] as number;
     return new Header(
       size % sizeEnd,
-      incarnation < 0 ? revisionOf(-incarnation, revision) : revision,
-      Math.abs(incarnation),
+      generation < 0 ? revisionOf(-generation, revision) : revision,
+      Math.abs(generation),
       this.#word(at + Word.expiresAt) + (high & 0xffff) * 2 ** 32,
     );
   }
@@ -221,11 +221,11 @@ export class HeaderCache {
       words.fill(0, at + Word.revision, at + restWords);
       return;
     }
-    const { valueBytes, incarnation, expiresAt } = known;
+    const { valueBytes, generation, expiresAt } = known;
     // From generation 17 on, revisions are too large. The log index is kept instead, marked by a negative generation.
-    const index = known.revision < numberEnd ? 0 : known.revision - revisionOf(incarnation, 0);
+    const index = known.revision < numberEnd ? 0 : known.revision - revisionOf(generation, 0);
     const revision = index > 0 ? index : known.revision;
-    const number = this.#numberOf(index > 0 ? -incarnation : incarnation);
+    const number = this.#numberOf(index > 0 ? -generation : generation);
     if (revision >= numberEnd || expiresAt >= numberEnd || valueBytes >= sizeEnd || number === unknown) {
       words[at + Word.size] = unknown * sizeEnd;
       return;
@@ -237,10 +237,10 @@ export class HeaderCache {
   }
 
   /** Maps a generation to a one-byte number. A node's groups have few distinct generations. */
-  #numberOf(incarnation: number): number {
-    const known = this.#generations.indexOf(incarnation);
+  #numberOf(generation: number): number {
+    const known = this.#generations.indexOf(generation);
     if (known >= 0) return known;
-    return this.#generations.length === unknown ? unknown : this.#generations.push(incarnation) - 1;
+    return this.#generations.length === unknown ? unknown : this.#generations.push(generation) - 1;
   }
 
   /** The offset of the entry for the key that was hashed last, or -1. */

@@ -89,6 +89,6 @@ async function read(scans: HeaderScans, { from, to, ...size }: Omit<SurveyReques
   return { from, to: moreAfter === undefined ? to : `${overlayKey(moreAfter)}\0`, keys: values.map(namedHeaderOf) };
 }
 
-function namedHeaderOf({ key, record: { revision, incarnation, expiresAt }, valueBytes = 0 }: KeyValue): NamedHeader {
-  return { name: overlayKey(key), header: { valueBytes, revision, incarnation, expiresAt } };
+function namedHeaderOf({ key, record: { revision, generation, expiresAt }, valueBytes = 0 }: KeyValue): NamedHeader {
+  return { name: overlayKey(key), header: { valueBytes, revision, generation, expiresAt } };
 }

@@ -171,8 +171,8 @@ export class Page {
   }
 
   /** Like `add`, for a page without values. */
-  addHeader(key: Buffer, { valueBytes, revision, incarnation, expiresAt }: RecordHeader): boolean {
-    return this.add(key, { value: noBytes, contentType: '', revision, incarnation, expiresAt }, valueBytes);
+  addHeader(key: Buffer, { valueBytes, revision, generation, expiresAt }: RecordHeader): boolean {
+    return this.add(key, { value: noBytes, contentType: '', revision, generation, expiresAt }, valueBytes);
   }
 
   /** Returns false, without adding the record, if the page is full. The first value always fits. */
@@ -204,9 +204,9 @@ export class Page {
     return this.#unusedBytes <= unusedBytesMax;
   }
 
-  #addExpired(key: Buffer, { revision, incarnation, expiresAt }: ValueRecord, valueBytes: number): boolean {
+  #addExpired(key: Buffer, { revision, generation, expiresAt }: ValueRecord, valueBytes: number): boolean {
     if (this.#expired.length >= this.#range.expiredMax) return false;
-    this.#expired.push({ key, revision, incarnation, expiresAt });
+    this.#expired.push({ key, revision, generation, expiresAt });
     this.charge(valueBytes);
     return true;
   }
@@ -238,8 +238,8 @@ export class Page {
 }
 
 function withoutValue(record: ValueRecord, { markLeased }: ValueRange): ValueRecord {
-  const { contentType, revision, incarnation, expiresAt } = record;
-  return { value: noBytes, contentType: markLeased === true ? contentType : '', revision, incarnation, expiresAt };
+  const { contentType, revision, generation, expiresAt } = record;
+  return { value: noBytes, contentType: markLeased === true ? contentType : '', revision, generation, expiresAt };
 }
 
 const noBytes = Buffer.alloc(0);

@@ -44,7 +44,7 @@ export class ValueCache {
   get(
     group: number,
     key: Uint8Array,
-    { valueBytes, revision, incarnation, expiresAt }: RecordHeader,
+    { valueBytes, revision, generation, expiresAt }: RecordHeader,
   ): ValueRecord | undefined {
     const slot = this.#find(group, key, revision);
     if (slot < 0) return undefined;
@@ -53,7 +53,7 @@ export class ValueCache {
     const typeBytes = this.#fields.getUint16(slot + Field.typeBytes);
     const typeAt = from + valueBytes;
     const contentType = typeBytes === 0 ? '' : this.#bytes.toString('utf8', typeAt, typeAt + typeBytes);
-    return { value, contentType, revision, incarnation, expiresAt };
+    return { value, contentType, revision, generation, expiresAt };
   }
 
   has(group: number, key: Uint8Array, { revision }: RecordHeader): boolean {

@@ -29,7 +29,7 @@ async function slowNode(keysPerPartition: readonly number[]) {
   toClose.push(front);
   const left = [...keysPerPartition];
   const state = { nowMs: 0, inFlight: 0, inFlightMax: 0, failAt: -1, url: front.baseUrl, left };
-  const record = { value: Buffer.alloc(0), contentType: '', revision: 1, incarnation: 1, expiresAt: 0 };
+  const record = { value: Buffer.alloc(0), contentType: '', revision: 1, generation: 1, expiresAt: 0 };
   front.node.nowMs = () => state.nowMs;
   front.node.partitions = () => left.map((_, at) => (at + 1) as PartitionId);
   front.node.execute = async (request, { deadlineAt }) => {
@@ -52,7 +52,7 @@ async function slowNode(keysPerPartition: readonly number[]) {
         .slice(2),
     );
     left[at] = (left[at] ?? 0) - 1;
-    const result = { type: 'batch', results: [{ type: 'deleted', revision: 2, incarnation: 1 }] } as const;
+    const result = { type: 'batch', results: [{ type: 'deleted', revision: 2, generation: 1 }] } as const;
     return { type: 'done', origin: localOrigin, result, logTime: 0, replayed: false };
   };
   return state;

@@ -8,7 +8,7 @@ test('a transaction that runs out of time says that its scans could not be check
   const front = await startFront();
   onTestFinished(() => front.close());
   const execute = front.node.execute.bind(front.node);
-  const point = { incarnation: 1, index: 0 };
+  const point = { generation: 1, index: 0 };
   front.node.execute = async (request, options) => {
     if (request.type === 'unchanged') return { type: 'point', origin: localOrigin, point, verdict: 'too_old' };
     const outcome = await execute(request, options);

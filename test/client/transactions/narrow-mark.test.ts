@@ -12,7 +12,7 @@ type Bounds = readonly [from: string, to?: string];
 
 function markOf([from, to]: Bounds, partitions?: readonly number[]): string {
   const bounds = { from: Buffer.from(from), to: to === undefined ? undefined : Buffer.from(to) };
-  const positions = [{ incarnation: 1, index: 300, expiresAt: 5000 }];
+  const positions = [{ generation: 1, index: 300, expiresAt: 5000 }];
   return formatMark({ ...bounds, cluster: 7, positions, ...(partitions && { partitions }) });
 }
 

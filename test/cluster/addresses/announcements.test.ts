@@ -62,7 +62,7 @@ test('the handshake of a new start ends the announcement of the previous one', (
   const { verifyHello } = transportBinding(node as never, () => listeners as never);
   world.meet(5);
   world.announce(5, 'new');
-  const hello = { nodeId: n2, clusterId: 'c'.repeat(32), incarnation: 6, nonce: 'start 6' };
+  const hello = { nodeId: n2, clusterId: 'c'.repeat(32), startCount: 6, nonce: 'start 6' };
   expect(verifyHello(hello as never)).toBeUndefined();
   expect(map.node(n2)?.peer).toBe(recorded);
 });

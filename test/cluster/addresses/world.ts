@@ -38,8 +38,8 @@ export class AnnouncementWorld {
   }
 
   /** A handshake verifies this start of a peer. */
-  meet(incarnation: number, peer = n2): void {
-    this.identity.savePeer(peer, { incarnation, nonce: `start ${incarnation}` });
+  meet(startCount: number, peer = n2): void {
+    this.identity.savePeer(peer, { startCount, nonce: `start ${startCount}` });
     this.announcements.dropOutdated();
   }
 

@@ -112,7 +112,7 @@ export class FoundingWorld {
     const identity = (): NodeIdentity => ({
       nodeId: founder.nodeId,
       clusterName: 'test',
-      incarnation: founder.starts,
+      startCount: founder.starts,
       nonce,
       formation: founder.disk,
     });

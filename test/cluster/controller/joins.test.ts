@@ -1,7 +1,7 @@
 /** Which nodes may join, and how a wiped node is first removed from its groups. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { Joins } from '../../../src/cluster/controller/members/joins.ts';
-import { incarnationOf } from '../../../src/cluster/map/records.ts';
+import { baseStartCount } from '../../../src/cluster/map/records.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { addition, JoinsWorld } from './joins-world.ts';
 import { clusterId, Joiner, levels } from '../metadata/metadata-world.ts';
@@ -167,7 +167,7 @@ describe('a new node', () => {
     const joiner = await world.asked();
     for (const state of [
       { phase: 'member', clusterId: 'd'.repeat(32), incarnation: 9, levels },
-      { phase: 'member', clusterId, incarnation: incarnationOf(0), levels },
+      { phase: 'member', clusterId, incarnation: baseStartCount(0), levels },
     ] as const) {
       joiner.state = state;
       await world.step();
@@ -284,7 +284,7 @@ describe('a wiped member', () => {
   test('is not recorded as up if it returns with the data of its previous membership', async () => {
     const joiner = await world.asked('n3');
     await world.purge();
-    joiner.state = { phase: 'member', clusterId, incarnation: incarnationOf(0) + 5, levels };
+    joiner.state = { phase: 'member', clusterId, incarnation: baseStartCount(0) + 5, levels };
     await world.step();
     expect(world.known('n3')?.standing).toBe('joining');
   });

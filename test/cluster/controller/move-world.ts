@@ -27,7 +27,7 @@ export function configurationOf({ voters, outgoing = {}, learners = {} }: ViewPa
   const ids = (of: Hosts): ReplicaId[] => Object.keys(of).map((id) => Number(id) as ReplicaId);
   const replicaIdMax = Math.max(0, ...hosts.keys()) as ReplicaId;
   const members = { voters: ids(voters), votersOutgoing: ids(outgoing), learners: ids(learners) };
-  return { ...members, replicaIdMax, incarnation: 1, hosts };
+  return { ...members, replicaIdMax, generation: 1, hosts };
 }
 
 export function viewOf(parts: ViewParts): GroupView {
@@ -103,7 +103,7 @@ export class FakeGroup {
       expect(this.learners.delete(change.replicaId), 'only learners are removed like that').toBe(true);
       return;
     }
-    if (change.type === 'raiseIncarnation') throw new Error('a move never raises the generation');
+    if (change.type === 'raiseGeneration') throw new Error('a move never raises the generation');
     const before = new Map([...this.voters, ...this.learners]);
     for (const id of change.voters) {
       if (this.voters.has(id)) continue;

@@ -43,7 +43,7 @@ const without = {
   votersOutgoing: [],
   learners: [],
   replicaIdMax: 6 as ReplicaId,
-  incarnation: 1,
+  startCount: 1,
   hosts: new Map([
     [leader, n2],
     [6 as ReplicaId, 'n3'],
@@ -77,7 +77,7 @@ class World {
       replicaLimits: partitionLimits({ config, isAuto: false, map: world.map, activeLevel: 6 }),
       map: world.map,
       nodeId: n1,
-      incarnation: 1,
+      startCount: 1,
       storage: world.storage,
       transport: {
         // Ignores the messages of the metadata group, which is hosted here too.
@@ -377,7 +377,7 @@ test('or that its successor knows to be removed, since an empty new member knows
   const world = await removedWorld();
   world.receive('Heartbeat', 7);
   const learners = [7 as ReplicaId];
-  const members = { voters: [leader], votersOutgoing: [], learners, replicaIdMax: 9 as ReplicaId, incarnation: 1 };
+  const members = { voters: [leader], votersOutgoing: [], learners, replicaIdMax: 9 as ReplicaId, generation: 1 };
   const hosts = new Map([
     [leader, 'n2'],
     [7 as ReplicaId, 'n1'],

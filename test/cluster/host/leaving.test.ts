@@ -6,7 +6,7 @@ import { serveNow, type Subsystem } from '../../network/rpc/serve.ts';
 /** Knows the start `newest` of n2, and no start of any other node. */
 function setUp(): { readonly node: Subsystem; readonly left: NodeId[] } {
   const left: NodeId[] = [];
-  const identity = { peer: (peer: NodeId) => (peer === 'n2' ? { incarnation: 1, nonce: 'newest' } : undefined) };
+  const identity = { peer: (peer: NodeId) => (peer === 'n2' ? { startCount: 1, nonce: 'newest' } : undefined) };
   return { node: { register: (server) => registerLeaving(server, identity, (peer) => left.push(peer)) }, left };
 }
 

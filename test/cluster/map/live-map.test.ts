@@ -63,7 +63,7 @@ describe('merging records', () => {
     const before = map.partition(id(3));
     map.merge(ofPartitions([partitionRecord(3, 2, ['n4', 'n2']), 6]));
     const after = map.partition(id(3));
-    expect(after).toEqual({ ...before, ...partitionRecord(3, 2, ['n4', 'n2']) });
+    expect(after).toEqual({ ...before, ...partitionRecord(3, 2, ['n4', 'n2']), incarnation: undefined });
     expect(map.partitionOf(before?.from ?? -1)).toBe(after);
     expect(map.partitions.filter((one) => one.id !== id(3))).toEqual(
       founding.partitions.filter((one) => one.id !== id(3)),
@@ -73,7 +73,7 @@ describe('merging records', () => {
   test('the metadata group moves like any other', () => {
     const map = new LiveMap(founding);
     map.merge(ofPartitions([partitionRecord(0, 2, ['n4']), 6]));
-    expect(map.metadata).toEqual({ ...founding.metadata, ...partitionRecord(0, 2, ['n4']) });
+    expect(map.metadata).toEqual({ ...founding.metadata, ...partitionRecord(0, 2, ['n4']), incarnation: undefined });
     expect(map.partitions).toEqual(founding.partitions);
   });
 

@@ -22,7 +22,7 @@ test('twelve partitions on three nodes have equal ranges, and each node holds al
   const map = buildPartitionMap(bootstrap(3));
   expect(map.epoch).toBe(1);
   expect(map.partitions.map(({ id }) => id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]);
-  expect(map.partitions[0]).toMatchObject({ from: 0, to: 357_913_940, epoch: 1, incarnation: 1 });
+  expect(map.partitions[0]).toMatchObject({ from: 0, to: 357_913_940, epoch: 1, generation: 1 });
   expect(map.partitions[11]).toMatchObject({ from: 3_937_053_354, to: 4_294_967_295 });
   for (const { replicas } of map.partitions) expect(replicas.map(({ replicaId }) => replicaId)).toEqual([1, 2, 3]);
   expect(counts(map, 'replicas')).toEqual([12, 12, 12]);

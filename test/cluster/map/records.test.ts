@@ -5,7 +5,7 @@ import {
   decodeRecord,
   encodeMapChange,
   encodeRecord,
-  incarnationOf,
+  baseStartCount,
   keyOfRecord,
   MetadataFormatError,
   replicasOf,
@@ -185,7 +185,7 @@ test('the members of a configuration are listed with their hosts', () => {
   ]);
 });
 
-test('the incarnations of a stay exceed those of earlier stays', () => {
-  expect(incarnationOf(0)).toBe(0);
-  expect(incarnationOf(2) - incarnationOf(1)).toBeGreaterThan(1_000_000);
+test('the start counts of a stay exceed those of earlier stays', () => {
+  expect(baseStartCount(0)).toBe(0);
+  expect(baseStartCount(2) - baseStartCount(1)).toBeGreaterThan(1_000_000);
 });

@@ -11,7 +11,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { joinApprovalRpc, type JoinApproval } from '../../../src/cluster/controller/members/join-messages.ts';
 import { emptyNodeSpace } from '../../../src/cluster/snapshot/node-space.ts';
 import type { JoinState } from '../../../src/cluster/features/join-state.ts';
-import { incarnationOf, type MetadataRecord } from '../../../src/cluster/map/records.ts';
+import { baseStartCount, type MetadataRecord } from '../../../src/cluster/map/records.ts';
 import { MetadataState } from '../../../src/cluster/metadata/state.ts';
 import { MetadataWriter, type RecordChange } from '../../../src/cluster/metadata/writer.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
@@ -59,7 +59,7 @@ export class Joiner {
     this.state = {
       phase: 'member',
       clusterId: approval.clusterId,
-      incarnation: incarnationOf(approval.stay) + 1,
+      incarnation: baseStartCount(approval.stay) + 1,
       levels: { ...this.state.levels, ...approval.levels },
     };
     if (this.answersLost) throw failure(true);

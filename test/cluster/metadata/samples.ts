@@ -56,7 +56,7 @@ export function moveRecord(partition: number, target: readonly string[], rest: P
 }
 
 export function putOf(record: MetadataRecord, revision: number): StateWrite & { readonly type: 'put' } {
-  const stored = { value: encodeRecord(record), contentType: '', revision, incarnation: 1, expiresAt: 0 };
+  const stored = { value: encodeRecord(record), contentType: '', revision, generation: 1, expiresAt: 0 };
   return { type: 'put', key: keyOfRecord(record), record: stored, expiresBefore: 0 };
 }
 

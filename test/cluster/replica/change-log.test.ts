@@ -12,7 +12,7 @@ import { prefixBounds } from '../../../src/server/service/scan/merge.ts';
 import { put } from '../../core/kv/partition.ts';
 import { World } from './world.ts';
 
-const afterNoOp = { incarnation: 1, index: 1 };
+const afterNoOp = { generation: 1, index: 1 };
 
 describe('a change log', () => {
   test('omits an entry that may still be truncated', async () => {
@@ -24,7 +24,7 @@ describe('a change log', () => {
     world.put('n1', 'a', 'only in this log');
     await world.settle();
     expect(changes.read(afterNoOp, 1e6)).toMatchObject({ entries: [{ index: 2 }], through: { index: 2 } });
-    expect([changes.entryAt(3), changes.fingerprintAt({ incarnation: 1, index: 3 })]).toEqual([undefined, undefined]);
+    expect([changes.entryAt(3), changes.fingerprintAt({ generation: 1, index: 3 })]).toEqual([undefined, undefined]);
   });
 
   test('refuses a position that is compacted, or of another generation', async () => {
@@ -33,8 +33,8 @@ describe('a change log', () => {
     for (const key of ['a', 'b', 'c']) world.put('n1', key, 'v');
     await world.ticks(6);
     expect(leader.changes.read(afterNoOp, 1e6).type).toBe('too_old');
-    expect(leader.changes.read({ incarnation: 1, index: 2 }, 1e6).type).toBe('changes');
-    for (const incarnation of [0, 2]) expect(leader.changes.read({ incarnation, index: 2 }, 1e6).type).toBe('too_old');
+    expect(leader.changes.read({ generation: 1, index: 2 }, 1e6).type).toBe('changes');
+    for (const generation of [0, 2]) expect(leader.changes.read({ generation, index: 2 }, 1e6).type).toBe('too_old');
   });
 });
 
@@ -60,7 +60,7 @@ describe('the shares in a change log', () => {
 
   /** A page of the one entry at `index`. */
   const pageAt = (world: World, index: number, name = 'n1') =>
-    world.node(name).changes.read({ incarnation: 1, index: index - 1 }, 1);
+    world.node(name).changes.read({ generation: 1, index: index - 1 }, 1);
 
   test('a page says which earlier share is still to come, while it is locked and after its finish', async () => {
     const world = await World.start();
@@ -125,7 +125,7 @@ describe('a subscription to `a` after index 10', () => {
     for (const [at, key] of Object.entries(keyByIndex)) {
       const index = Number(at) as LogIndex;
       const entry = { index, term: 1 as Term, kind: EntryKind.command, body: Buffer.alloc(1) };
-      subscriptions.applied(entry, [{ type: 'delete', key: Buffer.from(key), incarnation: 1, revision: index }]);
+      subscriptions.applied(entry, [{ type: 'delete', key: Buffer.from(key), generation: 1, revision: index }]);
     }
     expect(subscription.through).toBe(through);
   });

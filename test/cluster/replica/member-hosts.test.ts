@@ -20,7 +20,7 @@ function configuration(hosts: readonly (readonly [number, string])[]): Configura
   const voters = hosts.map(([replicaId]) => id(replicaId));
   const byId = new Map(hosts.map(([replicaId, host]) => [id(replicaId), host]));
   const replicaIdMax = id(Math.max(...voters));
-  return { voters, votersOutgoing: [], learners: [], replicaIdMax, incarnation: 1, hosts: byId };
+  return { voters, votersOutgoing: [], learners: [], replicaIdMax, generation: 1, hosts: byId };
 }
 
 test('a member is accepted only from its own node', () => {

@@ -26,7 +26,7 @@ describe('a write', () => {
       {
         type: 'done',
         origin: { partition: 1, term: 1, nodeId: 'n1' },
-        result: { type: 'put', revision: 2, incarnation: 1, created: true, expiresAt: 0 },
+        result: { type: 'put', revision: 2, generation: 1, created: true, expiresAt: 0 },
         replayed: false,
         logTime: expect.any(Number) as number,
       },
@@ -307,7 +307,7 @@ describe('the state', () => {
     await world.settle();
     expect(put.outcomes).toHaveLength(1);
     for (const { nodeId } of world.members) {
-      world.storages.set(nodeId, await world.storage(nodeId).crash({ incarnation: 2 }));
+      world.storages.set(nodeId, await world.storage(nodeId).crash({ startCount: 2 }));
       world.host(nodeId);
     }
     world.leaders.clear();

@@ -58,7 +58,7 @@ export async function narrow(world: World): Promise<void> {
   world.propose('n1', { type: 'split', step: 'begin', range: whole });
   await world.settle();
   const attempt = world.node('n1').machineState().appliedIndex;
-  const child = { partition: 2, ...upper, index: attempt + 1, revision: 0, start: { incarnation: 1, index: 0 } };
+  const child = { partition: 2, ...upper, index: attempt + 1, revision: 0, start: { generation: 1, index: 0 } };
   world.propose('n1', { type: 'split', step: 'narrow', attempt, loads: 0, child, keys: 0, bytes: 0 });
   await world.settle();
 }

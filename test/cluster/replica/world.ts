@@ -73,7 +73,7 @@ export class World {
   readonly #rangeSlots = new Map<NodeId, RangeQueue>();
   readonly #snapshotLimits: SnapshotLimits;
   readonly #timers = new Set<{ readonly at: number; readonly callback: () => void }>();
-  #incarnation = 1;
+  #startCount = 1;
   readonly #dirty = new Set<NodeId>();
 
   constructor(names: readonly string[], { limits = {}, snapshots = {} }: WorldOptions = {}) {
@@ -238,7 +238,7 @@ export class World {
     this.replicas.delete(nodeId);
     this.snapshots.delete(nodeId);
     this.leaders.delete(nodeId);
-    this.storages.set(nodeId, await this.storage(name).crash({ incarnation: (this.#incarnation += 1) }));
+    this.storages.set(nodeId, await this.storage(name).crash({ startCount: (this.#startCount += 1) }));
   }
 
   /** Ticks until `name` considers itself the leader. */

@@ -1,6 +1,7 @@
 /** The wire form of a `collect` read. */
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { encodePoint } from '../../../src/cluster/replica/lineage.ts';
 import type { CollectQuery } from '../../../src/cluster/replica/read/atomic-reads.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from '../../../src/cluster/routing/collect-messages.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
@@ -11,7 +12,7 @@ const query: CollectQuery = {
   type: 'collect',
   share: { type: 'transaction', compare: [], then: [get('a')], otherwise: [get('b')] },
   readBytesMax: 100,
-  previous: { incarnation: 1, index: 9, versions: [7, 0, 0, 0] },
+  previous: { generation: 1, index: 9, versions: [7, 0, 0, 0] },
 };
 const decode = (changes: object, isOwnKey = true) =>
   decodeCollect({ ...(overTheWire(encodeCollect(query)) as object), ...changes }, () => isOwnKey);
@@ -31,7 +32,7 @@ test('a truncated share is malformed, and arbitrary values never count as unchan
   const share = encodeCommand(query.share);
   const property = fc.property(fc.nat(share.length - 1), fc.anything(), (length, value) => {
     expect(decode({ share: share.subarray(0, length) })).toBeUndefined();
-    expect(decodeCollected({ ...query.previous, isUnchanged: value })?.isUnchanged).toBe(value === true);
+    expect(decodeCollected({ ...encodePoint(query.previous!), isUnchanged: value })?.isUnchanged).toBe(value === true);
     expect(decodeCollected({ isUnchanged: true, versions: value })).toBeUndefined();
   });
   await fc.assert(property, { numRuns: 200 });

@@ -39,7 +39,7 @@ const nodeId = is('n2' as NodeId);
 const origin = fc.record({ partition, term, nodeId });
 const bounds = fc.record({ from: bytes, to: maybe(bytes) });
 const body = is(encodeCommand(put('k', 'v')));
-const version = { revision: count, incarnation: positive };
+const version = { revision: count, generation: positive };
 const record = fields<ValueRecord>({ value: bytes, contentType: detail, expiresAt: count, ...version });
 const ids = fc.array(fc.record({ home: positive, revision: count }));
 
@@ -66,7 +66,7 @@ const requests = fc.oneof(
   }),
   fields<Request<'unchanged'>>({
     ...{ type: is('unchanged'), partition, own: maybe(fc.record({ home: positive, revision: count })) },
-    ranges: fc.array(fc.record({ from: bytes, to: maybe(bytes), incarnation: count, index: count, expiresAt: count }), {
+    ranges: fc.array(fc.record({ from: bytes, to: maybe(bytes), generation: count, index: count, expiresAt: count }), {
       minLength: 1,
     }),
   }),
@@ -104,7 +104,7 @@ const result = fc.oneof(
   fc.record({ type: is('prepared'), revision: count, holds: fc.boolean(), then: trial, otherwise: trial }),
   fc.record({ type: is('keys'), keys: fc.array(key), more: fc.boolean() }),
 );
-const point = fc.record({ incarnation: positive, index: count });
+const point = fc.record({ generation: positive, index: count });
 const page = fields<RangePage>({
   values: fc.array(fields<KeyValue>({ key, record, leased: flag })),
   moreAfter: maybe(key),
@@ -171,7 +171,7 @@ test('requests', async () => {
 });
 
 test('a write with ranges travels as write_if', () => {
-  const ranges = [{ from: Buffer.from('a'), to: Buffer.from('b'), incarnation: 1, index: 9, expiresAt: 0 }];
+  const ranges = [{ from: Buffer.from('a'), to: Buffer.from('b'), generation: 1, index: 9, expiresAt: 0 }];
   const write = { type: 'write', partition: 3 as PartitionId, body: encodeCommand(put('k', 'v')) } as const;
   const sent = { request: { ...write, ifUnchanged: { ranges, splits: 0 } }, hops: 1, remainingMs: 100 };
   expect(encodeForward(sent)['type']).toBe('write_if');
@@ -216,7 +216,7 @@ test.each(outcomes)('outcomes of a %s', async (asked, outcome) => {
 
 test('a position with malformed locked ranges is refused, not taken for one without locks', () => {
   const sent = { type: 'point', origin: { partition: 3, term: 1, nodeId: 'n2' }, point: { incarnation: 1, index: 9 } };
-  expect(decodeOutcome(sent, 'point')).toEqual(sent);
+  expect(decodeOutcome(sent, 'point')).toEqual({ ...sent, point: { generation: 1, index: 9 } });
   for (const locked of ['k', [{ from: 'k', to: null }]]) {
     expect(decodeOutcome({ ...sent, locked }, 'point')).toBeUndefined();
   }

@@ -107,12 +107,12 @@ export function success(
     return {
       type: 'done',
       origin,
-      result: { type: 'put', revision: 7, incarnation: 1, created: true, expiresAt: 0 },
+      result: { type: 'put', revision: 7, generation: 1, created: true, expiresAt: 0 },
       logTime: 5000,
       replayed: false,
     };
   }
-  const record = { value: Buffer.of(0, 255), contentType: 'text/plain', revision: 7, incarnation: 1, expiresAt: 0 };
+  const record = { value: Buffer.of(0, 255), contentType: 'text/plain', revision: 7, generation: 1, expiresAt: 0 };
   return { type: 'value', origin, record, logTime: 5000 };
 }
 

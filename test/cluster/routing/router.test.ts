@@ -122,7 +122,7 @@ describe('a hint that proves wrong', () => {
     world.node('n1').replica.answer = (request) => {
       if (request.type !== 'write') throw new Error('a write was expected');
       const logTime = (entries.length + 1) * 1000;
-      stampCommand(request.body, { logTime, rangeEpoch: 1, incarnation: 1 });
+      stampCommand(request.body, { logTime, rangeEpoch: 1, generation: 1 });
       entries.push(request.body);
       world.elect('n1', 5);
       return entries.length === 1 ? { type: 'not_leader', partition, hint: hint('n1', 5) } : success('n1', 5, request);
@@ -520,7 +520,7 @@ describe('a range of one partition', () => {
     keysOnly: false,
   };
   const request: KvRequest = { type: 'range', partition, range };
-  const record = { value: Buffer.from([0xff]), contentType: '', revision: 5, incarnation: 1, expiresAt: 9 };
+  const record = { value: Buffer.from([0xff]), contentType: '', revision: 5, generation: 1, expiresAt: 9 };
   const page = { values: [{ key: Buffer.from([0x61, 0xfe]), record }], moreAfter: Buffer.from([0x61, 0xfe]) };
   const answerOf = (nodeId: string) => ({ ...success(nodeId, 3, read), type: 'values', page, logTime: 8 }) as const;
   const hex = (bytes: Uint8Array | undefined): string | undefined => bytes && Buffer.from(bytes).toString('hex');
@@ -540,7 +540,7 @@ describe('a range of one partition', () => {
     expect(outcome).toMatchObject({ type: 'values', origin: { partition, term: 3, nodeId: 'n2' }, logTime: 8 });
     const { values, moreAfter } = (outcome as ReturnType<typeof answerOf>).page;
     expect([hex(values[0]?.key), hex(values[0]?.record.value), hex(moreAfter)]).toEqual(['61fe', 'ff', '61fe']);
-    expect(values[0]?.record).toMatchObject({ contentType: '', revision: 5, incarnation: 1, expiresAt: 9 });
+    expect(values[0]?.record).toMatchObject({ contentType: '', revision: 5, generation: 1, expiresAt: 9 });
   });
 
   test('is retried if it is lost, and is never unknown', async () => {

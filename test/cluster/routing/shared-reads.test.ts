@@ -84,7 +84,7 @@ class World {
 
   #outcome(name: string, partition: PartitionId): ReplicaOutcome {
     if (this.deposed.has(partition)) return { type: 'not_leader', partition, hint: undefined };
-    const record = { value: Buffer.alloc(this.valueBytes), contentType: '', revision: 7, incarnation: 1, expiresAt: 0 };
+    const record = { value: Buffer.alloc(this.valueBytes), contentType: '', revision: 7, generation: 1, expiresAt: 0 };
     const page = { values: [{ key: Buffer.from('k'), record }], moreAfter: undefined };
     return { type: 'values', origin: { partition, ...hint(name, 1) }, page, logTime: 5 };
   }
@@ -202,7 +202,7 @@ describe('the wire form', () => {
 
   test('an empty page is sent as numbers, and keeps all that it says', () => {
     const key = Uint8Array.of(1);
-    const ends = [{}, { point: { incarnation: 2, index: 9 } }, { moreAfter: key }, { lockedAt: key }];
+    const ends = [{}, { point: { generation: 2, index: 9 } }, { moreAfter: key }, { lockedAt: key }];
     const outcomes = reads.map((_, at) => {
       const origin = { partition: (at + 1) as PartitionId, ...hint('n2', 3) };
       const page = { values: [], moreAfter: undefined, ...ends[at] };

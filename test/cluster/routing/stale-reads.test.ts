@@ -10,7 +10,7 @@ const key = Buffer.from('hello');
 const asks = (stalenessMsMax = Infinity): KvRequest => ({ type: 'stale', key, stalenessMsMax });
 
 function has(nodeId: string, stalenessMs: number, estimated = false): StaleValue {
-  const record = { value: Buffer.from(`of ${nodeId}`), contentType: '', revision: 5, incarnation: 1, expiresAt: 0 };
+  const record = { value: Buffer.from(`of ${nodeId}`), contentType: '', revision: 5, generation: 1, expiresAt: 0 };
   const origin = { partition, term: 3 as Term, nodeId: nodeId as NodeId };
   return { type: 'stale_value', origin, record, logTime: 99, stalenessMs, estimated };
 }

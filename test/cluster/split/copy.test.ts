@@ -11,7 +11,7 @@ import { keyThat, upper } from '../../core/kv/split-partition.ts';
 
 const mebibyte = 1024 * 1024;
 const key = Buffer.from(keyThat('moves'));
-const fields = { contentType: 'text/plain', revision: 7, incarnation: 1, expiresAt: 0 };
+const fields = { contentType: 'text/plain', revision: 7, generation: 1, expiresAt: 0 };
 
 /** A copy that has read all pages of an empty parent, so that only changes remain to be sent. */
 async function filledCopy(range = upper) {
@@ -22,9 +22,9 @@ async function filledCopy(range = upper) {
     leadership: {
       check: () => undefined,
       replica: {
-        split: { follow: ({ applied }: { applied: typeof apply }) => void (apply = applied) },
+        split: { observe: ({ applied }: { applied: typeof apply }) => void (apply = applied) },
         machineState: () => ({ keys: 0, remembered: 0, appliedIndex: 1, logTime: 0 }),
-        configuration: () => ({ configuration: { incarnation: 1 } }),
+        configuration: () => ({ configuration: { generation: 1 } }),
         range: () => ({ revisionBase: 0 }),
         logClock: { now: () => 0 },
       },

@@ -30,8 +30,8 @@ class Leader {
     range: () => ({ children: this.children, revisionBase: 0 }),
     machineState: () => ({ appliedIndex: 1, logTime: 1, keys: 1, remembered: 0 }),
     logClock: { now: () => 1 },
-    configuration: () => ({ configuration: { incarnation: 1 } }),
-    committedConfiguration: () => ({ incarnation: 1 }),
+    configuration: () => ({ configuration: { generation: 1 } }),
+    committedConfiguration: () => ({ generation: 1 }),
   };
   children: { partition: number }[] = [];
   childView = (): GroupView | Unanswered => viewOf({ voters });
@@ -156,7 +156,7 @@ describe('a scan of old rows includes', () => {
   test('a value of the last entry, in a partition that was itself a child and has been recovered', async () => {
     const leader = new Leader();
     leader.replica.range = () => ({ children: [], revisionBase: 100 });
-    leader.replica.configuration = () => ({ configuration: { incarnation: 3 } });
+    leader.replica.configuration = () => ({ configuration: { generation: 3 } });
     leader.storedRevision = revisionOf(3, 101);
     expect(await scanned(leader)).toContain('value');
   });

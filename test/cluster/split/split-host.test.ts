@@ -78,12 +78,12 @@ describe('the child gets', () => {
     const scene = await withOldValue();
     const child = scene.child.node('n1');
     const parent = scene.parent.node('n1');
-    parent.changeConfiguration({ type: 'raiseIncarnation', incarnation: 3 });
+    parent.changeConfiguration({ type: 'raiseGeneration', generation: 3 });
     await scene.parent.settle();
     const states = new Map<string, unknown>();
     const parentTime = parent.logClock.now();
     scene.after = (action) =>
-      states.set(action, [child.committedConfiguration().incarnation, child.machineState().logTime >= parentTime]);
+      states.set(action, [child.committedConfiguration().generation, child.machineState().logTime >= parentTime]);
     scene.begin();
     await scene.until('open');
     expect([states.get('load 1'), states.get('open')]).toEqual([

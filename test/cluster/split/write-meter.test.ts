@@ -53,7 +53,7 @@ const share = (then: Operation[], otherwise: Operation[] = []) =>
   ({ type: 'transaction', compare: [], then, otherwise }) as const;
 const step = { type: 'two_phase', id: { home: 1, revision: 3 }, timeoutMs: 1000, readBytesMax: 1_000_000 } as const;
 const prepare = { ...step, step: 'prepare', waits: false, failsEarly: false, request: undefined } as const;
-const record = { value: storedValue, contentType: '', revision: 1, incarnation: 1, expiresAt: 0 };
+const record = { value: storedValue, contentType: '', revision: 1, generation: 1, expiresAt: 0 };
 const read: Trial = { type: 'transaction', succeeded: true, results: [{ type: 'value', record }] };
 const decide: Command = { ...step, step: 'decide', decision: { branch: 'then', participants: [] }, result: read };
 const commit: Command = {

@@ -12,14 +12,14 @@ class Start {
   readonly heard: string[] = [];
   readonly lost = new Set<NodeId>();
   readonly stamps: TermStamps;
-  readonly incarnation: number;
+  readonly startCount: number;
   isAwake = false;
   flushed = 0;
 
-  constructor(incarnation = 1) {
-    this.incarnation = incarnation;
+  constructor(startCount = 1) {
+    this.startCount = startCount;
     this.stamps = new TermStamps({
-      incarnation,
+      startCount,
       transport: {
         send: (to, _partition, message) => this.sent.push({ to, message }),
         flush: () => (this.flushed += 1),
@@ -45,8 +45,8 @@ class Start {
     return asked.flatMap((message) => (message.type === 'TermStampRequest' ? [message.round] : []));
   }
 
-  answer(round: number | undefined, termStamp: number, incarnation = this.incarnation): void {
-    this.stamps.receive(n2, { type: 'TermStampResponse', incarnation, round: round ?? 0, termStamp });
+  answer(round: number | undefined, termStamp: number, startCount = this.startCount): void {
+    this.stamps.receive(n2, { type: 'TermStampResponse', startCount, round: round ?? 0, termStamp });
     this.turn();
   }
 
@@ -163,9 +163,9 @@ describe('a stamp', () => {
     const start = new Start();
     const answers = [8, 9].map((round) => {
       const termStamp = start.stamps.current;
-      start.stamps.receive(n3, { type: 'TermStampRequest', incarnation: 8, round });
+      start.stamps.receive(n3, { type: 'TermStampRequest', startCount: 8, round });
       start.stamps.termEntered();
-      return { to: n3, message: { type: 'TermStampResponse', incarnation: 8, round, termStamp } };
+      return { to: n3, message: { type: 'TermStampResponse', startCount: 8, round, termStamp } };
     });
     expect(answers[1]?.message.termStamp).toBeGreaterThan(answers[0]?.message.termStamp ?? Infinity);
     expect(start.sent).toEqual(answers);

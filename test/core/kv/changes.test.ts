@@ -14,18 +14,18 @@ const remove = (key: string, conditions = unconditional) => ({ type: 'delete', k
 const absent: Conditions = { match: undefined, noneMatch: 'any' };
 
 /** The events as they were produced at apply time. */
-function asChanges(events: readonly StateEvent[], incarnation: number, revision: number): string[] {
+function asChanges(events: readonly StateEvent[], generation: number, revision: number): string[] {
   return events.map((event) =>
     event.type === 'put'
       ? words({ ...event, ...event.record })
-      : words({ type: event.type, key: event.key, revision, incarnation }),
+      : words({ type: event.type, key: event.key, revision, generation }),
   );
 }
 
 function words(change: Change): string {
-  const { type, key, revision, incarnation } = change;
+  const { type, key, revision, generation } = change;
   const what = change.type === 'put' ? ` ${Buffer.from(change.value).toString()} (${change.contentType})` : '';
-  return `${type} ${Buffer.from(key).toString()}${what} at ${incarnation}-${revision}`;
+  return `${type} ${Buffer.from(key).toString()}${what} at ${generation}-${revision}`;
 }
 
 interface Told {
@@ -38,12 +38,12 @@ function apply(partition: Partition, command: Command, when: Parameters<Partitio
   const { events, state } = partition.apply(command, when);
   const kept = changesToKeep(command, events);
   const body = encodeCommand(command, when.dedup);
-  const { logTime = 1000, rangeEpoch = 1, incarnation = 1 } = when;
-  stampCommand(body, { logTime, rangeEpoch, incarnation });
+  const { logTime = 1000, rangeEpoch = 1, generation = 1 } = when;
+  stampCommand(body, { logTime, rangeEpoch, generation });
   const index = state.appliedIndex;
   const again = changesOf({ index, body }, kept);
   const [first] = again;
-  return { kept, before: asChanges(events, incarnation, first?.revision ?? 0), again: again.map(words) };
+  return { kept, before: asChanges(events, generation, first?.revision ?? 0), again: again.map(words) };
 }
 
 describe('an entry that takes full effect needs no change record', () => {
@@ -154,9 +154,9 @@ test('derived events equal the original ones for arbitrary entries', () => {
       return { type: 'transaction', compare, then: operations(), otherwise: operations() };
     }
     if (random.chance(0.2)) {
-      const expire = [...partition.records].map(([name, { revision, incarnation }]) => ({
+      const expire = [...partition.records].map(([name, { revision, generation }]) => ({
         key: bytes(name),
-        version: { revision, incarnation },
+        version: { revision, generation },
       }));
       return { type: 'sweep', expire, forget: [] };
     }
@@ -167,7 +167,7 @@ test('derived events equal the original ones for arbitrary entries', () => {
   };
   for (let step = 0; step < 5000; step += 1) {
     logTime += random.whole(0, 10);
-    const told = apply(partition, command(), { logTime, incarnation: step < 2500 ? 1 : 2 });
+    const told = apply(partition, command(), { logTime, generation: step < 2500 ? 1 : 2 });
     expect(told.again).toEqual(told.before);
     if (told.kept !== undefined) kept += 1;
   }

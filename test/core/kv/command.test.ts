@@ -6,7 +6,7 @@ import type { Command, Operation } from '../../../src/core/kv/commands/table.ts'
 import type { Conditions } from '../../../src/core/kv/types.ts';
 import { del, get, match, named, put } from './partition.ts';
 
-const stamp = { logTime: 1_790_000_000_123, rangeEpoch: 7, incarnation: 3, limitFactor: 1 };
+const stamp = { logTime: 1_790_000_000_123, rangeEpoch: 7, generation: 3, limitFactor: 1 };
 const stampBytes = '000001a0c4506c7b' + '00000007' + '00000003';
 
 function stamped(command: Command, dedup?: Parameters<typeof encodeCommand>[1]): Buffer {
@@ -38,14 +38,14 @@ describe('golden bytes', () => {
       put('k', 'v', {
         contentType: '',
         ttlMs: 60_000,
-        conditions: { match: 'any', noneMatch: [{ incarnation: 4, revision: 9 }] },
+        conditions: { match: 'any', noneMatch: [{ generation: 4, revision: 9 }] },
       }),
       undefined,
       hex('01000000', stampBytes, '0107', '0001', '6b', '000000000000ea60', '00', '01', version(9), '0000', '76'),
     ],
     [
       'a delete of one of two versions',
-      del('k', { match: [5, 6].map((revision) => ({ incarnation: 4, revision })), noneMatch: undefined }),
+      del('k', { match: [5, 6].map((revision) => ({ generation: 4, revision })), noneMatch: undefined }),
       undefined,
       hex('01000000', stampBytes, '0202', '0001', '6b', '02', version(5), version(6)),
     ],
@@ -86,7 +86,7 @@ describe('golden bytes', () => {
             key: Buffer.from('k'),
             exists: false,
             revision: 2,
-            version: { incarnation: 4, revision: 3 },
+            version: { generation: 4, revision: 3 },
             value: Buffer.from('x'),
           },
         ],
@@ -118,7 +118,7 @@ describe('golden bytes', () => {
       'a sweep',
       {
         type: 'sweep',
-        expire: [{ key: Buffer.from('k'), version: { incarnation: 4, revision: 3 } }],
+        expire: [{ key: Buffer.from('k'), version: { generation: 4, revision: 3 } }],
         forget: [{ name: Buffer.from('r'), at: 258 }],
       },
       undefined,
@@ -135,7 +135,7 @@ const bytes = (minLength: number, maxLength: number) =>
   fc.uint8Array({ minLength, maxLength }).map((array) => Buffer.from(array));
 const key = bytes(1, 1024);
 const count = fc.maxSafeNat();
-const versions = fc.record({ incarnation: fc.nat(0xffff_ffff), revision: count });
+const versions = fc.record({ generation: fc.nat(0xffff_ffff), revision: count });
 const wanted = fc.option(fc.oneof(fc.constant('any' as const), fc.array(versions, { minLength: 1, maxLength: 5 })), {
   nil: undefined,
 });

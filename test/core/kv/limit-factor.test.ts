@@ -17,7 +17,7 @@ function prepare(revision: number, ...then: Operation[]): Command {
 
 test('the factor is the third byte of a command, and is refused if the slots could overflow', () => {
   const body = encodeCommand(del('k'));
-  stampCommand(body, { logTime: 1, rangeEpoch: 1, incarnation: 1, ...raised });
+  stampCommand(body, { logTime: 1, rangeEpoch: 1, generation: 1, ...raised });
   expect([body.toString('hex', 0, 4), decodeCommand(body).stamp.limitFactor]).toEqual(['01000b00', 12]);
   body[2] = 15;
   expect(() => decodeCommand(body)).toThrow('unknown command flags');

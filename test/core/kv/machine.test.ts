@@ -6,7 +6,7 @@ import { applyCommand, applyNoop, emptyMachineState } from '../../../src/core/kv
 import { TransactionTable } from '../../../src/core/kv/transaction-table.ts';
 import { neverRestored } from '../../../src/core/kv/restore-record.ts';
 import type { Operation } from '../../../src/core/kv/commands/table.ts';
-import { del, get, incarnation, match, named, Partition, put } from './partition.ts';
+import { del, get, generation, match, named, Partition, put } from './partition.ts';
 
 let partition: Partition;
 
@@ -18,17 +18,17 @@ const result = (...args: Parameters<Partition['apply']>) => partition.apply(...a
 const putAt = (revision: number, created: boolean, expiresAt = 0) => ({
   type: 'put',
   revision,
-  incarnation,
+  generation,
   created,
   expiresAt,
 });
-const failed = (revision: number) => ({ type: 'condition_failed', current: { incarnation, revision } });
+const failed = (revision: number) => ({ type: 'condition_failed', current: { generation, revision } });
 const absent = { type: 'condition_failed', current: undefined };
 
 describe('put', () => {
   test('creates, then replaces; the revision is the index of the entry', () => {
     const key = Buffer.from('a');
-    const record = { value: Buffer.from('one'), contentType: 'text/plain', revision: 1, incarnation, expiresAt: 0 };
+    const record = { value: Buffer.from('one'), contentType: 'text/plain', revision: 1, generation, expiresAt: 0 };
     const write = { type: 'put', key, record, expiresBefore: 0 };
     expect(partition.apply(put('a', 'one'))).toEqual({
       writes: [write],
@@ -103,22 +103,22 @@ describe('conditions', () => {
 
   test('an ETag from another generation does not match', () => {
     partition.apply(put('a', 'one'));
-    const conditions = { match: [{ incarnation: incarnation + 1, revision: 1 }], noneMatch: undefined };
+    const conditions = { match: [{ generation: generation + 1, revision: 1 }], noneMatch: undefined };
     expect(result(put('a', 'two', { conditions }))).toEqual(failed(1));
   });
 
   test('revisions in a new generation exceed all earlier ones', () => {
     partition.apply(put('a', 'one'));
-    const anew = result(put('b', 'two'), { incarnation: 2 });
-    expect(anew).toEqual({ type: 'put', revision: 2 ** 44 + 2, incarnation: 2, created: true, expiresAt: 0 });
-    expect(result(del('b', match(2)), { incarnation: 2 })).toMatchObject({ type: 'condition_failed' });
+    const anew = result(put('b', 'two'), { generation: 2 });
+    expect(anew).toEqual({ type: 'put', revision: 2 ** 44 + 2, generation: 2, created: true, expiresAt: 0 });
+    expect(result(del('b', match(2)), { generation: 2 })).toMatchObject({ type: 'condition_failed' });
     // Earlier writes keep their version.
-    expect(result(del('a', match(1)), { incarnation: 2 })).toEqual({ type: 'deleted', revision: 2 ** 44 + 4 });
+    expect(result(del('a', match(1)), { generation: 2 })).toEqual({ type: 'deleted', revision: 2 ** 44 + 4 });
   });
 
   test('If-None-Match with an ETag holds unless the value is that one', () => {
     partition.apply(put('a', 'one'));
-    const noneMatch = (revision: number) => ({ match: undefined, noneMatch: [{ incarnation, revision }] });
+    const noneMatch = (revision: number) => ({ match: undefined, noneMatch: [{ generation, revision }] });
     expect(result(put('a', 'two', { conditions: noneMatch(1) }))).toEqual(failed(1));
     expect(result(put('a', 'two', { conditions: noneMatch(7) }))).toEqual(putAt(3, false));
   });
@@ -182,7 +182,11 @@ describe('time to live', () => {
 describe('sweep', () => {
   const sweep = (key: string, revision: number, logTime: number) =>
     partition.apply(
-      { type: 'sweep', expire: [{ key: Buffer.from(key), version: { incarnation, revision } }], forget: [] },
+      {
+        type: 'sweep',
+        expire: [{ key: Buffer.from(key), version: { generation, revision } }],
+        forget: [],
+      },
       { logTime },
     );
 
@@ -347,7 +351,7 @@ describe('transaction', () => {
   test.each([
     ['exists', { exists: true }, { exists: false }],
     ['revision', { revision: 1 }, { revision: 2 }],
-    ['version', { version: { incarnation, revision: 1 } }, { version: { incarnation: 9, revision: 1 } }],
+    ['version', { version: { generation, revision: 1 } }, { version: { generation: 9, revision: 1 } }],
     ['value', { value: Buffer.from('x') }, { value: Buffer.from('X') }],
     ['several', { exists: true, value: Buffer.from('x') }, { exists: true, value: Buffer.from('') }],
   ])('compares by %s', (_name, good, bad) => {
@@ -360,7 +364,7 @@ describe('transaction', () => {
     expect(succeeds({ exists: false })).toBe(true);
     expect(succeeds({ revision: 0 })).toBe(true);
     expect(succeeds({ value: Buffer.from('') })).toBe(false);
-    expect(succeeds({ version: { incarnation, revision: 0 } })).toBe(false);
+    expect(succeeds({ version: { generation, revision: 0 } })).toBe(false);
   });
 
   test('runs exactly one whole branch', () => {

@@ -26,14 +26,14 @@ import {
   type ValueRecord,
 } from '../../../src/core/kv/types.ts';
 
-export const incarnation = 1;
+export const generation = 1;
 
 interface When {
   readonly limitFactor?: number;
   readonly logTime?: number;
   readonly rangeEpoch?: number;
   readonly dedup?: Dedup;
-  readonly incarnation?: number;
+  readonly generation?: number;
 }
 
 export class Partition {
@@ -69,7 +69,7 @@ export class Partition {
   apply(command: Command, when: When = {}): Applied {
     const { logTime = 1000, rangeEpoch = 1, limitFactor = 1, dedup } = when;
     const body = encodeCommand(command, dedup);
-    stampCommand(body, { logTime, rangeEpoch, incarnation: when.incarnation ?? incarnation, limitFactor });
+    stampCommand(body, { logTime, rangeEpoch, generation: when.generation ?? generation, limitFactor });
     const index = this.state.appliedIndex + 1;
     const applied = applyCommand({ epoch: 1, initial: this.initial }, this.#reader, this.state, {
       index,
@@ -170,7 +170,7 @@ export function transaction(...then: readonly Operation[]): Command {
 }
 
 export function match(...revisions: readonly number[]): Conditions {
-  return { match: revisions.map((revision) => ({ incarnation, revision })), noneMatch: undefined };
+  return { match: revisions.map((revision) => ({ generation, revision })), noneMatch: undefined };
 }
 
 /** A request's name, and a digest made of one byte. */

@@ -25,7 +25,7 @@ export class RestoredPartition extends Partition {
   #generation = 1;
 
   override apply(command: Command, when: Parameters<Partition['apply']>[1] = {}): Applied {
-    return super.apply(command, { incarnation: this.#generation, ...when });
+    return super.apply(command, { generation: this.#generation, ...when });
   }
 
   /** Returns whether all steps were accepted. Like a leader, raises the generation once the partition is closed. */

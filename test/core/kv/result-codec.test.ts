@@ -5,15 +5,15 @@ import { decodeResult, encodeResult } from '../../../src/core/kv/result-codec.ts
 import type { CommandResult, OperationResult } from '../../../src/core/kv/types.ts';
 
 const version = '00000004' + '0000000000000009';
-const record = { value: Buffer.from('v'), contentType: 'a/b', revision: 9, incarnation: 4, expiresAt: 258 };
-const put: OperationResult = { type: 'put', revision: 9, incarnation: 4, created: true, expiresAt: 258 };
+const record = { value: Buffer.from('v'), contentType: 'a/b', revision: 9, generation: 4, expiresAt: 258 };
+const put: OperationResult = { type: 'put', revision: 9, generation: 4, created: true, expiresAt: 258 };
 
 const golden: [CommandResult, string][] = [
   [put, `01${version}010000000000000102`],
   [{ type: 'deleted', revision: 9 }, '020000000000000009'],
   [{ type: 'not_found' }, '03'],
   [{ type: 'value', record }, `04${version}00000000000001020003612f620000000176`],
-  [{ type: 'condition_failed', current: { incarnation: 4, revision: 9 } }, `0501${version}`],
+  [{ type: 'condition_failed', current: { generation: 4, revision: 9 } }, `0501${version}`],
   [{ type: 'condition_failed', current: undefined }, '0500'],
   [{ type: 'key_reused' }, '06'],
   [{ type: 'batch', results: [{ type: 'not_found' }, { type: 'deleted', revision: 9 }] }, '10000203020000000000000009'],

@@ -34,14 +34,14 @@ export class SplitPartition extends Partition {
 
   /** The step that narrows this partition if it is its next entry. */
   narrowing(attempt: number, loads = 0): SplitStep {
-    const start = { incarnation: 1, index: 0 };
+    const start = { generation: 1, index: 0 };
     const child = { partition: 2, ...upper, index: this.state.appliedIndex + 1, revision: 0, start };
     return { step: 'narrow', attempt, loads, child, keys: 0, bytes: 0 };
   }
 }
 
 export function valueRow(key: string, value: string | undefined, revision = 7): SplitRow {
-  const fields = { contentType: 'text/plain', revision, incarnation: 1, expiresAt: 0 };
+  const fields = { contentType: 'text/plain', revision, generation: 1, expiresAt: 0 };
   const record = value === undefined ? undefined : { value: Buffer.from(value), ...fields };
   return { table: 'value', key: Buffer.from(key), record };
 }

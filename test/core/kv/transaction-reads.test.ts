@@ -8,7 +8,7 @@ import type { StateReader } from '../../../src/core/kv/types.ts';
 
 test('a transaction stops reading once it is over its limit, and still removes the expired keys it names', () => {
   const value = Buffer.alloc(transactionReadBytesMax / 2);
-  const version = { revision: 1, incarnation: 1, expiresAt: 0 };
+  const version = { revision: 1, generation: 1, expiresAt: 0 };
   const expired = Buffer.from('k999');
   let reads = 0;
   const reader: StateReader = {

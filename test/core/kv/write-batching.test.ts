@@ -21,7 +21,7 @@ test('only single puts and deletes without an idempotency key can be batched', (
 test('batching encoded commands gives the same bytes as encoding a batch of their operations', () => {
   const operations = [
     put('a', 'one', { ttlMs: 60_000, conditions: { match: 'any', noneMatch: undefined } }),
-    del('b', { match: undefined, noneMatch: [{ incarnation: 4, revision: 9 }] }),
+    del('b', { match: undefined, noneMatch: [{ generation: 4, revision: 9 }] }),
     put('c', ''),
   ];
   const joined = batchCommands(operations.map((operation) => encodeCommand(operation)));

@@ -20,7 +20,7 @@ const joint: Configuration = {
   votersOutgoing: [1, 2, 3].map(replica),
   learners: [replica(7)],
   replicaIdMax: replica(7),
-  incarnation: 1,
+  generation: 1,
   hosts: new Map([
     [replica(1), 'a'],
     [replica(2), 'b'],
@@ -51,7 +51,7 @@ test('a later generation uses a version that older builds reject', () => {
     ...emptyConfiguration,
     voters: [replica(8)],
     replicaIdMax: replica(8),
-    incarnation: 2,
+    generation: 2,
     hosts: new Map([[replica(8), 'a']]),
   };
   expect(hexOf(encodeConfiguration(alone))).toBe('0200000008000000020001000000080101' + '61');
@@ -84,7 +84,7 @@ test('any configuration round-trips, sorted by id', async () => {
         votersOutgoing: having(2),
         learners: having(4),
         replicaIdMax: replica(Math.min(0xffff_ffff, highest + spare)),
-        incarnation: 1 + spare,
+        generation: 1 + spare,
         hosts: new Map(members.map(({ id, host }) => [replica(id), host])),
       };
       const bytes = encodeConfiguration(configuration);

@@ -66,7 +66,7 @@ export function configurationOf(voters: readonly number[], rest: Partial<Configu
     votersOutgoing: [],
     learners: [],
     replicaIdMax: Math.max(0, ...members) as ReplicaId,
-    incarnation: 1,
+    generation: 1,
     hosts: new Map(members.map((id) => [id, `n${id}`])),
     ...rest,
   };

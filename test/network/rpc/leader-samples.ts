@@ -20,7 +20,7 @@ function leaderCall(name: string, payloads: readonly object[], answers: readonly
 }
 
 const encoded = encodeConfiguration({
-  ...{ voters: [1], votersOutgoing: [], learners: [], replicaIdMax: 1, incarnation: 1 },
+  ...{ voters: [1], votersOutgoing: [], learners: [], replicaIdMax: 1, generation: 1 },
   hosts: new Map([[1, 'n1']]),
 } as never);
 const configuration = Buffer.from(encoded);
@@ -84,7 +84,7 @@ const splitStatus = { phase: 'abandoned', progress: 0.5, blockedBy: detail, slow
 const restored = encodeResult({
   type: 'restore',
   accepted: true,
-  incarnation: 1,
+  generation: 1,
   revision: 2,
   keys: 3,
   record: neverRestored,

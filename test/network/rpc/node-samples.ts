@@ -12,12 +12,12 @@ const id = { partition, from: 1, to: 2, term: 3, index: 4 };
 const slice = { from: key, bytesMax: 5 };
 const machineState = { appliedIndex: 4, appliedTerm: 3, logTime: 5, keys: 6, bytes: 7, expiring: 8, remembered: 9 };
 const ranges = new KeyRanges([{ from: key, to: undefined }]);
-const child = { partition: 2, from: 3, to: 4, index: 5, revision: 6, start: { incarnation: 7, index: 8 } };
+const child = { partition: 2, from: 3, to: 4, index: 5, revision: 6, start: { generation: 7, index: 8 } };
 const changes = {
   type: 'changes',
-  through: { incarnation: 1, index: 9 },
+  through: { generation: 1, index: 9 },
   entries: [
-    { index: 5, changes: [{ type: 'delete', key, incarnation: 1, revision: 5 }], transaction: { type: 'local' } },
+    { index: 5, changes: [{ type: 'delete', key, generation: 1, revision: 5 }], transaction: { type: 'local' } },
     { index: 6, changes: [], transaction: { type: 'participant', id: '2-3', begunBy: 4 } },
     { index: 7, changes: [], transaction: { type: 'home', id: '1-6', begunBy: 6, participants: 2 } },
   ],
@@ -171,6 +171,6 @@ export const nodeSamples: readonly Sample[] = [
   samplesOf(served('changes.spans'), null, [{ partition, generation: 2, firstIndex: 3, appliedIndex: 4 }]),
   samplesOf(served('watch.results'), { nonce: 'n', results: [{ id: 1, found: changes }] }),
   samplesOf(served('watch.streams'), null, 3, null),
-  samplesOf(served('history.lease'), { leases: [[partition, 4]], ranges }),
-  samplesOf(served('history.lease'), { leases: [[partition, 4]], ranges: undefined }),
+  samplesOf(served('history.lease'), { holds: [[partition, 4]], ranges }),
+  samplesOf(served('history.lease'), { holds: [[partition, 4]], ranges: undefined }),
 ].flat();

@@ -32,12 +32,12 @@ const hint = { nodeId: 'n2', term: 3 };
 const refused = { type: 'refused', reason: 'why' };
 const id = { partition, from: 1, to: 2, term: 3, index: 4 };
 const ranges = new KeyRanges([{ from: Buffer.from('a'), to: Buffer.from('b') }]);
-const point = { incarnation: 1, index: 4 };
+const point = { generation: 1, index: 4 };
 const totals = { keys: 1, bytes: 2 };
 const machineState = { appliedIndex: 4, appliedTerm: 3, logTime: 5, ...totals, expiring: 0, remembered: 0 };
 const share = { step: 'finish', partition, id: { home: 2, revision: 3 }, revision: 4, branch: 'then' };
 const configuration = {
-  ...{ voters: [1], votersOutgoing: [], learners: [], replicaIdMax: 1, incarnation: 1 },
+  ...{ voters: [1], votersOutgoing: [], learners: [], replicaIdMax: 1, generation: 1 },
   hosts: new Map([[1, 'n1']]),
 };
 const record = { id: 1, epoch: 2, incarnation: 1, replicas: [{ replicaId: 1, nodeId: 'n1' }], preferredLeader: 'n1' };
@@ -51,7 +51,7 @@ const replica = {
   ...{ ...totals, followers: [{ nodeId: 'n2', matchIndex: 4 }] },
 };
 const unchanged = { type: 'unchanged', partition, ranges: [{ from: key, to: key, ...point, expiresAt: 0 }] };
-const put = { type: 'put', key, value: key, contentType: 'text/plain', incarnation: 1, revision: 2 };
+const put = { type: 'put', key, value: key, contentType: 'text/plain', generation: 1, revision: 2 };
 
 export const samples: readonly Sample[] = [
   samplesOf(

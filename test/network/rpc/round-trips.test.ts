@@ -48,7 +48,7 @@ const [key, from, to, other] = ['key', 'from', 'to', 'other'].map((text) => Buff
   Buffer,
 ];
 const [partition, splits, logTime, detail, failOnStall] = [1, 2, 3, 'why', true] as const;
-const point = { incarnation: 4, index: 5 };
+const point = { generation: 4, index: 5 };
 const lease = { home: 6, revision: 7 };
 const ranges = [{ from, to, ...point, expiresAt: 8 }];
 const observation = { ...point, versions: [9, 10] };
@@ -87,7 +87,7 @@ const others = [
 ];
 
 const origin = { partition, term: 18, nodeId: 'n2' };
-const record = { value: other, contentType: 'a/b', revision: 19, incarnation: 20, expiresAt: 21 };
+const record = { value: other, contentType: 'a/b', revision: 19, generation: 20, expiresAt: 21 };
 const child = { partition: 22, from: 23, to: 24, index: 25, revision: 26, start: point };
 const lineage = { revisionBase: 27, children: [child] };
 const page = { values: [{ key, record, leased: true as const }], moreAfter: from, lockedAt: to, counted: 28, point };

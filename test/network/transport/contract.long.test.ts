@@ -61,7 +61,7 @@ function tcpNetwork(tlsOf: (nodeId: NodeId) => Promise<PeerTls | undefined>): Co
         config,
         listen,
         tls: await tlsOf(nodeId),
-        self: { incarnation: 2 },
+        self: { startCount: 2 },
       });
       running.set(nodeId, transport);
       transport.setPeers(addresses());

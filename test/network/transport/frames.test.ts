@@ -13,7 +13,7 @@ import { FrameType, WireError } from '../../../src/network/transport/wire.ts';
 import { append, group, heartbeat, helloFrom, nodeA, nodeB } from './world.ts';
 
 const bodyBytesMax = 2048;
-const unformed: Hello = helloFrom(nodeA, 'node-2' as NodeId, { clusterId: undefined, incarnation: 0x1_0000_0002 });
+const unformed: Hello = helloFrom(nodeA, 'node-2' as NodeId, { clusterId: undefined, startCount: 0x1_0000_0002 });
 
 describe('the bytes of each frame', () => {
   const helloHex =
@@ -217,7 +217,7 @@ it('any hello round-trips', async () => {
     clusterId: fc.option(hex32, { nil: undefined }),
     nodeId: name,
     to: name,
-    incarnation: fc.maxSafeNat(),
+    startCount: fc.maxSafeNat(),
     nonce: hex32,
   });
   await fc.assert(

@@ -113,7 +113,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
     ['meant for another node', helloFrom(nodeB, nodeC), 'this is node a, not c'],
     ["under the node's own name", helloFrom(nodeA, nodeA), 'two nodes have that name'],
     ['from a version before 0.8', helloFrom(nodeB, nodeA, { mayBeTooOld: true }), 'upgrade every node to 0.8 first'],
-    ['of an old incarnation', helloFrom(nodeB, nodeA, { incarnation: 4 }), 'incarnation 4 is an old copy'],
+    ['of an old startCount', helloFrom(nodeB, nodeA, { startCount: 4 }), 'startCount 4 is an old copy'],
   ];
 
   it.each(cases)('%s', async (_, hello, reason) => {
@@ -146,7 +146,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
   it('and Raft messages sent with the hello are dropped', async () => {
     await startA({ verifyHello });
     const peer = await RawPeer.dial(node.port);
-    peer.sendHello(helloFrom(nodeB, nodeA, { incarnation: 4 }));
+    peer.sendHello(helloFrom(nodeB, nodeA, { startCount: 4 }));
     peer.sendHeartbeat(1);
     await until('it is closed', () => peer.closed);
     expect(witness.messages).toEqual([]);
@@ -162,7 +162,7 @@ describe('a handshake is refused, with the reason to the peer and to the log,', 
   });
 
   function verifyHello(hello: Hello): string | undefined {
-    return hello.incarnation < 5 ? `incarnation ${hello.incarnation} is an old copy` : undefined;
+    return hello.startCount < 5 ? `startCount ${hello.startCount} is an old copy` : undefined;
   }
 });
 
@@ -245,7 +245,7 @@ describe('on the bulk lane', () => {
   it('a connection from an earlier start closes when the restarted peer connects on any lane', async () => {
     await startA(neverSilent);
     const bulk = await RawPeer.shakeHands(node.port, bulkHello);
-    await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA, { incarnation: 2 }));
+    await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA, { startCount: 2 }));
     await until('the bulk connection is closed', () => bulk.closed);
   });
 
@@ -262,7 +262,7 @@ describe('on the bulk lane', () => {
 it('the newest connection of a peer replaces its older one', async () => {
   await startA(neverSilent);
   const older = await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA));
-  const newer = await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA, { incarnation: 2 }));
+  const newer = await RawPeer.shakeHands(node.port, helloFrom(nodeB, nodeA, { startCount: 2 }));
   await until('the older is closed', () => older.closed);
   newer.sendHeartbeat(7);
   await until('delivery', () => witness.messages.length === 1);

@@ -79,9 +79,9 @@ const golden: readonly (readonly [PeerMessage, string])[] = [
   ],
   [{ type: 'TimeoutNow', ...envelope }, `09 ${envelopeHex}`],
   [{ type: 'ReplicaRemoved', ...envelope }, `0a ${envelopeHex}`],
-  [{ type: 'TermStampRequest', incarnation: 3, round: 17 }, `0b ${partitionHex} 0000000000000003 0000000000000011`],
+  [{ type: 'TermStampRequest', startCount: 3, round: 17 }, `0b ${partitionHex} 0000000000000003 0000000000000011`],
   [
-    { type: 'TermStampResponse', incarnation: 3, round: 17, termStamp: 21 },
+    { type: 'TermStampResponse', startCount: 3, round: 17, termStamp: 21 },
     `0c ${partitionHex} 0000000000000003 0000000000000011 0000000000000015`,
   ],
 ];
@@ -264,10 +264,10 @@ function anyMessage(): fc.Arbitrary<PeerMessage> {
       logTime: fc.maxSafeNat(),
       termStamp: fc.maxSafeNat(),
     }),
-    fc.record({ type: fc.constant('TermStampRequest' as const), incarnation: fc.maxSafeNat(), round: fc.maxSafeNat() }),
+    fc.record({ type: fc.constant('TermStampRequest' as const), startCount: fc.maxSafeNat(), round: fc.maxSafeNat() }),
     fc.record({
       type: fc.constant('TermStampResponse' as const),
-      incarnation: fc.maxSafeNat(),
+      startCount: fc.maxSafeNat(),
       round: fc.maxSafeNat(),
       termStamp: fc.maxSafeNat(),
     }),

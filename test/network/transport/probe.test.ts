@@ -11,7 +11,7 @@ test('a probe gets its response, and does not displace the member of the same na
   const [a, b] = await bed.startPair({}, { verifyHello });
   await until('both directions are up', () => a.linked(nodeB) && b.linked(nodeA));
   verifyHello.mockClear();
-  const stranger = await bed.startWith(new Witness(), { self: { clusterId: otherClusterId, incarnation: 9 } });
+  const stranger = await bed.startWith(new Witness(), { self: { clusterId: otherClusterId, startCount: 9 } });
   expect(await stranger.probe({ ...request, address: addressOf(nodeB, b) })).toEqual({ from: nodeA, payload: 7 });
   expect([verifyHello.mock.calls, bed.witnessB.requests]).toEqual([[], []]);
   expect([bed.witnessA.peerEvents, bed.witnessB.inboundChanges]).toEqual([[`${nodeB} up`], [nodeA]]);

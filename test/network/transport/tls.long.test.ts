@@ -92,7 +92,7 @@ it("keeps a node's connection when another node claims its id", async () => {
   real.sendHello(helloFrom(nodeB, nodeA));
   await until('the hello is answered', () => real.frames.length > 0);
   const impostor = await dialTls(a.port, await issue(ca, 'c'));
-  impostor.sendHello(helloFrom(nodeB, nodeA, { incarnation: 99 }));
+  impostor.sendHello(helloFrom(nodeB, nodeA, { startCount: 99 }));
   await until('the impostor is gone', () => impostor.closed);
   real.sendHeartbeat(5);
   await until('the heartbeat arrives', () => bed.witnessA.rounds().includes(5));

@@ -12,7 +12,7 @@ import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { createCa } from '../../../src/network/pki/certificates.ts';
 import { RpcServer } from '../../../src/network/rpc/server.ts';
 import { exclusionsOf } from '../../../src/server/node/lifecycle/exclusions.ts';
-import { verifyIncarnation } from '../../../src/server/node/lifecycle/incarnations.ts';
+import { verifyStart } from '../../../src/server/node/lifecycle/start-counts.ts';
 import { nodeRecord, ofNodes } from '../../cluster/metadata/samples.ts';
 import { founders, identityOf } from '../../server/node/quarantine/identities.ts';
 import { issue, openCertificates, writePem } from '../sockets/pki.ts';
@@ -42,7 +42,7 @@ async function startReturning(changes: NodeChanges) {
   const transport = await startNode(n1, handlers, {
     config,
     exclusions: exclusionsOf(map, identity),
-    verifyHello: (hello) => verifyIncarnation(identity, hello, () => undefined),
+    verifyHello: (hello) => verifyStart(identity, hello, () => undefined),
     ...changes,
   });
   onTestFinished(() => transport.close());

@@ -154,7 +154,7 @@ export function startNode(
     random: Math.random,
     logger: silentLogger,
     ...others,
-    self: { nodeId, featureLevel: 1, incarnation: 1, nonce, clusterId, ...self },
+    self: { nodeId, featureLevel: 1, startCount: 1, nonce, clusterId, ...self },
   });
 }
 
@@ -163,5 +163,5 @@ export function addressOf(nodeId: NodeId, { port }: { readonly port: number }) {
 }
 
 export function helloFrom(nodeId: NodeId, to: NodeId, changes: Partial<Hello> = {}): Hello {
-  return { lane: 'main', featureLevel: 1, clusterId, nodeId, to, incarnation: 1, nonce, ...changes };
+  return { lane: 'main', featureLevel: 1, clusterId, nodeId, to, startCount: 1, nonce, ...changes };
 }

@@ -53,7 +53,7 @@ describe.skipIf(browserMissing() !== undefined)('the console', () => {
       const event = { key: Buffer.from(key), value: Buffer.alloc(valueBytes, 'x'), contentType: '' };
       front.node.watches
         .at(-1)!
-        .sink.event({ type: 'put', ...event, incarnation: 1, revision: 1 }, 1 as PartitionId, 'c');
+        .sink.event({ type: 'put', ...event, generation: 1, revision: 1 }, 1 as PartitionId, 'c');
     }
 
     async function setHidden(isHidden: boolean): Promise<void> {

@@ -112,7 +112,7 @@ function helloOfAnotherCluster({ nodeId }: TestNode): Buffer {
     clusterId: 'ab'.repeat(16),
     nodeId: 'stranger' as NodeId,
     to: nodeId as NodeId,
-    incarnation: 1,
+    startCount: 1,
     nonce: '12'.repeat(16),
   };
   const payload = Buffer.alloc(helloBytes(hello));

@@ -177,7 +177,7 @@ describe('a node', () => {
     const hello = helloFrom('n3' as NodeId, 'n1' as NodeId, {
       clusterId: formation.clusterId,
       featureLevel: 99,
-      incarnation: 1000,
+      startCount: 1000,
     });
     const greet = async (peer: RawPeer): Promise<string | undefined> => {
       peer.sendHello(hello);

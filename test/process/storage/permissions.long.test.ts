@@ -22,7 +22,7 @@ afterEach(() => {
 
 const open = `
   const identity = await openIdentity({ directory, nodeId: 'n1', clusterName: 'dev' });
-  await (await openLevelStorage({ directory, config: defaults.storage, incarnation: 9, onFailure() {} })).close();
+  await (await openLevelStorage({ directory, config: defaults.storage, startCount: 9, onFailure() {} })).close();
   await identity.close();`;
 const quarantine = `await quarantineDirectory(directory, { marker: { kind: 'damaged', reason: 'test' }, wallMs: 0, setAsideMax: 3 });`;
 

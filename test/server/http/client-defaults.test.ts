@@ -95,7 +95,7 @@ describe.each([true, false])('with fastPath %s', (fastPath) => {
   it.each([1, 1000])('a watch names its charset, and keeps a value of %i parts on one line', async (parts) => {
     const response = await fetch(`${front.baseUrl}/v1/watch`);
     const value = text.repeat(parts);
-    const stored = { key: Buffer.from(text), value: Buffer.from(value), contentType: '', revision: 2, incarnation: 1 };
+    const stored = { key: Buffer.from(text), value: Buffer.from(value), contentType: '', revision: 2, generation: 1 };
     front.node.watches.at(-1)!.sink.event({ type: 'put', ...stored }, onePartition, 'c1');
     let received = '';
     for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {

@@ -341,7 +341,7 @@ export class FakeNode implements KvBackend, Admin {
       const page = request.range.countOnly ? { ...listed, values: [], counted: listed.values.length } : listed;
       return { type: 'values', origin: localOrigin, page, logTime };
     }
-    if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { incarnation: 1, index: 1 } };
+    if (request.type === 'point') return { type: 'point', origin: localOrigin, point: { generation: 1, index: 1 } };
     if (request.type === 'unchanged') throw new Error('there is no log: answer this read with answerNext');
     if (request.type === 'leases') {
       const result: Extract<CommandResult, { type: 'keys' | 'leases' }> =

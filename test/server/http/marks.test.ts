@@ -20,7 +20,7 @@ afterEach(() => front.close());
 /** The fake node keeps no log, so any write counts as a change. */
 function answerRangeChecks(node: FakeNode): void {
   const execute = node.execute.bind(node);
-  const point = { incarnation: 1, index: 0 };
+  const point = { generation: 1, index: 0 };
   node.execute = async (request, options) => {
     if (request.type === 'write') point.index += 1;
     if (request.type === 'unchanged') {

@@ -70,7 +70,7 @@ describe.each([
   });
 
   it('names the leader to which it forwarded', async () => {
-    const record = { value: Buffer.from('far'), contentType: 'text/plain', revision: 9, incarnation: 2, expiresAt: 0 };
+    const record = { value: Buffer.from('far'), contentType: 'text/plain', revision: 9, generation: 2, expiresAt: 0 };
     front.node.answerNext(() => ({ type: 'value', origin: otherOrigin, record, logTime: 0 }));
     const got = await send(front.baseUrl, { path: '/v1/kv/far' });
     expect(got.body.toString()).toBe('far');
@@ -81,7 +81,7 @@ describe.each([
     expectProblem(absent, 'key_not_found');
     expect(absent.headers['flotilla-leader']).toBe('n2');
 
-    const result = { type: 'put', revision: 10, incarnation: 2, created: true, expiresAt: 0 } as const;
+    const result = { type: 'put', revision: 10, generation: 2, created: true, expiresAt: 0 } as const;
     front.node.answerNext(() => ({ type: 'done', origin: otherOrigin, result, logTime: 0, replayed: false }));
     const put = await send(front.baseUrl, { method: 'PUT', path: '/v1/kv/far', body: 'x' });
     expectJson(put, 'putResult');

@@ -143,7 +143,7 @@ const large: Change = {
   value: Buffer.alloc(256 * 1024, 'x'),
   contentType: '',
   revision: 1,
-  incarnation: 1,
+  generation: 1,
 };
 
 describe('a stalled reader', () => {

@@ -16,7 +16,7 @@ function put(key: string | Buffer, valueBytes = 1, contentType = ''): Change {
     value: Buffer.alloc(valueBytes, 0xfe),
     contentType,
     revision: 12,
-    incarnation: 3,
+    generation: 3,
   };
 }
 

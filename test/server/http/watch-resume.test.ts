@@ -16,7 +16,7 @@ afterEach(async () => {
 });
 
 function largestCursor(partitions: readonly PartitionId[]): string {
-  const position = { incarnation: 2 ** 32 - 1, index: Number.MAX_SAFE_INTEGER, done: 1_000_000 };
+  const position = { generation: 2 ** 32 - 1, index: Number.MAX_SAFE_INTEGER, done: 1_000_000 };
   const positions = new Map(partitions.map((id) => [id, position]));
   return formatCursor(nameOf({ type: 'prefix', bytes: Buffer.alloc(0) }), { cluster: 2 ** 32 - 1, positions });
 }

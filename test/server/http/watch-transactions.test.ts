@@ -27,7 +27,7 @@ describe.each([
   { size: 'small', value: 'ü\n"' },
   { size: 'large', value: 'ü\n"'.repeat(sharedValueBytesMin) },
 ])('a transaction with $size values', ({ value }) => {
-  const version = { revision: 12, incarnation: 3 };
+  const version = { revision: 12, generation: 3 };
   const put = (key: string): Change => ({
     ...{ type: 'put', key: Buffer.from(key), value: Buffer.from(value), contentType: 'text/plain' },
     ...version,
@@ -107,7 +107,7 @@ describe.each([
 describe('a cursor that names transactions which were sent early', () => {
   const cursor = {
     cluster: 7,
-    positions: new Map([[onePartition, { incarnation: 1, index: 5, done: 0 }]]),
+    positions: new Map([[onePartition, { generation: 1, index: 5, done: 0 }]]),
     overtaking: new Map([[onePartition, new Set([7, 300])]]),
   };
   const name = nameOf({ type: 'prefix', bytes: Buffer.of() });

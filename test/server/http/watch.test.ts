@@ -38,7 +38,7 @@ async function open(query = '', headers: Record<string, string> = {}): Promise<W
 }
 
 const lastSink = (): WatchSink => front.node.watches.at(-1)?.sink as WatchSink;
-const version = { revision: 12, incarnation: 3 };
+const version = { revision: 12, generation: 3 };
 const text = Buffer.from('a\nü "🚢"');
 const put: Change = { type: 'put', key: Buffer.from('ü/1'), value: text, contentType: 'text/plain', ...version };
 const binary: Change = {
@@ -135,7 +135,7 @@ describe('the stream', () => {
 
 const cursorAt = (index: number): WatchCursor => ({
   cluster: 7,
-  positions: new Map([[onePartition, { incarnation: 1, index, done: 2 }]]),
+  positions: new Map([[onePartition, { generation: 1, index, done: 2 }]]),
 });
 const named = (target: WatchTarget): string => formatCursor(nameOf(target), cursorAt(5));
 const prefixA: WatchTarget = { type: 'prefix', bytes: Buffer.from('a+') };
@@ -250,7 +250,7 @@ describe('refusals', () => {
 
 describe('initial', () => {
   const target: WatchTarget = { type: 'prefix', bytes: Buffer.from('p') };
-  const positions = new Map([[1 as PartitionId, { incarnation: 1, index: 5, done: 0 }]]);
+  const positions = new Map([[1 as PartitionId, { generation: 1, index: 5, done: 0 }]]);
   const cursorAt = (unlistedSuffix?: Buffer): string =>
     formatCursor(nameOf(target), { cluster: 7, positions, unlistedSuffix });
   const [listing, complete] = [cursorAt(Buffer.from('a\0')), cursorAt()];

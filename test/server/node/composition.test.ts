@@ -24,7 +24,7 @@ test('a node hears from no leader while its peers have seen a later start of it'
     nodes
       .node(peer)
       .identity()
-      ?.savePeer('n3' as NodeId, { incarnation: 5, nonce: 'later' });
+      ?.savePeer('n3' as NodeId, { startCount: 5, nonce: 'later' });
   }
   nodes.node('n3').start();
   await nodes.run(3000);

@@ -218,7 +218,7 @@ test('commits that wait for an unavailable participant do not delay the other re
     type: 'intent',
     ...timed(202),
     revision: 202,
-    incarnation: 1,
+    generation: 1,
     keys: [],
     share: Buffer.alloc(0),
   } as const;

@@ -139,12 +139,12 @@ describe('a lock', () => {
     const [execute, appliedRead] = [leader.execute.bind(leader), leader.appliedRead.bind(leader)];
     vi.spyOn(leader, 'appliedRead').mockImplementation((key, lease) => {
       const state = appliedRead(key, lease);
-      return state?.header?.revision === token ? { ...state, incarnation: state.incarnation + 1 } : state;
+      return state?.header?.revision === token ? { ...state, generation: state.generation + 1 } : state;
     });
     vi.spyOn(leader, 'execute').mockImplementation(async (request, options) => {
       const outcome = await execute(request, options);
       if (outcome.type !== 'value' || outcome.record?.revision !== token) return outcome;
-      return { ...outcome, record: { ...outcome.record, incarnation: outcome.record.incarnation - 1 } };
+      return { ...outcome, record: { ...outcome.record, generation: outcome.record.generation - 1 } };
     });
     expect(await ask(id).done()).toBeGreaterThan(token);
   });

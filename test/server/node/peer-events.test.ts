@@ -28,7 +28,7 @@ test('a node that reopens its port after it joins is not down, but one that ends
   };
   const { handlers, verifyHello } = transportBinding(base as unknown as NodeBase, () => undefined);
   const connectAndClose = (clusterId: string | undefined): string[] => {
-    verifyHello({ lane: 'main', featureLevel: 6, clusterId, nodeId: peer, to: nodeId, incarnation: 1, nonce: 'a' });
+    verifyHello({ lane: 'main', featureLevel: 6, clusterId, nodeId: peer, to: nodeId, startCount: 1, nonce: 'a' });
     handlers.onPeerUp(peer);
     handlers.onPeerDown(peer, 'closed');
     handlers.onPeerRefused(peer);
@@ -41,13 +41,13 @@ test('a node that reopens its port after it joins is not down, but one that ends
 test("the node's replicas learn of a peer's restart from its hello", () => {
   const identity = {
     identity: () => ({ nodeId, formation: { phase: 'formed', clusterId: 'c' } }),
-    peer: () => ({ incarnation: 1, nonce: 'a' }),
+    peer: () => ({ startCount: 1, nonce: 'a' }),
     savePeer: () => undefined,
   };
   const base = { events: { peerHello: () => undefined }, levels: { refusalOf: () => undefined }, parts: { identity } };
   const peerRestarted = vi.fn();
   const listeners = { host: { peerRestarted } } as unknown as PeerListeners;
   const { verifyHello } = transportBinding(base as unknown as NodeBase, () => listeners);
-  verifyHello({ lane: 'main', featureLevel: 6, clusterId: 'c', nodeId: peer, to: nodeId, incarnation: 2, nonce: 'b' });
+  verifyHello({ lane: 'main', featureLevel: 6, clusterId: 'c', nodeId: peer, to: nodeId, startCount: 2, nonce: 'b' });
   expect(peerRestarted.mock.calls).toEqual([[peer]]);
 });

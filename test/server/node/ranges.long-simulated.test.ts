@@ -141,7 +141,7 @@ describe('a mark', () => {
     const changes: ((mark: Mark) => Partial<Mark>)[] = [
       ({ cluster }) => ({ cluster: cluster + 1 }),
       ({ positions }) => ({ positions: positions.slice(0, -1) }),
-      ({ positions }) => ({ positions: positions.with(1, { ...positions[1]!, incarnation: 2 }) }),
+      ({ positions }) => ({ positions: positions.with(1, { ...positions[1]!, generation: 2 }) }),
       ({ positions }) => ({ positions: positions.with(2, { ...positions[2]!, index: 1000 }) }),
     ];
     for (const change of changes) expect(await commit(client, [forged(mark, change)])).toBe(false);

@@ -35,12 +35,12 @@ function startLeader({
 }: ReplicaState = {}) {
   const map = new LiveMap(buildPartitionMap({ ...bootstrap(3), partitions: 1 }));
   const changeConfiguration = vi.fn(() => ({ type: 'proposed' }));
-  const result = { type: 'restore', accepted: true, incarnation: 1, revision: 10, keys: 0, record: neverRestored };
+  const result = { type: 'restore', accepted: true, generation: 1, revision: 10, keys: 0, record: neverRestored };
   const execute = vi.fn(() => Promise.resolve({ type: 'done', result }));
   const replica = {
     leads: true,
     restoreRecord: () => record,
-    configuration: () => ({ configuration: { incarnation: 1 } }),
+    configuration: () => ({ configuration: { generation: 1 } }),
     machineState: () => ({ appliedIndex: 10 }),
     status: () => ({ lastIndex: 10 + unappliedEntries }),
     range: () => ({ revisionBase: 0, children }),
@@ -79,7 +79,7 @@ describe('a step from a peer', () => {
 });
 
 describe('a step in a partition that has split', () => {
-  const child = { partition: 2, ...upper, index: 5, revision: 5, start: { incarnation: 1, index: 1 } };
+  const child = { partition: 2, ...upper, index: 5, revision: 5, start: { generation: 1, index: 1 } };
 
   function recordCopy(map: LiveMap): void {
     const { replicas, preferredLeader } = map.partition(p1)!;
@@ -118,7 +118,7 @@ describe('the generation', () => {
   test('is raised by a configuration entry once the attempt has closed the partition', async () => {
     const { host, changeConfiguration } = startLeader();
     expect(await host.raiseGeneration(2, { partition: p1, attempt, deadlineAt })).toEqual({ type: 'done' });
-    expect(changeConfiguration.mock.calls).toEqual([[{ type: 'raiseIncarnation', incarnation: 2 }]]);
+    expect(changeConfiguration.mock.calls).toEqual([[{ type: 'raiseGeneration', generation: 2 }]]);
   });
 
   test.each<[string, ReplicaState]>([

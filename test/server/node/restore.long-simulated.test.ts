@@ -32,7 +32,7 @@ describe('the generation', () => {
     expect(await target.served('n2')).toEqual(keysOf('a'));
     expect(await statusOf(target, 'n3')).toEqual(Array(3).fill({ incarnation: 4, restoring: false }));
     for (const key of keysOf('a')) {
-      expect(await target.get('n3', key)).toMatchObject({ record: { incarnation: 4 } });
+      expect(await target.get('n3', key)).toMatchObject({ record: { generation: 4 } });
       const put = await target.finish(target.startPut('n3', key));
       const revision = put.type === 'done' && put.result.type === 'put' ? put.result.revision : 0;
       expect(revision).toBeGreaterThan(revisionOf(4, 0));
@@ -45,7 +45,7 @@ describe('the generation', () => {
     expect(await target.restore('n1', 'a', { generation: generationMax + 1 })).toBe('change_refused');
     expect(await target.served('n1')).toEqual([]);
     expect(await target.restore('n1', 'a', { generation: generationMax })).toBe('generation 512');
-    expect(await target.get('n2', 'a1')).toMatchObject({ record: { incarnation: 512 } });
+    expect(await target.get('n2', 'a1')).toMatchObject({ record: { generation: 512 } });
     expect(Number.isSafeInteger(revisionOf(generationMax, 2 ** 44 - 1))).toBe(true);
   });
 

@@ -137,17 +137,17 @@ describe('the decision', () => {
 describe('the recovered metadata', () => {
   /** What the entries say, as they will be applied: each record with the revision that it will have. */
   function written({ directory, beginnings }: Decision): readonly (readonly [string, number])[] {
-    const { incarnation, index } = beginnings[0]!;
+    const { incarnation: generation, index } = beginnings[0]!;
     expect(directory?.entries.map((entry) => entry.index)).toEqual(directory?.entries.map((_, i) => index + 1 + i));
     return (directory?.entries ?? []).flatMap((entry) => {
       const { stamp, command } = decodeCommand(Buffer.from(entry.body));
-      expect(stamp).toMatchObject({ rangeEpoch: 1, incarnation });
+      expect(stamp).toMatchObject({ rangeEpoch: 1, generation });
       const items = command.type === 'batch' ? command.items : [];
       return items.map(({ operation }) => {
         if (operation.type !== 'put') throw new Error('only records are put');
         const record = decodeRecord(operation.key, operation.value);
         expect(record).toBeDefined();
-        return [JSON.stringify(record?.record), revisionOf(incarnation, entry.index)] as const;
+        return [JSON.stringify(record?.record), revisionOf(generation, entry.index)] as const;
       });
     });
   }
@@ -166,7 +166,7 @@ describe('the recovered metadata', () => {
       expect(map.partition(partition)).toMatchObject({
         replicas: [{ nodeId, replicaId }],
         epoch: 2,
-        incarnation: 2,
+        generation: 2,
         preferredLeader: nodeId,
       });
     }
@@ -255,7 +255,7 @@ describe('the recovered metadata', () => {
 
 describe('a survey file', () => {
   test('survives a round trip', () => {
-    const configuration = members({ voters: { 1: 'n1', 2: 'n2' }, learners: { 3: 'n3' }, incarnation: 3 });
+    const configuration = members({ voters: { 1: 'n1', 2: 'n2' }, learners: { 3: 'n3' }, generation: 3 });
     const whole = survey('n1', {
       map: {
         nodes: [{ record: nodeRecord('n2'), revision: 4 }],

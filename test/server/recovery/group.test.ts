@@ -30,7 +30,7 @@ async function begunAnew(): Promise<World> {
   world.cut.clear();
   const storage = world.storage('n1');
   const last = storage.log(partition).lastIndex();
-  const configuration = encodeConfiguration(members({ voters: { 50: 'n1' }, incarnation: 2 }));
+  const configuration = encodeConfiguration(members({ voters: { 50: 'n1' }, generation: 2 }));
   const entry = { index: (last + 1) as LogIndex, term: 90 as Term, kind: EntryKind.configuration, body: configuration };
   const done = storage.forceRecovery([
     {
@@ -43,7 +43,7 @@ async function begunAnew(): Promise<World> {
   ]);
   await storage.completeBatch('log');
   await done;
-  world.storages.set(n1, await storage.crash({ incarnation: 9 }));
+  world.storages.set(n1, await storage.crash({ startCount: 9 }));
   world.host(n1, {}, 50);
   return world;
 }
@@ -57,7 +57,7 @@ test('it elects itself, keeps its whole log, and never reuses a version', async 
   await world.settle();
   expect(gets.map(({ outcomes }) => valueOf(outcomes[0]))).toEqual(['acknowledged', 'only here']);
   // The no-op, two writes, the configuration, another no-op.
-  const result = { type: 'put', revision: 2 ** 44 + 6, incarnation: 2, created: true, expiresAt: 0 };
+  const result = { type: 'put', revision: 2 ** 44 + 6, generation: 2, created: true, expiresAt: 0 };
   expect(put.outcomes).toMatchObject([{ type: 'done', result }]);
 });
 
@@ -98,7 +98,7 @@ test('it grows by adding replicas, and every later leader keeps the generation',
   });
   await world.settle();
   const { configuration } = leader.configuration();
-  expect([configuration.voters, configuration.replicaIdMax, configuration.incarnation]).toEqual([[50, 51], 51, 2]);
+  expect([configuration.voters, configuration.replicaIdMax, configuration.generation]).toEqual([[50, 51], 51, 2]);
 
   expect(leader.leadership.transfer(n2)).toMatchObject({ type: 'started' });
   await world.elect('n2');
@@ -106,5 +106,5 @@ test('it grows by adding replicas, and every later leader keeps the generation',
   const put = world.put('n2', 'c', 'new');
   await world.settle();
   expect(get.outcomes.map(valueOf)).toEqual(['acknowledged']);
-  expect(put.outcomes).toMatchObject([{ type: 'done', result: { type: 'put', incarnation: 2 } }]);
+  expect(put.outcomes).toMatchObject([{ type: 'done', result: { type: 'put', generation: 2 } }]);
 });

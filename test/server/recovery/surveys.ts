@@ -21,10 +21,10 @@ interface Members {
   readonly outgoing?: Hosts;
   readonly learners?: Hosts;
   readonly max?: number;
-  readonly incarnation?: number;
+  readonly generation?: number;
 }
 
-export function members({ voters, outgoing = {}, learners = {}, max, incarnation = 1 }: Members): Configuration {
+export function members({ voters, outgoing = {}, learners = {}, max, generation = 1 }: Members): Configuration {
   const ids = (hosts: Hosts): ReplicaId[] => Object.keys(hosts).map((id) => Number(id) as ReplicaId);
   const all = { ...voters, ...outgoing, ...learners };
   return {
@@ -32,7 +32,7 @@ export function members({ voters, outgoing = {}, learners = {}, max, incarnation
     votersOutgoing: ids(outgoing),
     learners: ids(learners),
     replicaIdMax: (max ?? Math.max(...ids(all))) as ReplicaId,
-    incarnation,
+    generation,
     hosts: new Map(Object.entries(all).map(([id, host]) => [Number(id) as ReplicaId, host])),
   };
 }

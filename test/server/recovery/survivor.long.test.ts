@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { decodeMapChange, givenUpNonce, incarnationOf } from '../../../src/cluster/map/records.ts';
+import { decodeMapChange, givenUpNonce, baseStartCount } from '../../../src/cluster/map/records.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { encodeConfiguration } from '../../../src/core/raft/configuration.ts';
 import { EntryKind, type Entry, type LogIndex, type ReplicaId, type Term } from '../../../src/core/raft/types.ts';
@@ -69,8 +69,8 @@ function onFailure(error: unknown): never {
 async function foundedNode(logStore: LogStoreName = 'wal'): Promise<void> {
   const identity = await identityOf(logStore);
   identity.saveFormation({ phase: 'formed', clusterId: 'c'.repeat(32), founding });
-  identity.savePeer('n2' as NodeId, { incarnation: 3, nonce: 'a' });
-  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
+  identity.savePeer('n2' as NodeId, { startCount: 3, nonce: 'a' });
+  const storage = await openLevelStorage({ directory, config: testConfig, startCount: 1, onFailure });
   for (const { id } of held) {
     await append(storage, logWrite(id, { hardState: hardState(3, 2), entries: entries(1, 5, 3) }));
   }
@@ -105,8 +105,8 @@ function decisionOf(survivor: Survivor): Decision {
 }
 
 test('unfinished transactions are in the plan file, and the decision lists them with a warning', async () => {
-  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
-  const timed = { id: { home: 1, revision: 7 }, at: 1, timeoutMs: 1, revision: 4, incarnation: 1 };
+  const storage = await openLevelStorage({ directory, config: testConfig, startCount: 1, onFailure });
+  const timed = { id: { home: 1, revision: 7 }, at: 1, timeoutMs: 1, revision: 4, generation: 1 };
   const record = { type: 'intent', ...timed, keys: [Buffer.from('k\x1b[2J')], share: Buffer.alloc(0) } as const;
   const writes = [
     { type: 'slot_count', count: 2 },
@@ -145,7 +145,7 @@ test('a survey has the outcomes of all splits at the end of the metadata log', a
     const body = encodeCommand(transaction(putCommand(`split/${child}`, JSON.stringify({ ...record, child }))));
     return { index: (6 + at) as LogIndex, term: 3 as Term, kind: EntryKind.command, body };
   });
-  const storage = await openLevelStorage({ directory, config: testConfig, incarnation: 1, onFailure });
+  const storage = await openLevelStorage({ directory, config: testConfig, startCount: 1, onFailure });
   await append(storage, logWrite(founded.metadata.id, { entries: outcomes }));
   await storage.close();
   const [metadata] = (await open()).survey.replicas;
@@ -230,7 +230,7 @@ test('partitions are recovered, lost nodes are fenced, and the audit records it'
     decision.beginnings.map(({ partition, replicaId }) => [partition, replicaId]),
   );
   for (const { configuration, votes } of survey.replicas) {
-    expect([[...configuration.hosts.values()], configuration.incarnation, votes]).toEqual([['n1'], 2, true]);
+    expect([[...configuration.hosts.values()], configuration.generation, votes]).toEqual([['n1'], 2, true]);
   }
   const after = survey.replicas.find(({ partition }) => partition === first);
   expect(after, 'behind its log, and what it had applied is untouched').toMatchObject({
@@ -249,7 +249,7 @@ test('lost nodes are fenced in the identity and removed from the map before the 
   const identity = await identityOf();
   opened.push(identity);
   expect(lost.map((nodeId) => identity.peer(nodeId))).toEqual(
-    lost.map(() => ({ incarnation: incarnationOf(1), nonce: givenUpNonce })),
+    lost.map(() => ({ startCount: baseStartCount(1), nonce: givenUpNonce })),
   );
   const { nodes = [], partitions = [] } = decodeMapChange(identity.map()) ?? {};
   expect(nodes.map(({ record: { nodeId, standing } }) => [nodeId, standing])).toEqual(
@@ -290,7 +290,7 @@ test('after a crash that follows the batch, the next run only has to fence the l
   fs.writeFileSync(auditFile(directory), `${line}\n{"event":"do`);
   expect(unfinishedRecovery(directory)).toBeDefined();
 
-  // Counts a start, so that the incarnation is not below the one that wrote the batch.
+  // Counts a start, so that the start count is not below the one that wrote the batch.
   await (await identityOf()).close();
   const again = await open();
   expect(again.unfinished).toMatchObject({ event: 'begun' });
@@ -300,7 +300,7 @@ test('after a crash that follows the batch, the next run only has to fence the l
   const last = await open();
   expect(last.unfinished).toBeUndefined();
   await last.close();
-  expect(await givenUp()).toEqual(lost.map(() => ({ incarnation: incarnationOf(1), nonce: givenUpNonce })));
+  expect(await givenUp()).toEqual(lost.map(() => ({ startCount: baseStartCount(1), nonce: givenUpNonce })));
 });
 
 test('a recovery keeps the feature level', async () => {

@@ -150,7 +150,7 @@ describe('the new replica', () => {
       incarnation: 2,
       index: 11,
       term: 7 + 2 ** 20,
-      configuration: members({ voters: { [3 + 2 ** 16]: 'n1' }, incarnation: 2 }),
+      configuration: members({ voters: { [3 + 2 ** 16]: 'n1' }, generation: 2 }),
     });
   });
 
@@ -171,15 +171,15 @@ describe('the new replica', () => {
   });
 
   test('gets a higher generation than any that a survivor knows', () => {
-    const again = members({ voters: { 65539: 'n1' }, incarnation: 2 });
+    const again = members({ voters: { 65539: 'n1' }, generation: 2 });
     const found = verdict([survey('n2', { replicas: [replica(1, 2, { configuration: again, votes: false })] })], {
       lost: ['n1'],
     });
-    expect(beginning(found)).toMatchObject({ incarnation: 3, configuration: { incarnation: 3 } });
+    expect(beginning(found)).toMatchObject({ incarnation: 3, configuration: { generation: 3 } });
     const told = verdictOf({
       surveys: [survey('n2')],
       lost: new Set(partition.replicas.map(({ nodeId }) => nodeId)),
-      partition: { ...partition, incarnation: 4 },
+      partition: { ...partition, generation: 4 },
       recoveriesByNode: new Map(),
     });
     expect(beginning(told)).toMatchObject({ incarnation: 5, term: 4 * 2 ** 20 });

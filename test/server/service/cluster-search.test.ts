@@ -5,10 +5,10 @@ import type { LogSpan, SearchPage } from '../../../src/server/service/changes/me
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
 import { origin, p1, p2 } from './scripted-ports.ts';
 
-const child = { partition: p2, from: 0, to: 0xffff_ffff, index: 50, revision: 50, start: { incarnation: 1, index: 3 } };
+const child = { partition: p2, from: 0, to: 0xffff_ffff, index: 50, revision: 50, start: { generation: 1, index: 3 } };
 
 /** It was split off earlier, and its log begins later. */
-const sibling = { ...child, partition: 3, start: { incarnation: 1, index: 9 } };
+const sibling = { ...child, partition: 3, start: { generation: 1, index: 9 } };
 
 const target = { type: 'key', bytes: Buffer.from('k') } as const;
 const query = { target, limit: 10, untilMs: undefined, revision: undefined, deadlineAt: 5000, account: undefined };
@@ -17,7 +17,7 @@ test.each<[string, number, SearchPage['end'], number, number[]]>([
   ['reaches back to the split', 1, 'start', 0, [p2, p1]],
   ['is compacted after the split', 1, 'compacted', 4, [p2]],
   ['was force-recovered, and may have lost its first entries', 2, 'recovered', 3, [p2]],
-])("if the child's log %s", async (_, incarnation, end, index, expected) => {
+])("if the child's log %s", async (_, generation, end, index, expected) => {
   const searched: number[] = [];
   const map = { partitionOf: () => ({ id: p2 }), partition: (id: number) => ({ parent: id === p2 ? p1 : undefined }) };
   const ports: ClusterSearchPorts = {
@@ -25,7 +25,7 @@ test.each<[string, number, SearchPage['end'], number, number[]]>([
     clock: new VirtualClock(),
     point: (partition) => {
       const lineage = partition === p1 && { lineage: { revisionBase: 0, children: [sibling, child] } };
-      return Promise.resolve({ type: 'point', origin, point: { incarnation, index: 100 }, ...lineage });
+      return Promise.resolve({ type: 'point', origin, point: { generation, index: 100 }, ...lineage });
     },
     search: ({ partition }) => {
       searched.push(partition);
@@ -62,7 +62,7 @@ test.each<[string, ScriptedLog, ScriptedLog, string[], string[]]>([
   const { horizons } = await new ClusterSearch(query, {
     map: map as unknown as ClusterSearchPorts['map'],
     clock: new VirtualClock(),
-    point: () => Promise.resolve({ type: 'point', origin, point: { incarnation: 1, index: 100 } }),
+    point: () => Promise.resolve({ type: 'point', origin, point: { generation: 1, index: 100 } }),
     search: () => Promise.resolve(pageTo(50)),
     authors: () => Promise.resolve({ tokenIds: [] }),
     spans: (nodeId) => Promise.resolve(logs[nodeId] === undefined ? [] : [{ ...whole, ...logs[nodeId] }]),

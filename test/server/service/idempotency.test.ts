@@ -4,7 +4,7 @@ import { dedupFor, withMarks } from '../../../src/server/service/idempotency.ts'
 
 const key = Buffer.from('key');
 const value = Buffer.from('value');
-const version = { incarnation: 1, revision: 42 };
+const version = { generation: 1, revision: 42 };
 const conditions = { match: [version], noneMatch: undefined };
 const put = { type: 'put', key, value, contentType: 'text/plain', ttlMs: 60_000, conditions } as const;
 const remove = { type: 'delete', key, conditions: { match: 'any', noneMatch: undefined } } as const;

@@ -10,7 +10,7 @@ import type { Term } from '../../../src/core/raft/types.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';
 import type { Layout } from '../../../src/server/service/layout.ts';
 import { VirtualClock } from '../../cluster/virtual-clock.ts';
-import { incarnation, type Partition } from '../../core/kv/partition.ts';
+import { generation, type Partition } from '../../core/kv/partition.ts';
 
 type Done = Extract<KvOutcome, { type: 'done' }>;
 
@@ -79,7 +79,7 @@ export function serve(partition: Partition, request: KvRequest, logTime = 1000):
     return { type: 'values', origin, page: { values, moreAfter: undefined }, logTime };
   }
   if (request.type === 'point') {
-    return { type: 'point', origin, point: { incarnation, index: partition.state.appliedIndex } };
+    return { type: 'point', origin, point: { generation, index: partition.state.appliedIndex } };
   }
   if (request.type !== 'leases') return applyTo(partition, request);
   if (request.query.type !== 'keys')

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { BatchChecker } from '../../../src/simulator/checkers/batch-checker.ts';
 
-const version = (revision: number) => ({ revision, incarnation: 1, expiresAt: 0 });
+const version = (revision: number) => ({ revision, generation: 1, expiresAt: 0 });
 const wrote = (revision: number) => ({ type: 'put', created: false, ...version(revision) }) as const;
 const read = (revision: number) =>
   ({ type: 'value', record: { value: Buffer.alloc(0), contentType: '', ...version(revision) } }) as const;

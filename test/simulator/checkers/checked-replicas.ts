@@ -101,7 +101,7 @@ export class CheckedReplicas {
     this.crashes += 1;
     this.checker.crashed(this.#keyOf(nodeId));
     const old = this.#fault === 'forgets' ? this.#oldDisks.get(nodeId) : undefined;
-    const disk = await this.#disk(nodeId).crash({ after: this.#after, incarnation: this.crashes + 1 });
+    const disk = await this.#disk(nodeId).crash({ after: this.#after, startCount: this.crashes + 1 });
     this.#host(nodeId, old ?? disk);
   }
 

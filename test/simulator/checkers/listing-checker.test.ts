@@ -8,7 +8,7 @@ const partition = 1 as PartitionId;
 const key = Buffer.from('k');
 
 function putAt(revision: number): Extract<Change, { type: 'put' }> {
-  return { type: 'put', key, value: Buffer.from(`v${revision}`), contentType: '', revision, incarnation: 1 };
+  return { type: 'put', key, value: Buffer.from(`v${revision}`), contentType: '', revision, generation: 1 };
 }
 
 /** Entries 1 to 3 each put the key, and the watch begins after the first. */
@@ -22,7 +22,7 @@ function list(revisions: readonly number[], syncedAt: number): void {
   const listing = new ListingChecker(checker, [partition], () => false);
   [2, 3].forEach(apply);
   for (const revision of revisions) listing.event(partition, putAt(revision));
-  listing.synced({ positions: new Map([[partition, { incarnation: 1, index: syncedAt, done: 0 }]]) });
+  listing.synced({ positions: new Map([[partition, { generation: 1, index: syncedAt, done: 0 }]]) });
 }
 
 test('a listing may begin at any version, and follows the key from there', () => {

@@ -5,7 +5,7 @@ import { MomentChecker, type SeenKey } from '../../../src/simulator/checkers/mom
 import { checkLease } from '../../../src/simulator/workload/metadata-writes.ts';
 
 function put(key: string, revision: number, { value = 'none', expiresAt = 0 } = {}): StateWrite {
-  const record = { value: Buffer.from(value), contentType: '', revision, incarnation: 1, expiresAt };
+  const record = { value: Buffer.from(value), contentType: '', revision, generation: 1, expiresAt };
   return { type: 'put', key: Buffer.from(key), record, expiresBefore: 0 };
 }
 

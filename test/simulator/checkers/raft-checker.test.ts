@@ -226,7 +226,7 @@ describe('state machine safety', () => {
     ({
       type: 'put',
       key: Buffer.from('k'),
-      record: { value: Buffer.from(text), contentType: '', revision: 2, incarnation: 1, expiresAt: 0 },
+      record: { value: Buffer.from(text), contentType: '', revision: 2, generation: 1, expiresAt: 0 },
       expiresBefore: 0,
     }) as const;
 

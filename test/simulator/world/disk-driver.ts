@@ -85,7 +85,7 @@ export class DiskDriver {
         databases,
         highWater,
         config: { ...defaults.storage, stateFlushDelayMs: 3, ...caches },
-        incarnation: identity.identity().incarnation,
+        startCount: identity.identity().startCount,
         after: (delayMs, run) => this.scheduler.after(delayMs, run),
         onFailure: () => {
           this.failures += 1;

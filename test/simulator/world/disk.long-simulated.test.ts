@@ -22,7 +22,7 @@ storageContract('simulated disk', () => {
       databases,
       highWater,
       config: { ...smallCacheConfig, ...config },
-      incarnation: identity.identity().incarnation,
+      startCount: identity.identity().startCount,
       after: afterRealTime,
       onFailure: (error) => {
         throw error;
@@ -428,7 +428,7 @@ describe('a handle', () => {
     driver.faults = { ...goodDisk, inFlightSurvives: 0 };
     const { databases, highWater, identity } = driver.disk.open();
     highWater.write({ sequence: 1, checksum: 7 });
-    identity.savePeer('n2' as NodeId, { incarnation: 4, nonce: 'abc' });
+    identity.savePeer('n2' as NodeId, { startCount: 4, nonce: 'abc' });
     driver.disk[crash]();
     expect(await put(driver, databases.log, 'late')).toBe('waits');
     highWater.write({ sequence: 2, checksum: 8 });
@@ -436,8 +436,8 @@ describe('a handle', () => {
     const next = driver.disk.open();
     expect(await keysOf(next.databases.log)).toEqual([]);
     expect(next.highWater.read()?.sequence ?? 1).toBe(1);
-    expect(next.identity.identity()).toMatchObject({ nodeId: 'n1', incarnation: 2, formation: { phase: 'unformed' } });
-    expect(next.identity.peer('n2' as NodeId)).toEqual({ incarnation: 4, nonce: 'abc' });
+    expect(next.identity.identity()).toMatchObject({ nodeId: 'n1', startCount: 2, formation: { phase: 'unformed' } });
+    expect(next.identity.peer('n2' as NodeId)).toEqual({ startCount: 4, nonce: 'abc' });
     expect(next.identity.identity().nonce).toMatch(/^[0-9a-f]{32}$/);
     expect(next.identity.identity().nonce).not.toBe(identity.identity().nonce);
   });

@@ -68,7 +68,7 @@ function join(nodeId: NodeId, witness: Witness, verifyHello: (hello: Hello) => s
       if (nodeId === nodeA && paused !== undefined) paused.push(event);
       else event();
     },
-    binding: { self: { featureLevel: 1, nodeId, incarnation: 1, nonce, clusterId }, handlers: witness, verifyHello },
+    binding: { self: { featureLevel: 1, nodeId, startCount: 1, nonce, clusterId }, handlers: witness, verifyHello },
   });
   transport.setPeers([nodeA, nodeB].map((peer) => ({ nodeId: peer, host: peer, port: 1 })));
   return transport;

@@ -54,21 +54,21 @@ function rewrite(change: (content: Record<string, unknown>) => void): void {
 }
 
 describe('identity', () => {
-  test('the first start creates a private directory and has incarnation 1', async () => {
-    const { incarnation, nonce, ...rest } = (await start()).identity();
+  test('the first start creates a private directory and has start count 1', async () => {
+    const { startCount, nonce, ...rest } = (await start()).identity();
     expect(rest).toEqual({ nodeId, clusterName: 'dev', formation: { phase: 'unformed' } });
-    expect(incarnation).toBe(1);
+    expect(startCount).toBe(1);
     expect(nonce).toMatch(/^[0-9a-f]{32}$/);
     if (systemHas('POSIX file modes')) expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
   });
 
-  test('each start durably records a higher incarnation and a new nonce before it resolves', async () => {
+  test('each start durably records a higher start count and a new nonce before it resolves', async () => {
     const nonces = new Set<string>();
-    for (let incarnation = 1; incarnation <= 4; incarnation += 1) {
+    for (let startCount = 1; startCount <= 4; startCount += 1) {
       const opened = (await start()).identity();
-      expect(opened.incarnation).toBe(incarnation);
+      expect(opened.startCount).toBe(startCount);
       expect((JSON.parse(stored()) as { content: unknown }).content).toMatchObject({
-        incarnation,
+        incarnation: startCount,
         nonce: opened.nonce,
       });
       nonces.add(opened.nonce);
@@ -82,12 +82,12 @@ describe('identity', () => {
     const peers = ['n2', '__proto__', '1'] as NodeId[];
     opened.saveFormation({ ...formed, phase: 'prepared' });
     for (const [position, peer] of peers.entries())
-      opened.savePeer(peer, { incarnation: position + 1, nonce: 'a'.repeat(32) });
-    opened.savePeer('n2' as NodeId, { incarnation: 9, nonce: 'b'.repeat(32) });
+      opened.savePeer(peer, { startCount: position + 1, nonce: 'a'.repeat(32) });
+    opened.savePeer('n2' as NodeId, { startCount: 9, nonce: 'b'.repeat(32) });
     opened.saveFormation(formed);
     const again = await start();
     expect(again.identity().formation).toEqual(formed);
-    expect(peers.map((peer) => again.peer(peer)?.incarnation)).toEqual([9, 2, 3]);
+    expect(peers.map((peer) => again.peer(peer)?.startCount)).toEqual([9, 2, 3]);
     expect(again.peer('n3' as NodeId)).toBeUndefined();
   });
 
@@ -191,11 +191,12 @@ describe('identity', () => {
       code: 'locked',
       message: `data directory ${directory} is in use by another process`,
     });
-    expect((JSON.parse(stored()) as { content: unknown }).content).toMatchObject(first);
+    const { startCount, ...owner } = first;
+    expect((JSON.parse(stored()) as { content: unknown }).content).toMatchObject({ ...owner, incarnation: startCount });
     await identity?.close();
     identity = undefined;
     expect(secondProcess()).toBe('open');
-    expect((await start()).identity().incarnation).toBe(2);
+    expect((await start()).identity().startCount).toBe(2);
   });
 
   test('a directory that cannot be created is refused at once', async () => {

@@ -65,7 +65,7 @@ const value = {
   value: bytes('world'),
   contentType: 'text/plain',
   revision: 258,
-  incarnation: 1,
+  generation: 1,
   expiresAt: 1_800_000_000_000,
 };
 
@@ -290,32 +290,32 @@ const written: Record<
       encodeExpiryEntry(
         scratch,
         { partition, area: 0 },
-        { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 },
+        { key: bytes('h'), expiresAt: 260, revision: 258, generation: 1 },
       ),
     decode: decodeExpiryEntry,
     //    expiry time, key
     key: '01020304 05 02 0000000000000104 68',
     //      version, revision, generation
     value: '01 0000000000000102 00000001',
-    content: { key: bytes('h'), expiresAt: 260, revision: 258, incarnation: 1 },
+    content: { key: bytes('h'), expiresAt: 260, revision: 258, generation: 1 },
   },
   'batch sequence': {
     encode: () =>
       encodeSequence(scratch, {
         sequence: 66,
         firstSequence: 2,
-        incarnation: 5,
+        startCount: 5,
         batchBytes: 4096,
         previousChecksum: 0xdeadbeef,
       }),
     decode: decodeSequence,
     key: 'ffffffff 06 0000000000000042',
-    //      version, first sequence kept, incarnation, batch bytes, predecessor's checksum
+    //      version, first sequence kept, start count, batch bytes, predecessor's checksum
     value: '01 0000000000000002 0000000000000005 0000000000001000 00000000deadbeef',
     content: {
       sequence: 66,
       firstSequence: 2,
-      incarnation: 5,
+      startCount: 5,
       batchBytes: 4096,
       previousChecksum: 0xdeadbeef,
       checksum: anyChecksum,

@@ -25,7 +25,7 @@ function after(delayMs: number, callback: () => void): () => void {
 async function filled(): Promise<string> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-sender-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
-  const storage = await openLevelStorage({ directory, config, incarnation: 1, onFailure });
+  const storage = await openLevelStorage({ directory, config, startCount: 1, onFailure });
   const values = Object.fromEntries(Array.from({ length: 128 }, (_, n) => [`k${n}`, 'x'.repeat(MiB / 16)]));
   await append(storage, logWrite(p1, { hardState: hardState(1), entries: entries(1, 1, 1) }));
   storage.stageState(
@@ -39,7 +39,7 @@ async function filled(): Promise<string> {
 }
 
 test('the size on disk is that of the tables of one partition', async () => {
-  const storage = await openLevelStorage({ directory: await filled(), config, incarnation: 2, onFailure });
+  const storage = await openLevelStorage({ directory: await filled(), config, startCount: 2, onFailure });
   const sizes = [await storage.tableBytes(p1), await storage.tableBytes(p2)];
   await storage.close();
   expect(sizes.map((bytes) => Math.round(bytes / MiB))).toEqual([8, 0]);

@@ -41,7 +41,7 @@ async function run(
     const storage = await openLevelStorage({
       directory,
       config: { ...testConfig, ...small, ...overrides, logStore },
-      incarnation: identity.identity().incarnation,
+      startCount: identity.identity().startCount,
       onFailure: (error) => void failures.push(error),
       logger: logger as unknown as Logger,
     });

@@ -38,7 +38,7 @@ async function interrupted(chunks: readonly Buffer[]): Promise<{ target: MemoryS
   const first = await openMemoryStorage({ automatic: true });
   await first.beginSnapshot(p1);
   for (const chunk of chunks) await first.stageSnapshotChunk(p1, chunk);
-  const target = await first.crash({ incarnation: 2, snapshotResumeMs, after: clock.after.bind(clock) });
+  const target = await first.crash({ startCount: 2, snapshotResumeMs, after: clock.after.bind(clock) });
   await clock.advance(1000);
   return { target, clock };
 }
@@ -68,7 +68,7 @@ test('a snapshot that was complete but not installed is no longer marked as comp
   const clock = new VirtualClock();
   const first = await openMemoryStorage({ automatic: true });
   await stage(first, p1, await transferFrom(await sourceWith('one'), p1));
-  const target = await first.crash({ incarnation: 2, snapshotResumeMs, after: clock.after.bind(clock) });
+  const target = await first.crash({ startCount: 2, snapshotResumeMs, after: clock.after.bind(clock) });
   await clock.until(target.resumeSnapshot(p1), 1000);
   const mark = groupKey(p1, RecordKind.stagedSnapshot).toString('latin1');
   expect([first.records.state.has(mark), target.records.state.has(mark)]).toEqual([true, false]);

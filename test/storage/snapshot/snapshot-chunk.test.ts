@@ -11,7 +11,7 @@ import { bytes, present } from '../building.ts';
 
 const scratch = new Scratch();
 const partition = 0x01020304 as PartitionId;
-const value = { value: bytes('world'), contentType: '', revision: 258, incarnation: 1, expiresAt: 0 };
+const value = { value: bytes('world'), contentType: '', revision: 258, generation: 1, expiresAt: 0 };
 
 function sealedValue(key: string, of = partition): Buffer {
   return Buffer.from(encodeValue(scratch, of, 0, bytes(key), value).value);

@@ -5,7 +5,7 @@ import { revisionOf as revisionAt } from '../../../src/core/kv/revision.ts';
 import { bucketBytes, HeaderCache, type CachedHeader } from '../../../src/storage/state/header-cache.ts';
 import { KeyedHash } from '../../../src/storage/state/keyed-hash.ts';
 
-const header = (revision: number) => ({ valueBytes: 3, revision, incarnation: 1, expiresAt: 0 });
+const header = (revision: number) => ({ valueBytes: 3, revision, generation: 1, expiresAt: 0 });
 const bytes = (text: string): Buffer => Buffer.from(text);
 const secret = [3, 4] as const;
 
@@ -28,7 +28,7 @@ test('returns every field as it was put, and remembers absent keys', () => {
   const large = {
     valueBytes: 2 ** 24 - 1,
     revision: 2 ** 48 - 1,
-    incarnation: 2 ** 32 - 1,
+    generation: 2 ** 32 - 1,
     expiresAt: 2 ** 48 - 2 ** 32 - 1,
   };
   cache.put(group, bytes('a'), large);
@@ -54,11 +54,11 @@ test.each([
   expect(cache.get(group, bytes('a'))).toEqual(header(3));
 });
 
-test.each([16, 17, 512])('keys of generation %i, which a restore can choose, are found', (incarnation) => {
+test.each([16, 17, 512])('keys of generation %i, which a restore can choose, are found', (generation) => {
   const cache = cacheOf(64);
   const group = cache.newGroup(false);
   for (const index of [1, 2 ** 44 - 1]) {
-    const known = { ...header(revisionAt(incarnation, index)), incarnation };
+    const known = { ...header(revisionAt(generation, index)), generation };
     cache.put(group, bytes('a'), known);
     expect(cache.get(group, bytes('a'))).toEqual(known);
   }
@@ -67,10 +67,10 @@ test.each([16, 17, 512])('keys of generation %i, which a restore can choose, are
 test('keys beyond the limit of distinct generations are unknown', () => {
   const cache = cacheOf(64);
   const group = cache.newGroup(true);
-  for (let incarnation = 1; incarnation <= 256; incarnation += 1) {
-    const known = { ...header(1), incarnation };
+  for (let generation = 1; generation <= 256; generation += 1) {
+    const known = { ...header(1), generation };
     cache.put(group, bytes('a'), known);
-    expect(cache.get(group, bytes('a'))).toEqual(incarnation === 256 ? undefined : known);
+    expect(cache.get(group, bytes('a'))).toEqual(generation === 256 ? undefined : known);
   }
 });
 

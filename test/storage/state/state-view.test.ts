@@ -12,7 +12,7 @@ const version = (revision: number, expiresAt = 0) => ({
   value: key,
   contentType: '',
   revision,
-  incarnation: 1,
+  generation: 1,
   expiresAt,
 });
 

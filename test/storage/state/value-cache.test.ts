@@ -6,11 +6,11 @@ import { ValueCache } from '../../../src/storage/state/value-cache.ts';
 const key = Buffer.from('key');
 
 function record(revision: number, value: string | Buffer, contentType = ''): ValueRecord {
-  return { value: Buffer.from(value), contentType, revision, incarnation: 3, expiresAt: 5 };
+  return { value: Buffer.from(value), contentType, revision, generation: 3, expiresAt: 5 };
 }
 
-function headerOf({ value, revision, incarnation, expiresAt }: ValueRecord) {
-  return { valueBytes: value.length, revision, incarnation, expiresAt };
+function headerOf({ value, revision, generation, expiresAt }: ValueRecord) {
+  return { valueBytes: value.length, revision, generation, expiresAt };
 }
 
 test('returns only the record that matches the header', () => {

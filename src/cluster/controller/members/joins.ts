@@ -5,7 +5,7 @@
  * Safety: a former member with an empty directory has forgotten the votes and acknowledged entries of all its replicas,
  * so it must never use their ids again. Each group therefore first commits a configuration without the node, by a
  * majority of the other voters. The node is then approved with those configurations as tombstones, so it never creates
- * a replica with an id issued until then, even if a deposed leader still addresses one. Its new incarnations exceed all
+ * a replica with an id issued until then, even if a deposed leader still addresses one. Its new start counts exceed all
  * those of its previous membership, so peers cannot mistake the wiped node for a stale copy, or the reverse.
  */
 import { nameGroup } from '../../../topology/replication.ts';
@@ -29,7 +29,7 @@ import { nodeDown, noLeader, unexplained } from '../block-reasons.ts';
 import { allPartitions, groupsOn, placementOf, placementWithout } from '../moves/placements.ts';
 import { memberNodes, onlyCopiesOn } from '../../map/partition-map.ts';
 import {
-  incarnationOf,
+  baseStartCount,
   levelKey,
   mayReturn,
   type MoveRecord,
@@ -235,7 +235,7 @@ export class Joins {
     }
     if (state.phase === 'member') {
       // The controller that approved the node was deposed before it recorded that.
-      if (state.clusterId === cluster.clusterId() && state.incarnation > incarnationOf(stay))
+      if (state.clusterId === cluster.clusterId() && state.incarnation > baseStartCount(stay))
         await this.#recordAsUp(node, deadlineAt);
       return unexplained(`${nodeId} runs with the data of another membership`, nodeId);
     }

@@ -131,14 +131,14 @@ export class Moves {
   async #record(move: Revised<MoveRecord>, view: GroupView, deadlineAt: number): Promise<void> {
     const { map, state, writer, logger } = this.#ports;
     const { partition: id } = move.record;
-    const { voters, hosts, incarnation } = view.configuration;
+    const { voters, hosts, generation } = view.configuration;
     const replicas = replicasOf(voters, hosts);
     const known = state.partitions.get(id);
     const record: PartitionRecord = {
       id,
       epoch: (known?.record.epoch ?? map.partition(id)?.epoch ?? 0) + 1,
       // A restore may have recorded a generation that the view does not show yet.
-      incarnation: Math.max(incarnation, known?.record.incarnation ?? 1),
+      incarnation: Math.max(generation, known?.record.incarnation ?? 1),
       replicas,
       preferredLeader: (hosts.get(view.leader) ?? replicas[0]?.nodeId ?? '') as NodeId,
     };

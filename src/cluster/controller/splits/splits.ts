@@ -204,13 +204,13 @@ export class Splits {
 
   /** The child is led where the parent is, so that its rows cross the network only to its followers. */
   #recordFor(parent: PartitionDescriptor, leader: NodeId | undefined): SplitRecord {
-    const { id, from, to, incarnation, replicas, preferredLeader } = parent;
+    const { id, from, to, generation, replicas, preferredLeader } = parent;
     return {
       child: nextPartitionId(this.#ports),
       parent: id,
       from: from + Math.ceil((to - from + 1) / 2),
       to,
-      incarnation,
+      incarnation: generation,
       replicas: replicas.map(({ nodeId }, at) => ({ replicaId: (at + 1) as ReplicaId, nodeId })),
       preferredLeader: replicas.find(({ nodeId }) => nodeId === leader)?.nodeId ?? preferredLeader,
       phase: 'copy',

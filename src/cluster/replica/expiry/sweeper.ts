@@ -268,6 +268,6 @@ function positionOfKey({ key, expiresAt }: ExpiringKey): TimePosition {
 }
 
 function sweepOf(due: readonly ExpiringKey[], old: readonly RememberedAt[]): SweepCommand {
-  const expire = due.map(({ key, revision, incarnation }) => ({ key, version: { revision, incarnation } }));
+  const expire = due.map(({ key, revision, generation }) => ({ key, version: { revision, generation } }));
   return { type: 'sweep', expire, forget: old };
 }

@@ -9,7 +9,7 @@ import type { ChangePoint } from '../change-log.ts';
 export interface AppliedRead {
   readonly header: RecordHeader | undefined;
   readonly lease: LeaseRecord | undefined;
-  readonly incarnation: number;
+  readonly generation: number;
   /** The revision of the last applied entry. */
   readonly revision: number;
   readonly logTime: number;
@@ -18,7 +18,7 @@ export interface AppliedRead {
 /** Undefined while a restore, a transaction or a split keeps the key from being read. */
 export function readApplied(
   state: StateReader,
-  { incarnation, index, logTime, range }: ChangePoint & { readonly logTime: number; readonly range: RangeRecord },
+  { generation, index, logTime, range }: ChangePoint & { readonly logTime: number; readonly range: RangeRecord },
   key: Uint8Array,
   lease: LeaseId,
 ): AppliedRead | undefined {
@@ -26,6 +26,6 @@ export function readApplied(
     return undefined;
   const stored = state.header(key);
   const header = stored === undefined || isExpired(stored, logTime) ? undefined : stored;
-  const revision = revisionOf(incarnation, range.revisionBase + index);
-  return { header, lease: state.lease(lease), incarnation, revision, logTime };
+  const revision = revisionOf(generation, range.revisionBase + index);
+  return { header, lease: state.lease(lease), generation, revision, logTime };
 }

@@ -92,12 +92,12 @@ export function observe(state: StateReader, point: ChangePoint, keys: readonly U
     const header = state.header(key);
     versions.push(header?.revision ?? 0, header?.expiresAt ?? 0);
   }
-  return { incarnation: point.incarnation, index: point.index, versions };
+  return { generation: point.generation, index: point.index, versions };
 }
 
 /** Reports what a prepare would, but loads no value if they exceed the limit together. */
 export function evaluate(state: StateReader, { share, readBytesMax }: CollectQuery, logTime: number): CommandResult {
-  const entry = new EntryEffects(state, { revision: 0, incarnation: 0, logTime }, 0);
+  const entry = new EntryEffects(state, { revision: 0, generation: 0, logTime }, 0);
   const run = (compare: TransactionCommand['compare'], then: TransactionCommand['then']): Trial =>
     anyCommand.apply(entry, { type: 'transaction', compare, then, otherwise: [] }) as Trial;
   const holds = run(share.compare, []).succeeded;
@@ -116,7 +116,7 @@ function hasChanged(
   keys: readonly Uint8Array[],
   { previous, current }: { readonly previous: Observation; readonly current: Observation },
 ): boolean {
-  if (previous.incarnation !== current.incarnation || previous.index > current.index) return true;
+  if (previous.generation !== current.generation || previous.index > current.index) return true;
   if (current.versions.some((version, at) => version !== previous.versions[at])) return true;
   const absent = new Set(keys.filter((_, at) => current.versions[2 * at] === 0).map(lockName));
   if (absent.size === 0 || previous.index === current.index) return false;

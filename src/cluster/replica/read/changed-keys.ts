@@ -31,12 +31,12 @@ export class ChangedKeys {
   }
 
   /** `index` is applied. Undefined if the log no longer shows what its entry did. Throws a StorageCorruption. */
-  at(incarnation: number, index: number): EntryKeys | undefined {
+  at(generation: number, index: number): EntryKeys | undefined {
     const cached = this.#byIndex.get(index);
     if (cached !== undefined) {
       return { names: cached, bytes: cached.reduce((sum, name) => sum + name.length + nameOverheadBytes, 1) };
     }
-    const slice = this.#log.readKeys({ incarnation, index: index - 1 }, sliceBytes);
+    const slice = this.#log.readKeys({ generation, index: index - 1 }, sliceBytes);
     if (slice === undefined) return undefined;
     if (this.#byIndex.size === 0) this.#clock.after(cacheMs, () => this.#byIndex.clear());
     for (const [at, keys] of slice.entries.entries()) {

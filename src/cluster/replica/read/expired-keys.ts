@@ -11,7 +11,7 @@ export function removeExpired(
   deadlineAt: number,
   done: (failure?: ReplicaOutcome) => void,
 ): void {
-  const expire = keys.map(({ key, revision, incarnation }) => ({ key, version: { revision, incarnation } }));
+  const expire = keys.map(({ key, revision, generation }) => ({ key, version: { revision, generation } }));
   propose(encodeCommand({ type: 'sweep', expire, forget: [] }), deadlineAt, (outcome) => {
     if (isCommitted(outcome)) return done();
     // The read itself had no effect, so it may be retried on any node.

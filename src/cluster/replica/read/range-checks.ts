@@ -83,7 +83,7 @@ export class RangeChecks {
       point: applied,
       verdict,
     });
-    if (ranges.some(({ incarnation, index }) => incarnation !== applied.incarnation || index > applied.index)) {
+    if (ranges.some(({ generation, index }) => generation !== applied.generation || index > applied.index)) {
       return respond('too_old');
     }
     // Safety: this alone finds an expiry, because a sweep can be much later, and also removes keys that the scan
@@ -133,7 +133,7 @@ export class RangeChecks {
         await sleep(clock, 0);
         if (!leads() || clock.monotonicMs() >= deadlineAt) return undefined;
       }
-      const entry = this.#changed.at(applied.incarnation, index);
+      const entry = this.#changed.at(applied.generation, index);
       if (entry === undefined) return 'too_old';
       bytes += entry.bytes;
       for (const name of entry.names) {

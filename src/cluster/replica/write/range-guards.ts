@@ -32,7 +32,7 @@ export type Guard = (logTime: number) => boolean;
 
 export interface RangeGuardsOptions {
   readonly outcomes: Outcomes;
-  readonly raft: Pick<Raft, 'entries' | 'firstIndex' | 'lastIndex' | 'incarnation'>;
+  readonly raft: Pick<Raft, 'entries' | 'firstIndex' | 'lastIndex' | 'generation'>;
   readonly checks: Pick<RangeChecks, 'answer'>;
   readonly clock: Pick<Clock, 'after'>;
   /** False once the replica has lost its leadership or stopped. */
@@ -105,9 +105,9 @@ export class RangeGuards {
   }
 
   /** The rest of the log. Undefined if it is compacted or too long. */
-  #entriesAfter({ incarnation, index }: ChangePoint): readonly Entry[] | undefined {
+  #entriesAfter({ generation, index }: ChangePoint): readonly Entry[] | undefined {
     const { raft } = this.#options;
-    if (incarnation !== raft.incarnation || index + 1 < raft.firstIndex) return undefined;
+    if (generation !== raft.generation || index + 1 < raft.firstIndex) return undefined;
     const entries: Entry[] = [];
     let bytes = 0;
     while (index + entries.length < raft.lastIndex) {

@@ -24,7 +24,7 @@ export interface TransactionIdsOptions {
   readonly state: StateReader;
   readonly machineState: () => MachineState;
   readonly leadership: Pick<ReplicaLeadership, 'leads' | 'term'>;
-  readonly incarnation: () => number;
+  readonly generation: () => number;
   readonly range: () => RangeRecord;
   /** Log time in ms. */
   readonly now: () => number;
@@ -60,9 +60,9 @@ export class TransactionIds {
     if (dedup !== undefined && earlierResult(state, dedup) !== undefined) return undefined;
     const comparisons = { ...share, then: [], otherwise: [] };
     if (keyReads(comparisons).some(this.#options.isCold)) return undefined;
-    const [incarnation, logTime] = [this.#options.incarnation(), this.#options.now()];
-    const revision = revisionOf(incarnation, range.revisionBase + appliedIndex);
-    const trial = new EntryEffects(state, { revision, incarnation, logTime }, keys);
+    const [generation, logTime] = [this.#options.generation(), this.#options.now()];
+    const revision = revisionOf(generation, range.revisionBase + appliedIndex);
+    const trial = new EntryEffects(state, { revision, generation, logTime }, keys);
     const compared = anyCommand.apply(trial, comparisons);
     if (compared.type !== 'transaction' || !compared.succeeded) return undefined;
     this.#serial = (this.#serial + 1) >>> 0;

@@ -99,7 +99,7 @@ export function tryFinishing(
   let after = state;
   const writes = steps.flatMap((step) => {
     const body = encodeCommand({ type: 'two_phase', ...step });
-    stampCommand(body, { logTime: state.logTime, rangeEpoch: epoch, incarnation: point.incarnation });
+    stampCommand(body, { logTime: state.logTime, rangeEpoch: epoch, generation: point.generation });
     const applied = applyCommand({ epoch }, reader, after, {
       index: state.appliedIndex,
       term: state.appliedTerm,

@@ -57,7 +57,7 @@ export const increment: OperationSpec<IncrementOperation> = {
       value: Buffer.from(String(before + by), 'latin1'),
       contentType: current?.contentType ?? counterContentType,
       revision: entry.revision,
-      incarnation: entry.incarnation,
+      generation: entry.generation,
       expiresAt: current?.expiresAt ?? entry.expiryAfter(ttlMs),
     };
     // A kept lease may have ended, which is safe for the same reason as in a put.

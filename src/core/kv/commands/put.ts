@@ -65,12 +65,12 @@ export const put: OperationSpec<PutOperation> = {
     if (id !== undefined && lease?.state !== 'active') return { type: 'rejected', reason: 'lease_not_found' };
     const current = entry.header(key);
     if (!conditionsHold(conditions, current)) return conditionFailed(current);
-    const { revision, incarnation } = entry;
+    const { revision, generation } = entry;
     const expiresAt = keepTtl === true && current !== undefined ? current.expiresAt : entry.expiryAfter(ttlMs);
     // Safety: a kept lease may have ended. The key's attachment is then replaced, never absent, so the cleanup cannot
     // have missed it, and deletes the new version. The put cannot fail either, which a prepared transaction relies on.
     const kept = keepLease === true ? entry.leaseOf(key) : undefined;
-    entry.put(key, { value, contentType, revision, incarnation, expiresAt }, lease ?? kept);
-    return { type: 'put', revision, incarnation, created: current === undefined, expiresAt };
+    entry.put(key, { value, contentType, revision, generation, expiresAt }, lease ?? kept);
+    return { type: 'put', revision, generation, created: current === undefined, expiresAt };
   },
 };

@@ -54,7 +54,7 @@ export interface RestoreResult {
   /** The step has taken effect, now or at an earlier delivery. */
   readonly accepted: boolean;
   /** The version of the step's own entry. */
-  readonly incarnation: number;
+  readonly generation: number;
   readonly revision: number;
   /** The number of keys before the step. */
   readonly keys: number;
@@ -89,8 +89,8 @@ export const restore: CommandSpec<RestoreCommand, RestoreResult> = {
   implies: () => [],
   apply(entry, command) {
     const accepted = command.step === 'close' ? close(entry, command.attempt) : advance(entry, command);
-    const { incarnation, revision, keysBefore: keys } = entry;
-    return { type: 'restore', accepted, incarnation, revision, keys, record: entry.restoreRecord() };
+    const { generation, revision, keysBefore: keys } = entry;
+    return { type: 'restore', accepted, generation, revision, keys, record: entry.restoreRecord() };
   },
 };
 
@@ -104,7 +104,7 @@ function close(entry: EntryEffects, attempt: number): boolean {
     entry.setRestoreRecord({ ...record, attempt });
     return false;
   }
-  const servedGeneration = record.phase === 'open' ? entry.incarnation : record.servedGeneration;
+  const servedGeneration = record.phase === 'open' ? entry.generation : record.servedGeneration;
   entry.setRestoreRecord({ phase: 'closed', attempt, servedGeneration, backupId: '' });
   return true;
 }
@@ -126,7 +126,7 @@ function advance(entry: EntryEffects, command: RestoreCommand): boolean {
       return true;
     case 'load': {
       // Imports produce no watch events. A new generation expires every cursor, so no watcher misses them silently.
-      const isRaised = entry.incarnation >= command.generation && entry.incarnation > servedGeneration;
+      const isRaised = entry.generation >= command.generation && entry.generation > servedGeneration;
       return enter('loading', phase === 'closed' && isEmpty && isRaised);
     }
     case 'import':
@@ -143,8 +143,8 @@ function advance(entry: EntryEffects, command: RestoreCommand): boolean {
 }
 
 function importKey(entry: EntryEffects, { key, value, contentType, ttlMs }: ImportedKey): void {
-  const { revision, incarnation } = entry;
-  entry.put(key, { value, contentType, revision, incarnation, expiresAt: entry.expiryAfter(ttlMs) });
+  const { revision, generation } = entry;
+  entry.put(key, { value, contentType, revision, generation, expiresAt: entry.expiryAfter(ttlMs) });
 }
 
 /** The size of a record in an `import`. */

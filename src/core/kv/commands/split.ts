@@ -225,6 +225,6 @@ function withChild(entry: EntryEffects, record: RangeRecord, child: ChildRecord)
   return { ...record, to: child.from - 1, children: [...record.children, added] };
 }
 
-function indexOf({ revision, incarnation }: EntryEffects, { revisionBase }: RangeRecord): number {
-  return revision - revisionOf(incarnation, revisionBase);
+function indexOf({ revision, generation }: EntryEffects, { revisionBase }: RangeRecord): number {
+  return revision - revisionOf(generation, revisionBase);
 }

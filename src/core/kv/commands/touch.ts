@@ -41,6 +41,6 @@ export const touch: OperationSpec<TouchOperation> = {
     if (current === undefined) return { type: 'not_found' };
     const expiresAt = entry.expiryAfter(ttlMs);
     entry.rewrite(key, { ...current, expiresAt });
-    return { type: 'put', revision: current.revision, incarnation: current.incarnation, created: false, expiresAt };
+    return { type: 'put', revision: current.revision, generation: current.generation, created: false, expiresAt };
   },
 };

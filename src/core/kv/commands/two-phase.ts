@@ -80,7 +80,7 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   const { request, timeoutMs, share } = command;
   const earlier = request && earlierResult(entry, request);
   if (earlier !== undefined) return earlier;
-  const { revision, incarnation, logTime: at, transactions } = entry;
+  const { revision, generation, logTime: at, transactions } = entry;
   const id = command.id.revision === 0 ? { home: command.id.home, revision } : command.id;
   const slot = transactions.freeSlot(entry.limitFactor);
   if (slot === undefined) return { type: 'rejected', reason: 'too_many_transactions' };
@@ -102,7 +102,7 @@ function prepare(shares: Shares, entry: EntryEffects, command: Prepare): Command
   // Removes the expired keys now. The others count as present until they are unlocked.
   for (const key of keys) entry.header(key);
   const encoded = encodeTransactionShare(shares, { ...share, compare: [] });
-  entry.setTransaction(slot, { type: 'intent', id, at, timeoutMs, revision, incarnation, keys, share: encoded });
+  entry.setTransaction(slot, { type: 'intent', id, at, timeoutMs, revision, generation, keys, share: encoded });
   return { type: 'prepared', revision, holds, then, otherwise };
 }
 

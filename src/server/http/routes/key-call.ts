@@ -77,8 +77,8 @@ export function refuseCondition(
     const detail = 'Precondition failed: the key does not exist.';
     return call.exchange.problem(failure('precondition_failed', detail, { partition, headers: all }));
   }
-  const { incarnation, revision } = current;
-  const etag = formatETag(incarnation, revision);
+  const { generation, revision } = current;
+  const etag = formatETag(generation, revision);
   const detail = `Precondition failed: the key's ETag is ${etag}. Read the key again before retrying.`;
   all.push('ETag', etag);
   call.exchange.problem(failure('precondition_failed', detail, { partition, revision, headers: all }));

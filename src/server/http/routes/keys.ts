@@ -143,7 +143,7 @@ function folderInJson(folder: Uint8Array) {
 function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
   const { key, record, logTime, leased } = item;
   const { metadata = false } = query;
-  const { revision, incarnation, expiresAt, contentType } = record;
+  const { revision, generation, expiresAt, contentType } = record;
   const name = asText(key);
   const value = query.keysOnly ? undefined : asText(record.value);
   return {
@@ -152,7 +152,7 @@ function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
     value: value?.text,
     valueBase64: value?.base64,
     revision,
-    etag: formatETag(incarnation, revision),
+    etag: formatETag(generation, revision),
     expiresAt: expiresAt === 0 ? undefined : kv.expiryOf(expiresAt, logTime).toISOString(),
     contentType: metadata && contentType !== '' ? contentType : undefined,
     ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : undefined,
@@ -163,12 +163,12 @@ function itemInJson({ kv }: HttpContext, { query }: ScanCall, item: ScanItem) {
 function binaryItem({ kv }: HttpContext, { query }: ScanCall, item: ScanItem): BinaryItem<Uint8Array> {
   const { key, record, logTime, leased = false } = item;
   const { metadata = false } = query;
-  const { value, revision, incarnation, expiresAt, contentType } = record;
+  const { value, revision, generation, expiresAt, contentType } = record;
   return {
     key,
     value: query.keysOnly ? noBytes : value,
     contentType: metadata ? contentType : '',
-    generation: incarnation,
+    generation,
     revision,
     expiresAtMs: expiresAt === 0 ? 0 : kv.expiryOf(expiresAt, logTime).getTime(),
     ttlMs: metadata && expiresAt !== 0 ? ttlMsOf(item) : 0,

@@ -72,9 +72,9 @@ function consistencyHeaders(outcome: ReadOutcome): string[] {
 
 /** The headers that a 200 and a 304 share. `no-store`, because a cache could not tell how stale its copy is. */
 function valueHeaders(call: KeyCall, outcome: ReadOutcome, record: ValueRecord): string[] {
-  const { incarnation, revision, expiresAt } = record;
+  const { generation, revision, expiresAt } = record;
   const headers = originHeaders(call, originOf(call, outcome));
-  headers.push('ETag', formatETag(incarnation, revision), 'Flotilla-Revision', String(revision));
+  headers.push('ETag', formatETag(generation, revision), 'Flotilla-Revision', String(revision));
   headers.push('Cache-Control', 'no-store');
   if (expiresAt !== 0) headers.push('Flotilla-Expires-At', expiryTime(call, expiresAt, outcome.logTime));
   return headers;

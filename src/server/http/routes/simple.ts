@@ -118,8 +118,8 @@ async function set(request: Request, { key, value, contentType, ttl }: Entry): P
   const { conditions } = call.options;
   const outcome = await write(call, { type: 'put', key, value, contentType, ttlMs, conditions });
   if (outcome.type !== 'done' || outcome.result.type !== 'put') return refuseWrite(call, outcome);
-  const { revision, incarnation } = outcome.result;
-  const headers = [...writtenHeaders(call, outcome), 'ETag', formatETag(incarnation, revision)];
+  const { revision, generation } = outcome.result;
+  const headers = [...writtenHeaders(call, outcome), 'ETag', formatETag(generation, revision)];
   return json('simpleSet', { ...keyInJson(key), ...valueInJson(value), revision }, { headers });
 }
 

@@ -51,6 +51,6 @@ export function isDuplicateOf(other: ClusterDescription, { nodeId, clusterId, cl
   const isOlder = isOlderCluster({ other: other.clusterId, own: clusterId });
   const listed = known.get(nodeId);
   const listsThisNode = listed?.isExpected === true && listed.peer === map.node(nodeId)?.peer;
-  const wasRestored = allGroups(map).some(({ incarnation }) => incarnation > 1);
+  const wasRestored = allGroups(map).some(({ generation }) => generation > 1);
   return hasOutgrownOwn && isOlder && other.clusterName === clusterName && listsThisNode && !wasRestored;
 }

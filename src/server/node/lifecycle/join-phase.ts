@@ -14,7 +14,7 @@ import {
   type JoinApprovalResponse,
 } from '../../../cluster/controller/members/join-messages.ts';
 import { joinStateRpc, type JoinState } from '../../../cluster/features/join-state.ts';
-import { encodeMapChange, incarnationOf } from '../../../cluster/map/records.ts';
+import { encodeMapChange, baseStartCount } from '../../../cluster/map/records.ts';
 import { emptyNodeSpace, type NodeSpace } from '../../../cluster/snapshot/node-space.ts';
 import { encodeConfiguration } from '../../../core/raft/configuration.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
@@ -47,7 +47,7 @@ const closeDelayMs = 20;
 /** Resolves once this node is durably a member. Rejects if it cannot listen, is refused, or its disk fails. */
 export async function awaitJoinApproval(options: JoinPhaseOptions): Promise<void> {
   const { identity, startTransport, clock, onListening } = options;
-  const { nodeId, incarnation, nonce } = identity.identity();
+  const { nodeId, startCount, nonce } = identity.identity();
   const { promise: done, resolve: admitted, reject }: PromiseWithResolvers<void> = Promise.withResolvers();
   const fail = (error: unknown): void => reject(asError(error));
   let inFlight: { readonly name: string; readonly response: Promise<JoinApprovalResponse> } | undefined;
@@ -75,7 +75,7 @@ export async function awaitJoinApproval(options: JoinPhaseOptions): Promise<void
     return inFlight.response;
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: options.supportedLevel },
+    self: { nodeId, startCount, nonce, clusterId: undefined, featureLevel: options.supportedLevel },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),
@@ -104,9 +104,10 @@ function approvalName({ nonce, clusterId, stay }: JoinApproval): string {
 
 /** An approved node listens a little longer. If it still reported `joining`, it would be approved again as wiped. */
 function ownState({ identity, supportedLevel }: JoinPhaseOptions, space: NodeSpace): JoinState {
-  const { nonce, clusterName, formation, incarnation } = identity.identity();
+  const { nonce, clusterName, formation, startCount } = identity.identity();
   const levels = { supported: supportedLevel, ...identity.levels() };
-  if (formation.phase === 'formed') return { phase: 'member', clusterId: formation.clusterId, incarnation, levels };
+  if (formation.phase === 'formed')
+    return { phase: 'member', clusterId: formation.clusterId, incarnation: startCount, levels };
   return { phase: 'joining', nonce, clusterName, levels, space };
 }
 
@@ -129,7 +130,12 @@ async function acceptApproval(
   if (list.type === 'unreadable') return refused(`invalid bootstrap member list: ${list.reason}`);
   await writeTombstones(storage, approval);
   identity.saveMap(encodeMapChange(map));
-  identity.recordJoin({ phase: 'formed', clusterId, founding }, incarnationOf(stay) + 1, levels, approval.authPromised);
+  identity.recordJoin(
+    { phase: 'formed', clusterId, founding },
+    baseStartCount(stay) + 1,
+    levels,
+    approval.authPromised,
+  );
   logger.info({ clusterId, stay }, 'added to the cluster');
   return { type: 'admitted' };
 }

@@ -1,7 +1,7 @@
 /**
  * Checks, before a member takes part again, whether its data directory is a stale copy that has forgotten votes and
  * acknowledged entries. The node connects to all members without a cluster id, so no Raft traffic flows, and asks
- * which of its starts they have seen (`incarnations.ts`). A later start than the directory knows proves it stale.
+ * which of its starts they have seen (`start-counts.ts`). A later start than the directory knows proves it stale.
  *
  * Normally the node waits at most `oldCopyWaitMs` for unreachable members, because a restart must work while another
  * node is down. A stale directory passes if every peer that saw a later start is down at that moment.
@@ -20,11 +20,11 @@ import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { storedMap } from '../../../cluster/map/stored-map.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
 import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
-import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
+import type { IdentityStore, PeerStart } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { NodeTransport, TransportBinding } from '../composition.ts';
 import { exclusionsOf, isRemoved, takeRemovalNotice } from './exclusions.ts';
-import { laterStart, memberSeenRpc, seenResponse, verifyIncarnation } from './incarnations.ts';
+import { laterStart, memberSeenRpc, seenResponse, verifyStart } from './start-counts.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
 
@@ -40,7 +40,7 @@ export interface StaleCopyOptions {
   readonly limits: Pick<LimitsConfig, 'oldCopyWaitMs'>;
   readonly logger: Logger;
   /** Compared instead of the current start, whose number a stale directory raises with every failed start. */
-  readonly lastRun?: PeerIncarnation | undefined;
+  readonly lastRun?: PeerStart | undefined;
   /** Set if the directory is a live copy. */
   readonly liveCopy?:
     | { readonly canRebuild: boolean; readonly onWaiting: (peers: readonly NodeId[]) => void }
@@ -71,7 +71,7 @@ export function canRebuild(identity: Pick<IdentityStore, 'identity' | 'map'>): b
 export async function findStaleCopy(options: StaleCopyOptions): Promise<string | undefined> {
   const { identity, map, members, startTransport, clock, limits, logger, liveCopy } = options;
   if (members.length === 0) return undefined;
-  const { nodeId, incarnation, nonce, formation } = identity.identity();
+  const { nodeId, startCount, nonce, formation } = identity.identity();
   const clusterId = formation.phase === 'unformed' ? null : formation.clusterId;
   // A node of another cluster may have a member's name and address. The starts that it has seen are another node's.
   const isForeign = (other: unknown): boolean => typeof other === 'string' && other !== clusterId;
@@ -99,7 +99,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
     return seenResponse(identity, from);
   });
   const transport = await startTransport({
-    self: { nodeId, incarnation, nonce, clusterId: undefined, featureLevel: supportedLevel },
+    self: { nodeId, startCount, nonce, clusterId: undefined, featureLevel: supportedLevel },
     handlers: {
       onMessage: () => undefined,
       onRequest: (...request) => server.onRequest(...request),
@@ -112,7 +112,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
     verifyHello: (hello) =>
       isForeign(hello.clusterId)
         ? `node ${hello.nodeId} belongs to another cluster`
-        : verifyIncarnation(identity, hello, () => undefined),
+        : verifyStart(identity, hello, () => undefined),
   });
   ask = async (peer) => {
     while (!over && unheard.has(peer) && transport.connected(peer)) {
@@ -122,7 +122,7 @@ export async function findStaleCopy(options: StaleCopyOptions): Promise<string |
         continue;
       }
       unheard.delete(peer);
-      const later = laterStart(options.lastRun ?? { incarnation, nonce }, peer, response);
+      const later = laterStart(options.lastRun ?? { startCount, nonce }, peer, response);
       isUnverified &&= response.copied !== true;
       if (later === undefined) maybeFinish();
       else finish(later);

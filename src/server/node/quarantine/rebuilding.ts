@@ -59,8 +59,8 @@ export class Rebuilding {
  */
 export function isSuperseded(
   map: LiveMap,
-  { nodeId, incarnation }: Pick<NodeIdentity, 'nodeId' | 'incarnation'>,
+  { nodeId, startCount }: Pick<NodeIdentity, 'nodeId' | 'startCount'>,
 ): boolean {
-  if (map.node(nodeId)?.standing !== 'joining' || map.membershipOf(nodeId) <= membershipOf(incarnation)) return false;
+  if (map.node(nodeId)?.standing !== 'joining' || map.membershipOf(nodeId) <= membershipOf(startCount)) return false;
   return allGroups(map).every(({ replicas }) => replicas.every((one) => one.nodeId !== nodeId));
 }

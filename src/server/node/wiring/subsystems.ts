@@ -106,7 +106,7 @@ export function buildGroups(base: ConnectedBase, hooks: GroupHooks) {
     replicaLimits: base.replicaLimits,
     map,
     nodeId,
-    incarnation: identity.identity().incarnation,
+    startCount: identity.identity().startCount,
     storage,
     transport,
     clock,

@@ -70,7 +70,7 @@ export class HeldPartition {
         this.resumeWrites();
         if (now.type !== 'point') return resolve(failed(now.type === 'restoring' ? now.type : 'not_leader'));
         const held = this.#state;
-        if (now.point.incarnation !== held?.point.incarnation || now.point.index !== held.point.index)
+        if (now.point.generation !== held?.point.generation || now.point.index !== held.point.index)
           return resolve(failed('changed'));
         const { writes, state } = held.finish(shares.filter((share) => share.partition === partition));
         const { keys, bytes, expiring } = state;
@@ -80,7 +80,7 @@ export class HeldPartition {
         const children = held.range.children.map((child) => child.partition as PartitionId);
         const cut = {
           partition,
-          generation: now.point.incarnation,
+          generation: now.point.generation,
           index: held.range.revisionBase + now.point.index,
           keys,
           bytes,

@@ -45,8 +45,8 @@ export async function changedKeys(
   since: LogMark,
   budget: ChangeBudget,
 ): Promise<readonly string[] | ChangesUnknown> {
-  const { incarnation, index: last } = held.point;
-  const fingerprint = since.index > last ? -1 : log.fingerprintAt({ incarnation, index: since.index });
+  const { generation, index: last } = held.point;
+  const fingerprint = since.index > last ? -1 : log.fingerprintAt({ generation, index: since.index });
   if (fingerprint === undefined) return unknown('compacted');
   if (fingerprint !== since.fingerprint) return unknown('diverged');
   // A key that had expired at the earlier cut could be live again, without an entry that names it.
@@ -62,7 +62,7 @@ export async function changedKeys(
   };
   for (const write of amendments) if (write.type === 'put' || write.type === 'delete') add(write.key);
   for (let index = since.index; index < last;) {
-    const slice = isReadable() ? log.readKeys({ incarnation, index }, sliceBytes) : undefined;
+    const slice = isReadable() ? log.readKeys({ generation, index }, sliceBytes) : undefined;
     if (slice === undefined) return unknown('compacted');
     const entries = slice.entries.slice(0, last - index);
     for (const keys of entries) {

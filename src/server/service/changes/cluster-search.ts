@@ -136,7 +136,7 @@ export class ClusterSearch {
     { origin, point }: Extract<KvOutcome, { type: 'point' }>,
   ): Promise<void> {
     const position = { index: point.index, skip: 0 };
-    const history: HashHistory = { hashes, generation: point.incarnation, position, found: 0, oldestMs: Infinity };
+    const history: HashHistory = { hashes, generation: point.generation, position, found: 0, oldestMs: Infinity };
     const reason = await this.#searchLogs(partition, origin.nodeId, history);
     if (reason !== undefined) this.#addHorizon(partition, reason, history.sinceMs);
   }
@@ -160,7 +160,7 @@ export class ClusterSearch {
     if (outcome.type !== 'point') return reason;
     const child = outcome.lineage?.children.find((one) => one.partition === partition);
     // Safety: unless the child's log was read back to the split, the parent's changes would follow a gap.
-    if (child?.start.incarnation !== history.generation || history.position.index > child.start.index) return reason;
+    if (child?.start.generation !== history.generation || history.position.index > child.start.index) return reason;
     history.position = { index: child.index, skip: 0 };
     const inherited = await this.#searchLogs(parent, outcome.origin.nodeId, history);
     return inherited === 'unavailable' ? 'split' : inherited;

@@ -180,5 +180,5 @@ export class KeyChanges {
 }
 
 function generationOf(replica: Replica): number {
-  return replica.committedConfiguration().incarnation;
+  return replica.committedConfiguration().generation;
 }

@@ -55,7 +55,7 @@ export function* findChanges(
     const { stamp, decoded } = entry;
     if (stamp !== undefined) {
       const command = decoded?.command;
-      if (stamp.incarnation !== generation) return page('recovered');
+      if (stamp.generation !== generation) return page('recovered');
       const atMs = stamp.logTime + offsetMs;
       if (!mayBeUnopened || entry.changes.length > 0) sinceMs = atMs;
       mayBeUnopened ||= command?.type === 'split' && command.step === 'open';

@@ -102,7 +102,7 @@ export class ContenderSteps {
     if (found.type !== 'value') return refusalOf(found);
     if (now.type !== 'point') return refusalOf(now);
     if (found.record?.revision !== revision) return 'gone';
-    return found.record.incarnation === now.point.incarnation ? 'present' : 'outdated';
+    return found.record.generation === now.point.generation ? 'present' : 'outdated';
   }
 
   /**
@@ -115,9 +115,9 @@ export class ContenderSteps {
   confirmLocally(place: Place, id: LeaseId, firstSince: number): Lease | undefined {
     const state = this.#ports.backend.appliedRead(place.key, id);
     if (state === undefined || state.revision < firstSince) return undefined;
-    const { origin, header, lease, incarnation, logTime } = state;
+    const { origin, header, lease, generation, logTime } = state;
     if (!this.wasServedBy(origin)) return undefined;
-    if (header?.revision !== place.revision || header.incarnation !== incarnation) return undefined;
+    if (header?.revision !== place.revision || header.generation !== generation) return undefined;
     // Only a lease's home knows its deadline.
     if (id.home !== origin.partition || lease?.state !== 'active' || lease.expiresAt <= logTime) return undefined;
     return { type: 'lease', id, ttlMs: lease.ttlMs, remainingMs: lease.expiresAt - logTime, owner: lease.owner };

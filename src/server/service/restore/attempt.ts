@@ -45,8 +45,8 @@ export function holdsData({ record, keys }: PartitionState): boolean {
 }
 
 /** The lowest generation that the partition can load in. */
-export function nextGeneration({ record, incarnation }: PartitionState): number {
-  return isRestoring(record) ? Math.max(incarnation, record.servedGeneration + 1) : incarnation + 1;
+export function nextGeneration({ record, generation }: PartitionState): number {
+  return isRestoring(record) ? Math.max(generation, record.servedGeneration + 1) : generation + 1;
 }
 
 /**
@@ -162,6 +162,6 @@ export class RestoreAttempt {
     if (result.type === 'blocked' || result.accepted) return result;
     if (result.record.attempt !== attempt) throw superseded();
     // The leader changed before the new generation was committed.
-    return blocked(`it is in generation ${result.incarnation} and has ${result.keys} keys`);
+    return blocked(`it is in generation ${result.generation} and has ${result.keys} keys`);
   }
 }

@@ -49,8 +49,8 @@ export function formatMark({ from, to, cluster, positions, partitions }: Mark): 
   if (to !== undefined) writer.u32(to.length).bytes(to);
   const numbers: number[] = [];
   pushVarint(numbers, cluster);
-  for (const [at, { incarnation, index, expiresAt }] of positions.entries()) {
-    for (const number of [incarnation, index, expiresAt]) pushVarint(numbers, number);
+  for (const [at, { generation, index, expiresAt }] of positions.entries()) {
+    for (const number of [generation, index, expiresAt]) pushVarint(numbers, number);
     if (partitions !== undefined) pushVarint(numbers, partitions[at] as number);
   }
   return writer.bytes(Buffer.from(numbers)).finish().toString('base64url');
@@ -72,9 +72,9 @@ export function parseMark(text: string): Mark | undefined {
     const partitions: number[] = [];
     const positions: ScanPosition[] = [];
     for (let at = 1; at < numbers.length; at += each) {
-      const [incarnation = 0, index = 0, expiresAt = 0, partition = 0] = numbers.slice(at, at + each);
+      const [generation = 0, index = 0, expiresAt = 0, partition = 0] = numbers.slice(at, at + each);
       partitions.push(partition);
-      positions.push({ incarnation, index, expiresAt });
+      positions.push({ generation, index, expiresAt });
     }
     return { from, to, cluster: numbers[0] as number, positions, ...(hasIds && { partitions }) };
   } catch (error) {

@@ -10,7 +10,7 @@ import { clusterTagOf, idsOf, partitionsOf, type Mark } from './mark.ts';
 import type { ScanPorts, ScanQuery } from './merge.ts';
 
 /** No generation is 0, so a comparison with this position fails. */
-const unknownPoint: ChangePoint = { incarnation: 0, index: 0 };
+const unknownPoint: ChangePoint = { generation: 0, index: 0 };
 
 /** The positions of a page's first and last read from one partition. */
 export interface ReadSpan {

@@ -99,6 +99,6 @@ export class CatchUpReads {
   }
 }
 
-function positionName(partition: PartitionId, { incarnation, index }: ChangePoint): string {
-  return `${partition} ${incarnation} ${index}`;
+function positionName(partition: PartitionId, { generation, index }: ChangePoint): string {
+  return `${partition} ${generation} ${index}`;
 }

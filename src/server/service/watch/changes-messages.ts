@@ -1,6 +1,6 @@
 /** The peer call that reads a partition's changes. Both directions are validated on arrival. */
 import * as v from 'valibot';
-import { decodeLineage } from '../../../cluster/replica/lineage.ts';
+import { decodeLineage, encodeLineage, encodePoint } from '../../../cluster/replica/lineage.ts';
 import type { Change } from '../../../core/kv/changes.ts';
 import { KeyRanges } from '../../../core/kv/key-ranges.ts';
 import { revisionOf } from '../../../core/kv/revision.ts';
@@ -24,7 +24,7 @@ const requestSchema = v.pipe(
     /** Default: all keys. */
     ranges: v.optional(keyRangesSchema),
   }),
-  v.transform(({ incarnation, index, ...rest }) => ({ after: { incarnation, index }, ...rest })),
+  v.transform(({ incarnation: generation, index, ...rest }) => ({ after: { generation, index }, ...rest })),
 );
 export type ChangesRequest = Infer<typeof requestSchema>;
 
@@ -42,14 +42,14 @@ export const changesRpc = defineRpc({
 });
 
 export function encodeChangesRequest({ partition, after, bytesMax, waitMs, ranges }: ChangesRequest): Fields {
-  return { partition, ...after, bytesMax, waitMs, ...(ranges && { ranges: ranges.encode() }) };
+  return { partition, ...encodePoint(after), bytesMax, waitMs, ...(ranges && { ranges: ranges.encode() }) };
 }
 
 /**
  * An entry is `[index, ...changes]`. A change is `[type, key]`, followed for a put by `value, contentType`. If the
  * request's ranges have excluded some of an entry's changes, `[index, ...ordinals]` replaces its index.
  *
- * `incarnation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
+ * `generation, revision` come last if they differ from the entry's own: the writes of a transaction across partitions
  * have the version of their prepare.
  *
  * `transactions` lists the entries that belong to one: `[index]` for a whole transaction, `[index, id, begunBy]` for
@@ -59,7 +59,7 @@ export function encodeChanges(response: ChangesResponse): Fields {
   if (response.type !== 'changes') return response;
   const { type, through, entries, lineage, locked, lockedSince, finishedThrough } = response;
   const encoded = entries.map(({ index, changes, ordinals }) => {
-    const implied = versionOfEntry(through.incarnation, index);
+    const implied = versionOfEntry(through.generation, index);
     return [
       ordinals === undefined ? index : [index, ...ordinals],
       ...changes.map((change) => partsOf(change, implied)),
@@ -69,8 +69,8 @@ export function encodeChanges(response: ChangesResponse): Fields {
     transaction === undefined ? [] : [[index, ...encodeTransaction(transaction)]],
   );
   return {
-    ...{ type, ...through, entries: encoded },
-    ...(lineage && { lineage }),
+    ...{ type, ...encodePoint(through), entries: encoded },
+    ...(lineage && { lineage: encodeLineage(lineage) }),
     ...(locked && { locked: locked.encode() }),
     ...(lockedSince !== undefined && { lockedSince }),
     ...(finishedThrough !== undefined && { finishedThrough }),
@@ -85,14 +85,14 @@ function encodeTransaction(transaction: EntryTransaction): readonly unknown[] {
 }
 
 function partsOf(change: Change, implied: Version): readonly unknown[] {
-  const { type, key, incarnation, revision } = change;
+  const { type, key, generation, revision } = change;
   const parts = type === 'put' ? [type, key, change.value, change.contentType] : [type, key];
-  const isImplied = incarnation === implied.incarnation && revision === implied.revision;
-  return isImplied ? parts : [...parts, incarnation, revision];
+  const isImplied = generation === implied.generation && revision === implied.revision;
+  return isImplied ? parts : [...parts, generation, revision];
 }
 
-function versionOfEntry(incarnation: number, index: number): Version {
-  return { incarnation, revision: revisionOf(incarnation, index) };
+function versionOfEntry(generation: number, index: number): Version {
+  return { generation, revision: revisionOf(generation, index) };
 }
 
 const transactionSchema = v.union([
@@ -130,17 +130,17 @@ const responseSchema = v.variant('type', [
 export function decodeChanges(payload: unknown): ChangesResponse | undefined {
   const response = decode(responseSchema, payload);
   if (response?.type !== 'changes') return response;
-  const { incarnation, index, entries: encoded, transactions, ...rest } = response;
+  const { incarnation: generation, index, entries: encoded, transactions, ...rest } = response;
   if ((rest.lockedSince ?? 0) > index || (rest.finishedThrough ?? 0) > index) return undefined;
   const byIndex = new Map<number, EntryTransaction>(transactions);
-  const entries = decodeAll(encoded, (entry) => decodeEntry(entry, incarnation, byIndex));
+  const entries = decodeAll(encoded, (entry) => decodeEntry(entry, generation, byIndex));
   // MessagePack has no undefined, so an optional field is either absent or set.
-  return entries && ({ entries, through: { incarnation, index }, ...rest } as ChangesResponse);
+  return entries && ({ entries, through: { generation, index }, ...rest } as ChangesResponse);
 }
 
 function decodeEntry(
   entry: unknown,
-  incarnation: number,
+  generation: number,
   transactions: ReadonlyMap<number, EntryTransaction>,
 ): EntryChanges | undefined {
   if (!Array.isArray(entry)) return undefined;
@@ -148,7 +148,7 @@ function decodeEntry(
   const isFiltered = Array.isArray(head);
   const [index, ...ordinals] = isFiltered ? (head as unknown[]) : [head];
   if (!isCount(index) || !ordinals.every(isCount) || (isFiltered && ordinals.length !== parts.length)) return undefined;
-  const implied = versionOfEntry(incarnation, index);
+  const implied = versionOfEntry(generation, index);
   const changes = decodeAll(parts, (part) => decodePart(part, implied));
   const transaction = transactions.get(index);
   return changes && { index, changes, ...(isFiltered && { ordinals }), ...(transaction && { transaction }) };
@@ -164,7 +164,7 @@ function decodePart(part: unknown, implied: Version): Change | undefined {
   return { type, key, value, contentType, ...version };
 }
 
-function decodeVersion([incarnation, revision]: readonly unknown[], implied: Version): Version | undefined {
-  if (incarnation === undefined) return implied;
-  return isCount(incarnation) && isCount(revision) ? { incarnation, revision } : undefined;
+function decodeVersion([generation, revision]: readonly unknown[], implied: Version): Version | undefined {
+  if (generation === undefined) return implied;
+  return isCount(generation) && isCount(revision) ? { generation, revision } : undefined;
 }

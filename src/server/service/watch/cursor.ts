@@ -22,7 +22,7 @@ import type { PartitionId } from '../../../core/ports/ids.ts';
 
 /** All entries up to `index` were delivered, and the first `done` changes of the next one. */
 export interface WatchPosition {
-  readonly incarnation: number;
+  readonly generation: number;
   readonly index: number;
   readonly done: number;
 }
@@ -77,10 +77,10 @@ function formatOvertaking(name: Uint8Array, { cluster, positions, overtaking, is
   const bytes = [isSyncDue === true ? cursorVersions.syncDue : cursorVersions.overtaking, ...name];
   pushVarint(bytes, cluster);
   const count = overtaking?.values().reduce((sum, { size }) => sum + size, 0) ?? 0;
-  for (const [partition, { incarnation, index, done }] of count > overtakingMax ? [] : positions) {
+  for (const [partition, { generation, index, done }] of count > overtakingMax ? [] : positions) {
     const indexes = [...(overtaking?.get(partition) ?? [])].sort((one, other) => one - other);
     const distances = indexes.map((sent, at) => sent - (indexes[at - 1] ?? index));
-    for (const number of [partition, incarnation, index, done, indexes.length, ...distances]) pushVarint(bytes, number);
+    for (const number of [partition, generation, index, done, indexes.length, ...distances]) pushVarint(bytes, number);
   }
   return Buffer.from(bytes).toString('base64url');
 }
@@ -101,8 +101,8 @@ export function listingCursors(name: Uint8Array, cursor: WatchCursor): (unlisted
 
 function withPositions(bytes: number[], { cluster, positions }: WatchCursor): Buffer {
   pushVarint(bytes, cluster);
-  for (const [partition, { incarnation, index, done }] of positions) {
-    for (const number of [partition, incarnation, index, done]) pushVarint(bytes, number);
+  for (const [partition, { generation, index, done }] of positions) {
+    for (const number of [partition, generation, index, done]) pushVarint(bytes, number);
   }
   return Buffer.from(bytes);
 }
@@ -124,8 +124,8 @@ export function parseCursor(target: WatchTarget, text: string): WatchCursor | 'm
   const [cluster = 0, ...places] = numbers;
   const positions = new Map<PartitionId, WatchPosition>();
   for (let at = 0; at < places.length; at += 4) {
-    const [partition = 0, incarnation = 0, index = 0, done = 0] = places.slice(at, at + 4);
-    positions.set(partition as PartitionId, { incarnation, index, done });
+    const [partition = 0, generation = 0, index = 0, done = 0] = places.slice(at, at + 4);
+    positions.set(partition as PartitionId, { generation, index, done });
   }
   return { cluster, positions, ...(isListing && { unlistedSuffix: bytes.subarray(suffixAt, numbersAt) }) };
 }
@@ -135,10 +135,10 @@ function parseOvertaking([cluster, ...numbers]: readonly number[], isSyncDue: bo
   const positions = new Map<PartitionId, WatchPosition>();
   const overtaking = new Map<PartitionId, Set<number>>();
   for (let at = 0; at < numbers.length;) {
-    const [partition = 0, incarnation = 0, index = 0, done = 0, count = 0] = numbers.slice(at, at + 5);
+    const [partition = 0, generation = 0, index = 0, done = 0, count = 0] = numbers.slice(at, at + 5);
     const end = at + 5 + count;
     if (end > numbers.length) return 'malformed';
-    positions.set(partition as PartitionId, { incarnation, index, done });
+    positions.set(partition as PartitionId, { generation, index, done });
     let sent = index;
     const indexes = numbers.slice(at + 5, end).map((distance) => (sent += distance));
     if (count > 0) overtaking.set(partition as PartitionId, new Set(indexes));

@@ -220,7 +220,7 @@ export class Feed {
     let next: ChangePoint | undefined;
     for (const watcher of [...this.#watchers]) {
       const at = watcher.at(partition);
-      if (at.incarnation === this.#position.incarnation && at.index <= this.#position.index)
+      if (at.generation === this.#position.generation && at.index <= this.#position.index)
         watcher.end({ type: 'too_old', detail });
       else if (next === undefined || at.index < next.index) next = at;
     }
@@ -234,8 +234,8 @@ export class Feed {
 
   /** Lets the watcher follow this feed if it has reached its position. */
   #maybeFollow(watcher: Watcher): boolean {
-    const { index, incarnation } = watcher.at(this.partition);
-    if (incarnation !== this.#position.incarnation || index < this.#position.index) return false;
+    const { index, generation } = watcher.at(this.partition);
+    if (generation !== this.#position.generation || index < this.#position.index) return false;
     watcher.follow(this.partition, this);
     if (!this.#filter.add(watcher, index)) this.#restart();
     return true;
@@ -284,15 +284,15 @@ export class Feed {
   }
 
   #isAt(goal: ChangePoint): boolean {
-    const { incarnation, index } = this.#position;
-    return incarnation === goal.incarnation && index >= goal.index;
+    const { generation, index } = this.#position;
+    return generation === goal.generation && index >= goal.index;
   }
 
   /** The nearest goal. */
   #goalIndex(): number | undefined {
     let nearest: number | undefined;
-    for (const { incarnation, index } of this.#goals.values()) {
-      if (incarnation === this.#position.incarnation) nearest = Math.min(index, nearest ?? Infinity);
+    for (const { generation, index } of this.#goals.values()) {
+      if (generation === this.#position.generation) nearest = Math.min(index, nearest ?? Infinity);
     }
     return nearest;
   }

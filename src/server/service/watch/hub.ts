@@ -452,10 +452,10 @@ function matchesPartitions(positions: Positions, partitions: readonly PartitionI
 
 /** Rejects a position from an earlier generation, or beyond the end of the partition's log. */
 function checkPosition(partition: PartitionId, from: WatchPosition, now: ChangePoint): WatchOutcome | undefined {
-  if (from.incarnation < now.incarnation) {
+  if (from.generation < now.generation) {
     return { type: 'too_old', detail: `partition ${partition} was force-recovered or restored` };
   }
   const within = from.done > 0 ? from.index + 1 : from.index;
-  if (from.incarnation === now.incarnation && within <= now.index) return undefined;
+  if (from.generation === now.generation && within <= now.index) return undefined;
   return { type: 'bad_cursor', detail: `the cursor is ahead of partition ${partition}` };
 }

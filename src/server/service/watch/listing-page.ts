@@ -76,8 +76,8 @@ export class ListingPage {
   /** Takes the result of the scan, before any change. Returns a refusal if it does not fit the memory budget. */
   fill(items: readonly KeyValue[]): ListingFailure | undefined {
     const puts = items.map(({ key, record }) => {
-      const { value, contentType, revision, incarnation } = record;
-      return { type: 'put', key, value, contentType, revision, incarnation } as const;
+      const { value, contentType, revision, generation } = record;
+      return { type: 'put', key, value, contentType, revision, generation } as const;
     });
     if (!this.#memory.maybeReserve(puts.reduce((bytes, put) => bytes + bytesOf(put), 0))) return this.#memory.refusal;
     this.#entries = puts.map(copyOf);
@@ -117,8 +117,8 @@ function nameOf(key: Uint8Array): string {
 }
 
 /** A view would retain a whole log entry or peer message that the budget does not count. */
-function copyOf({ type, key, value, contentType, revision, incarnation }: Extract<Change, { type: 'put' }>): Change {
-  return { type, key: copyOfBytes(key), value: copyOfBytes(value), contentType, revision, incarnation };
+function copyOf({ type, key, value, contentType, revision, generation }: Extract<Change, { type: 'put' }>): Change {
+  return { type, key: copyOfBytes(key), value: copyOfBytes(value), contentType, revision, generation };
 }
 
 function bytesOf(change: Change | undefined): number {

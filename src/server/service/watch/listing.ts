@@ -94,7 +94,7 @@ export class Listing {
     const watcher = this.#watcher;
     if (watcher.hasListed || [...spans.keys()].some((partition) => !watcher.has(partition))) return;
     for (const [partition, { first }] of spans) {
-      if (first?.incarnation === watcher.at(partition).incarnation)
+      if (first?.generation === watcher.at(partition).generation)
         watcher.deliver(partition, { entries: [], through: first });
     }
   }
@@ -128,7 +128,7 @@ export class Listing {
   async #advanceTo(partition: PartitionId, goal: ChangePoint, page: ListingPage): Promise<void> {
     const watcher = this.#watcher;
     const { clock, limits } = this.#ports;
-    if (goal.incarnation !== watcher.at(partition).incarnation) {
+    if (goal.generation !== watcher.at(partition).generation) {
       return watcher.end({ type: 'too_old', detail: `partition ${partition} was force-recovered or restored` });
     }
     let goalIndex = goal.index;

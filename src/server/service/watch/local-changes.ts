@@ -17,7 +17,7 @@ export function sharingPages(local: LocalChanges): LocalChanges {
   return {
     subscribe: (partition, ranges, afterIndex) => local.subscribe(partition, ranges, afterIndex),
     changes(partition, after, bytesMax) {
-      const name = `${partition} ${after.incarnation} ${after.index} ${bytesMax}`;
+      const name = `${partition} ${after.generation} ${after.index} ${bytesMax}`;
       const page = pages.get(name) ?? local.changes(partition, after, bytesMax);
       if (page?.type !== 'changes' || page.entries.length === 0) return page;
       if (pages.size === 0) queueMicrotask(() => pages.clear());

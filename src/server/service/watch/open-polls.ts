@@ -74,7 +74,7 @@ export class OpenPolls {
   #read(served: ServedPoll): ChangesResponse {
     const { poll, subscription } = served;
     const { pageBytesMax } = this.#ports.limits;
-    const skipped = { incarnation: poll.after.incarnation, index: subscription.through };
+    const skipped = { generation: poll.after.generation, index: subscription.through };
     for (let bytes = pageBytesMax; ; bytes += pageBytesMax) {
       const found = this.#readPage(served);
       if (found.type !== 'changes') {
@@ -89,7 +89,7 @@ export class OpenPolls {
 
   #readPage({ poll, subscription }: ServedPoll): ChangesResponse {
     const { local, limits } = this.#ports;
-    const after = { incarnation: poll.after.incarnation, index: subscription.through };
+    const after = { generation: poll.after.generation, index: subscription.through };
     return within(subscription.ranges, local.changes(poll.partition, after, limits.pageBytesMax));
   }
 
@@ -115,7 +115,7 @@ export class OpenPolls {
 /** Safety: the entries that a subscription has skipped count only for its own filter, and in part for the next. */
 function reusedSubscription(earlier: ServedPoll, { after, filter }: Poll): Subscription | undefined {
   const { subscription, version } = earlier;
-  if (subscription.isClosed || earlier.poll.after.incarnation !== after.incarnation) return undefined;
+  if (subscription.isClosed || earlier.poll.after.generation !== after.generation) return undefined;
   subscription.seek(after.index);
   if (typeof filter === 'number') return filter === version ? subscription : undefined;
   if (filter.version === version) return subscription;

@@ -44,10 +44,10 @@ const pollHead = [count, field.partitionId, count, count, count, field.nullAsUnd
 
 const pollSchema = v.pipe(
   v.union([v.tuple([...pollHead, v.undefined()]), v.tuple([...pollHead, count, count, keyRangesSchema])]),
-  v.transform(([id, partition, incarnation, index, waitMs, goalIndex, version, ...rest]): Poll => {
+  v.transform(([id, partition, generation, index, waitMs, goalIndex, version, ...rest]): Poll => {
     const filter =
       rest[0] === undefined ? version : { version, previous: rest[0], differsAfter: rest[1], ranges: rest[2] };
-    return { id, partition, after: { incarnation, index }, waitMs, goalIndex, filter };
+    return { id, partition, after: { generation, index }, waitMs, goalIndex, filter };
   }),
 );
 
@@ -86,7 +86,7 @@ export function takeBatch<T>(queue: T[], bytesOf: (item: T) => number): T[] {
 }
 
 function encodePoll({ id, partition, after, waitMs, goalIndex, filter }: Poll): unknown[] {
-  const head = [id, partition, after.incarnation, after.index, waitMs, goalIndex ?? null];
+  const head = [id, partition, after.generation, after.index, waitMs, goalIndex ?? null];
   if (typeof filter === 'number') return [...head, filter];
   return [...head, filter.version, filter.previous, filter.differsAfter, filter.ranges.encode()];
 }

@@ -241,16 +241,16 @@ export class Watcher {
     const whole = this.#unlisted === undefined ? this.whole : undefined;
     if (whole?.isBlocked === true && page.entries.length > 0) return false;
     for (const entry of page.entries) {
-      const { index: delivered, incarnation } = this.#position(partition);
+      const { index: delivered, generation } = this.#position(partition);
       if (entry.index <= delivered) continue;
       const places = this.#newPlaces(partition, entry);
       if (whole !== undefined) {
-        for (const part of partsOf(entry, places, incarnation)) whole.add({ partition, entry, ...part });
+        for (const part of partsOf(entry, places, generation)) whole.add({ partition, entry, ...part });
       } else if (!this.#sendEach(partition, entry, places, buffers)) return false;
-      this.#positions.set(partition, { incarnation, index: entry.index, done: 0 });
+      this.#positions.set(partition, { generation, index: entry.index, done: 0 });
     }
-    const { index, incarnation } = this.#position(partition);
-    if (page.through.index > index) this.#positions.set(partition, { incarnation, index: page.through.index, done: 0 });
+    const { index, generation } = this.#position(partition);
+    if (page.through.index > index) this.#positions.set(partition, { generation, index: page.through.index, done: 0 });
     whole?.endPage(partition, page);
     return true;
   }
@@ -280,14 +280,14 @@ export class Watcher {
     buffers?: WatchBufferAdmission,
   ): boolean {
     const { index, changes } = entry;
-    const { incarnation } = this.#position(partition);
+    const { generation } = this.#position(partition);
     for (const at of places) {
       const change = changes[at] as Change;
       if (buffers?.maybeAdmit(this, change) === false) return false;
       const isLast = at === changes.length - 1;
       this.#positions.set(
         partition,
-        isLast ? { incarnation, index, done: 0 } : { incarnation, index: index - 1, done: ordinalOf(entry, at) + 1 },
+        isLast ? { generation, index, done: 0 } : { generation, index: index - 1, done: ordinalOf(entry, at) + 1 },
       );
       this.sink.event(change, partition, this.cursor());
     }
@@ -303,10 +303,10 @@ export class Watcher {
 
   /** Advances to the feed's position first, if that is later. */
   #position(partition: PartitionId): WatchPosition {
-    const own = this.#positions.get(partition) ?? { incarnation: 0, index: 0, done: 0 };
+    const own = this.#positions.get(partition) ?? { generation: 0, index: 0, done: 0 };
     const shared = this.#feeds.get(partition)?.position;
-    if (shared?.incarnation !== own.incarnation || shared.index <= own.index) return own;
-    const position = { incarnation: own.incarnation, index: shared.index, done: 0 };
+    if (shared?.generation !== own.generation || shared.index <= own.index) return own;
+    const position = { generation: own.generation, index: shared.index, done: 0 };
     this.#positions.set(partition, position);
     return position;
   }
@@ -320,12 +320,12 @@ function ordinalOf({ ordinals }: EntryChanges, at: number): number {
 function partsOf(
   entry: EntryChanges,
   places: readonly number[],
-  incarnation: number,
+  generation: number,
 ): readonly Pick<ArrivingPart, 'changes' | 'before'>[] {
   const groups = entry.transaction === undefined || places.length === 0 ? places.map((at) => [at]) : [places];
   return groups.map((group) => ({
     changes: group.map((at) => entry.changes[at] as Change),
-    before: { incarnation, index: entry.index - 1, done: ordinalOf(entry, group[0] as number) },
+    before: { generation, index: entry.index - 1, done: ordinalOf(entry, group[0] as number) },
   }));
 }
 

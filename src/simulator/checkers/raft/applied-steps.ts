@@ -93,7 +93,7 @@ function isSameWrite(a: StateWrite, b: StateWrite): boolean {
 function isSameRecord(a: ValueRecord, b: ValueRecord): boolean {
   return (
     a.revision === b.revision &&
-    a.incarnation === b.incarnation &&
+    a.generation === b.generation &&
     a.expiresAt === b.expiresAt &&
     a.contentType === b.contentType &&
     isSameBytes(a.value, b.value)

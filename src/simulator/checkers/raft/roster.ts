@@ -124,5 +124,5 @@ function bootstrapConfiguration(initialMembers: readonly ReplicaDescriptor[]): C
   const voters = initialMembers.map(({ replicaId }) => replicaId);
   const hosts = new Map(initialMembers.map(({ replicaId, nodeId }) => [replicaId, nodeId]));
   const replicaIdMax = Math.max(0, ...voters) as ReplicaId;
-  return { voters, votersOutgoing: [], learners: [], replicaIdMax, incarnation: 1, hosts };
+  return { voters, votersOutgoing: [], learners: [], replicaIdMax, generation: 1, hosts };
 }

@@ -26,7 +26,7 @@ const unknown = at(0, 0);
 function entry(term: number, logTime: number, kind: Entry['kind'] = EntryKind.command): Entry {
   const key = Buffer.from('a');
   const body = encodeCommand({ type: 'delete', key, conditions: unconditional });
-  stampCommand(body, { logTime, rangeEpoch: 1, incarnation: 1 });
+  stampCommand(body, { logTime, rangeEpoch: 1, generation: 1 });
   return { index: 1 as LogIndex, term: term as Term, kind, body };
 }
 

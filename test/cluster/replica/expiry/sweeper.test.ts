@@ -11,7 +11,7 @@ import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { Partition } from '../../../core/kv/partition.ts';
 
 const logTime = 1000;
-const version = { revision: 1, incarnation: 1 };
+const version = { revision: 1, generation: 1 };
 
 /** A leader whose key `m` has expired at 500. Every key's name sorts like its expiry time. */
 class Leader {

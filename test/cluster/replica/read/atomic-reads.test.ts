@@ -79,7 +79,7 @@ describe('the keys count as unchanged', () => {
     expect((await collect(world, previous)).outcomes).toMatchObject([{ collected: { isUnchanged } }]);
   });
 
-  test.each([{ incarnation: 0 }, { incarnation: 2 }, { index: 99 }])(
+  test.each([{ generation: 0 }, { generation: 2 }, { index: 99 }])(
     'never since an observation with %o',
     async (position) => {
       const world = await started();

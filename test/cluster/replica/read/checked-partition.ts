@@ -16,7 +16,7 @@ export class CheckedPartition {
   readonly partition = new Partition();
   readonly failures: unknown[] = [];
   firstIndex = 1;
-  incarnation = 1;
+  generation = 1;
   logTime = 1000;
   leads = true;
   /** The entries that were read from the log. */
@@ -30,7 +30,7 @@ export class CheckedPartition {
   readonly #checks: RangeChecks;
 
   constructor() {
-    const point = () => ({ incarnation: this.incarnation, index: this.#log.length });
+    const point = () => ({ generation: this.generation, index: this.#log.length });
     const range = () => this.partition.rangeRecord ?? neverSplit;
     const changes = new ChangeLog({
       partition: 1 as PartitionId,
@@ -65,7 +65,7 @@ export class CheckedPartition {
   apply(...commands: readonly Command[]): number {
     for (const command of commands) {
       const body = encodeCommand(command);
-      stampCommand(body, { logTime: this.logTime, rangeEpoch: 1, incarnation: 1 });
+      stampCommand(body, { logTime: this.logTime, rangeEpoch: 1, generation: 1 });
       const { kept, state } = this.partition.apply(command, { logTime: this.logTime });
       const entry = { index: state.appliedIndex as LogIndex, term: 1 as Term, kind: EntryKind.command, body };
       this.#log.push({ entry, kept });
@@ -83,7 +83,7 @@ export class CheckedPartition {
 
   /** A prefix as a scan would find it now. */
   mark(prefix: string, more: Partial<ComparedRange> = {}): ComparedRange {
-    const position = { incarnation: this.incarnation, index: this.#log.length, expiresAt: 0 };
+    const position = { generation: this.generation, index: this.#log.length, expiresAt: 0 };
     return { ...prefixBounds(Buffer.from(prefix)), ...position, ...more };
   }
 

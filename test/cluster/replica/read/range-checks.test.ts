@@ -108,7 +108,7 @@ describe('the log', () => {
     leader.apply(put('r/replaced', 'v', { ttlMs: 1 }));
     leader.logTime += 1;
     const mark = leader.mark('r/');
-    const expire = [{ key: Buffer.from('r/swept'), version: { revision, incarnation: 1 } }];
+    const expire = [{ key: Buffer.from('r/swept'), version: { revision, generation: 1 } }];
     leader.apply({ type: 'sweep', expire, forget: [] });
     expect(await leader.check([mark])).toBe('unchanged');
     leader.apply(put('r/replaced', 'v'));
@@ -119,7 +119,7 @@ describe('the log', () => {
 test('a sender that does not know of a split gets no verdict, because it would not ask the child', async () => {
   const leader = withKey();
   const mark = leader.mark('r/');
-  const child = { partition: 2, ...upper, index: 1, revision: 1, start: { incarnation: 1, index: 1 } };
+  const child = { partition: 2, ...upper, index: 1, revision: 1, start: { generation: 1, index: 1 } };
   leader.partition.rangeRecord = { ...neverSplit, children: [child] };
   expect(await leader.check([mark])).toBe('no_leader');
 });
@@ -144,13 +144,13 @@ describe('unknown history fails:', () => {
 
   test('another generation', async () => {
     const leader = withKey();
-    expect(await leader.check([leader.mark('r/', { incarnation: 2 })])).toBe('too_old');
+    expect(await leader.check([leader.mark('r/', { generation: 2 })])).toBe('too_old');
   });
 
   test('an earlier generation in only one of several ranges', async () => {
     const leader = withKey();
     const old = leader.mark('r/');
-    leader.incarnation = 2;
+    leader.generation = 2;
     expect(await leader.check([leader.mark('q/'), old, leader.mark('s/')])).toBe('too_old');
   });
 
@@ -265,7 +265,7 @@ test('the position of a page precedes a write that is applied while storage read
   await world.settle();
   expect(leader.machineState().appliedIndex).toBe(index + 1);
   resume?.();
-  await expect.poll(() => outcomes[0]).toMatchObject({ page: { values: [], point: { incarnation: 1, index } } });
+  await expect.poll(() => outcomes[0]).toMatchObject({ page: { values: [], point: { generation: 1, index } } });
 });
 
 test('a storage error is reported to the node, and the read goes to another leader', async () => {

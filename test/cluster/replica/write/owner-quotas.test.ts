@@ -19,7 +19,7 @@ const record = (owner: string, at: number): RememberedAt => ({ name: dedupFor(`$
 const forget = (place: RememberedAt): StateWrite => ({ type: 'forget', ...place });
 
 function remember({ name, at }: RememberedAt, value = Buffer.alloc(0)): StateWrite {
-  const stored = { value, contentType: '', revision: 1, incarnation: 1, expiresAt: 0 };
+  const stored = { value, contentType: '', revision: 1, generation: 1, expiresAt: 0 };
   return {
     type: 'remember',
     name,

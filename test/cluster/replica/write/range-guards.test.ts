@@ -16,12 +16,12 @@ const key = Buffer.from('r/key');
 function guarded(commands: readonly Command[], { logTime = 1000, copies = 1, hasSecondRange = false } = {}) {
   const log = commands.map((command, at): Entry => {
     const body = encodeCommand(command);
-    stampCommand(body, { logTime, rangeEpoch: 1, incarnation: 1 });
+    stampCommand(body, { logTime, rangeEpoch: 1, generation: 1 });
     return { index: (at + 1) as LogIndex, term: 1 as Term, kind: EntryKind.command, body };
   });
   const entries = (from: number): Entry[] => log.slice(from - 1, from);
-  const raft = { incarnation: 1, firstIndex: 1 as LogIndex, lastIndex: log.length as LogIndex, entries };
-  const point = { incarnation: 1, index: 0 };
+  const raft = { generation: 1, firstIndex: 1 as LogIndex, lastIndex: log.length as LogIndex, entries };
+  const point = { generation: 1, index: 0 };
   const failures: unknown[] = [];
   const guards = new RangeGuards({
     outcomes: fixedOutcomes,
@@ -60,7 +60,7 @@ test.each<[string, boolean, Command]>([
   ['a prepared read', true, prepare(get('r/key'))],
   ['a finish', true, { type: 'two_phase', step: 'finish', id, revision: 1, branch: 'then' }],
   ['a renewal', true, { type: 'lease', step: 'renew', ids: [id], owner: undefined }],
-  ['a sweep', true, { type: 'sweep', expire: [{ key, version: { revision: 1, incarnation: 1 } }], forget: [] }],
+  ['a sweep', true, { type: 'sweep', expire: [{ key, version: { revision: 1, generation: 1 } }], forget: [] }],
 ])('after %s, it returns %s', (_, holds, command) => {
   const { guard, failures } = guarded([put('a', 'v'), command, put('z', 'v')]);
   expect([guard(1000), failures]).toEqual([holds, []]);
@@ -76,7 +76,7 @@ test('it fails if only one of several ranges has changed or expired', () => {
   expect([1499, 1500].map(guarded([], { hasSecondRange: true }).guard)).toEqual([true, false]);
 });
 
-test.each([{ firstIndex: 2 }, { incarnation: 2 }])('it fails once the log has %o', (change) => {
+test.each([{ firstIndex: 2 }, { generation: 2 }])('it fails once the log has %o', (change) => {
   const { guard, raft } = guarded([put('a', 'v'), put('z', 'v')]);
   Object.assign(raft, change);
   expect(guard(1000)).toBe(false);
@@ -90,7 +90,7 @@ test.each(['changed', 'locked', 'contended', 'too_old'] as const)(
       raft: guarded([]).raft,
       checks: {
         answer: (_, read) =>
-          read.answer({ type: 'point', origin: fixedOutcomes.origin(), verdict, point: { incarnation: 1, index: 0 } }),
+          read.answer({ type: 'point', origin: fixedOutcomes.origin(), verdict, point: { generation: 1, index: 0 } }),
       },
       clock: { after: () => () => undefined },
       leads: () => true,

@@ -35,7 +35,7 @@ test('a new leader issues no id at a position of its predecessor', async () => {
 
 test('the position of an id includes the generation, because a forced recovery may use an index again', async () => {
   const world = await World.start();
-  (await world.elect('n1')).changeConfiguration({ type: 'raiseIncarnation', incarnation: 3 });
+  (await world.elect('n1')).changeConfiguration({ type: 'raiseGeneration', generation: 3 });
   await world.settle();
   expect(issue(world, 'n1')?.revision).toBe(revisionOf(3, 2));
 });

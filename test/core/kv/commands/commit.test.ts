@@ -105,7 +105,7 @@ test('watchers get the changes of a commit, which usually needs no change record
     const command = { type: 'two_phase', ...step, others: { ...step.others, holds } } as const;
     const { kept } = new Partition().apply(command);
     const body = encodeCommand(command);
-    stampCommand(body, { logTime: 1000, rangeEpoch: 1, incarnation: 1 });
+    stampCommand(body, { logTime: 1000, rangeEpoch: 1, generation: 1 });
     const value = Buffer.from(holds ? 'then' : 'else');
     expect(changesOf({ index: 1, body }, kept)).toMatchObject([{ type: 'put', value, revision: 1 }]);
     expect(kept === undefined).toBe(holds);

@@ -16,7 +16,7 @@ test('golden bytes', () => {
 
 test('an absent key counts as zero, and the result holds the new value and version', () => {
   const partition = new Partition();
-  const record = { value: Buffer.from('5'), contentType: 'text/plain; charset=utf-8', revision: 1, incarnation: 1 };
+  const record = { value: Buffer.from('5'), contentType: 'text/plain; charset=utf-8', revision: 1, generation: 1 };
   expect(partition.apply(batch(increment('n', 5n))).result).toEqual({
     type: 'batch',
     results: [{ type: 'value', record: { ...record, expiresAt: 0 } }],
@@ -119,7 +119,7 @@ test('watchers get the computed value from a change record of version 2', () => 
   const contentType = '000a' + Buffer.from('text/plain').toString('hex');
   expect(Buffer.from(kept!).toString('hex')).toBe('02' + '04' + '00016e' + contentType + '0000000139');
   const body = encodeCommand(command);
-  stampCommand(body, { logTime: 1000, rangeEpoch: 1, incarnation: 1 });
+  stampCommand(body, { logTime: 1000, rangeEpoch: 1, generation: 1 });
   expect(changesOf({ index: 1, body }, kept)).toMatchObject([{ type: 'put', value: Buffer.from('9'), revision: 1 }]);
   // Records without a computed value stay readable by the released version.
   expect(partition.apply(put('n', '1', { conditions: match(9) })).kept).toEqual(Buffer.from([1]));

@@ -23,7 +23,7 @@ describe('a restore in one partition', () => {
     expect(partition.records.get('a')).toEqual({
       value: Buffer.from('1'),
       contentType: 'text/plain',
-      incarnation: 5,
+      generation: 5,
       revision: revisionOf(5, 3),
       expiresAt: 1500,
     });
@@ -58,7 +58,7 @@ describe('a restore in one partition', () => {
   test('lets imported keys expire', () => {
     const partition = new RestoredPartition();
     partition.run(1, close, load, imported('a', 10));
-    const expire = [{ key: Buffer.from('a'), version: { incarnation: 5, revision: revisionOf(5, 3) } }];
+    const expire = [{ key: Buffer.from('a'), version: { generation: 5, revision: revisionOf(5, 3) } }];
     expect(partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 2000 }).state.keys).toBe(0);
   });
 

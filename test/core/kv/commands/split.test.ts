@@ -138,7 +138,7 @@ describe('a parent', () => {
   test('that a forced recovery tells of a child gives up its range, and keeps the rows', () => {
     const parent = new SplitPartition();
     parent.apply(put(moves, 'b'));
-    const child = { partition: 2, ...upper, index: 0, revision: 0, start: { incarnation: 0, index: 0 } };
+    const child = { partition: 2, ...upper, index: 0, revision: 0, start: { generation: 0, index: 0 } };
     parent.step({ step: 'recover', range: whole, opens: true, children: [child] });
     expect(parent.apply(put(moves, 'x')).result.type).toBe('wrong_epoch');
     expect(parent.rangeRecord?.moved).toMatchObject({ attempt: 0, isReleased: false });
@@ -258,7 +258,7 @@ describe('a child', () => {
 
 describe('the encoding', () => {
   const lease = { home: 1, revision: 3 };
-  const child = { partition: 2, ...upper, index: 9, revision: 9, start: { incarnation: 1, index: 4 } };
+  const child = { partition: 2, ...upper, index: 9, revision: 9, start: { generation: 1, index: 4 } };
   const attachment = { lease, recordRevision: 3, revision: 7 };
   const rows = [
     valueRow('k', 'v'),

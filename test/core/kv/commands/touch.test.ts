@@ -27,7 +27,7 @@ test.each([
   const { result, writes, events, kept, state } = partition.apply(batch(touch('k', 500)), { logTime: 1050 });
   expect(result).toEqual({
     type: 'batch',
-    results: [{ type: 'put', revision: 1, incarnation: 1, created: false, expiresAt: 1550 }],
+    results: [{ type: 'put', revision: 1, generation: 1, created: false, expiresAt: 1550 }],
   });
   expect(writes).toEqual([
     { type: 'put', key: Buffer.from('k'), record: { ...before, expiresAt: 1550 }, expiresBefore },
@@ -48,7 +48,7 @@ test('neither creates a key nor revives an expired one', () => {
 test('a sweep proposed before the touch spares the key, although its version still matches', () => {
   const partition = withKey(100);
   partition.apply(batch(touch('k', 500)), { logTime: 1099 });
-  const expire = [{ key: Buffer.from('k'), version: { revision: 1, incarnation: 1 } }];
+  const expire = [{ key: Buffer.from('k'), version: { revision: 1, generation: 1 } }];
   expect(partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 1101 }).result).toMatchObject({
     expired: 0,
   });

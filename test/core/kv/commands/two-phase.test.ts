@@ -83,7 +83,7 @@ test('a finish writes what the prepare reported, and watchers get it with the ve
   const { kept, state } = run(partition, finish, 1200);
   expect([partition.records.get('a'), state.logTime]).toMatchObject([{ revision: 2, expiresAt: 1500 }, 1200]);
   const body = encodeCommand({ type: 'two_phase', ...finish });
-  stampCommand(body, { logTime: 1200, rangeEpoch: 1, incarnation: 1 });
+  stampCommand(body, { logTime: 1200, rangeEpoch: 1, generation: 1 });
   expect(changesOf({ index: 3, body }, kept)).toMatchObject([
     { type: 'put', value: Buffer.from('v'), revision: 2 },
     { type: 'put', value: Buffer.from('1'), revision: 2 },
@@ -119,8 +119,8 @@ test.each([
 test('a finish in a later generation writes with the generation of the prepare', () => {
   const partition = new Partition();
   run(partition, prepare([put('a', 'v')]));
-  partition.apply({ type: 'two_phase', step: 'finish', id, revision: 1, branch: 'then' }, { incarnation: 2 });
-  expect(partition.records.get('a')).toMatchObject({ incarnation: 1, revision: 1 });
+  partition.apply({ type: 'two_phase', step: 'finish', id, revision: 1, branch: 'then' }, { generation: 2 });
+  expect(partition.records.get('a')).toMatchObject({ generation: 1, revision: 1 });
 });
 
 test('a prepare removes its expired keys, and the others do not expire until they are unlocked', () => {
@@ -130,7 +130,7 @@ test('a prepare removes its expired keys, and the others do not expire until the
   run(partition, prepare([get('expired'), get('seen'), get('also expired')]), 1200);
   expect([...partition.records.keys()]).toEqual(['seen']);
 
-  const expire = [{ key: Buffer.from('seen'), version: { incarnation: 1, revision: 1 } }];
+  const expire = [{ key: Buffer.from('seen'), version: { generation: 1, revision: 1 } }];
   const sweep = () => partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 2000 });
   sweep();
   expect(partition.value('seen')).toBe('v');
@@ -144,7 +144,7 @@ test('a sweep removes the expired keys beside one that is locked', () => {
   const keys = ['before', 'locked', 'after'];
   partition.apply(batch(...keys.map((key) => put(key, 'v', { ttlMs: 500 }))));
   run(partition, prepare([put('locked', 'new')]));
-  const expire = keys.map((key) => ({ key: Buffer.from(key), version: { incarnation: 1, revision: 1 } }));
+  const expire = keys.map((key) => ({ key: Buffer.from(key), version: { generation: 1, revision: 1 } }));
   partition.apply({ type: 'sweep', expire, forget: [] }, { logTime: 2000 });
   expect([...partition.records.keys()]).toEqual(['locked']);
 });

@@ -177,7 +177,7 @@ describe('a change is refused', () => {
   test.each<ConfigurationChange>([
     voters(1, 2),
     { type: 'removeLearner', replicaId: replica(4) },
-    { type: 'raiseIncarnation', incarnation: 2 },
+    { type: 'raiseGeneration', generation: 2 },
   ])('in each of these cases, also if it is a $type', (change) => {
     const elected = new TestMember({ configuration: withLearner });
     elected.becomeLeader();

@@ -2,13 +2,13 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseConditions } from '../../../../src/server/http/parse/conditions.ts';
 
-const version = (revision: number) => ({ incarnation: 1, revision });
+const version = (revision: number) => ({ generation: 1, revision });
 const parse = (match?: string, noneMatch?: string) =>
   parseConditions({
     ...(match === undefined ? {} : { 'if-match': match }),
     ...(noneMatch === undefined ? {} : { 'if-none-match': noneMatch }),
   });
-const never = { incarnation: 0, revision: 0 };
+const never = { generation: 0, revision: 0 };
 
 test.each([
   [undefined, undefined, undefined, undefined],

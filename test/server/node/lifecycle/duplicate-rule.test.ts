@@ -37,7 +37,7 @@ test.each<[string, Partial<ClusterDescription>]>([
 });
 
 test('a cluster that was restored, or whose age is unknown, duplicates none', () => {
-  const partitions = map.partitions.map((partition) => ({ ...partition, incarnation: 2 }));
+  const partitions = map.partitions.map((partition) => ({ ...partition, generation: 2 }));
   expect(isDuplicateOf(original, { ...own, map: { ...map, partitions } })).toBe(false);
   expect(isDuplicateOf({ ...original, clusterId: 'e'.repeat(32) }, { ...own, clusterId: undated })).toBe(false);
 });

@@ -1,7 +1,7 @@
 /** A joining node makes its approval durable before acknowledging it, and accepts only one for its current start. */
 import { describe, expect, test } from 'vitest';
 import { encodeJoinApproval } from '../../../../src/cluster/controller/members/join-messages.ts';
-import { incarnationOf } from '../../../../src/cluster/map/records.ts';
+import { baseStartCount } from '../../../../src/cluster/map/records.ts';
 import { decodeConfiguration } from '../../../../src/core/raft/configuration.ts';
 import type { ReplicaId } from '../../../../src/core/raft/types.ts';
 import { settle } from '../../../cluster/virtual-clock.ts';
@@ -13,7 +13,7 @@ describe('while it waits', () => {
     expect(world.ended).toEqual(['listening']);
     expect(world.binding()?.self).toEqual({
       nodeId: 'n4',
-      incarnation: 1,
+      startCount: 1,
       nonce: 'first',
       clusterId: undefined,
       featureLevel: 7,
@@ -63,7 +63,7 @@ describe('a refusal', () => {
 });
 
 describe('once approved', () => {
-  test('it has the cluster id, the map, the tombstones and a new incarnation, and disconnects after responding', async () => {
+  test('it has the cluster id, the map, the tombstones and a new start count, and disconnects after responding', async () => {
     const world = await JoinWorld.start();
     expect(await world.approve()).toEqual({ type: 'admitted' });
     expect(world.dead()).toEqual([5, 3]);
@@ -71,14 +71,14 @@ describe('once approved', () => {
     expect(configuration && decodeConfiguration(configuration)).toEqual(without(5));
     expect(world.identity.map()).toEqual(approval.map);
     expect(world.identity.identity()).toMatchObject({
-      incarnation: incarnationOf(2) + 1,
+      startCount: baseStartCount(2) + 1,
       formation: { phase: 'formed', clusterId, founding },
     });
     expect(world.ended, 'the answer is on its way').toEqual(['listening']);
     expect(await world.ask('join.state', null), 'it waits no more').toEqual({
       phase: 'member',
       clusterId,
-      incarnation: incarnationOf(2) + 1,
+      incarnation: baseStartCount(2) + 1,
       levels: { supported: 7, promised: 7, active: 7 },
     });
     await world.clock.advance(1000);
@@ -88,7 +88,7 @@ describe('once approved', () => {
   test('for the first time, it has no tombstones', async () => {
     const world = await JoinWorld.start();
     expect(await world.approve({ stay: 0, tombstones: [] })).toEqual({ type: 'admitted' });
-    expect(world.identity.identity().incarnation).toBe(1);
+    expect(world.identity.identity().startCount).toBe(1);
     expect(world.dead()).toEqual([0, 0]);
   });
 

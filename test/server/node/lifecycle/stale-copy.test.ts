@@ -21,14 +21,14 @@ import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 
 const [n1, n2, n3] = ['n1', 'n2', 'n3'] as NodeId[] as [NodeId, NodeId, NodeId];
 const oldCopyWaitMs = 1000;
-const own = { incarnation: 5, nonce: 'mine' };
+const own = { startCount: 5, nonce: 'mine' };
 const formation = { phase: 'formed', clusterId: 'c'.repeat(32), founding: encodeBootstrapList(bootstrap(3)) } as const;
 
 function identityOf(stored: Partial<typeof newIdentity> = {}): SimIdentity {
   return new SimIdentity({
     self: { nodeId: n1, clusterName: 'demo', nonce: own.nonce },
     // This start counts one higher.
-    stored: { ...newIdentity, incarnation: own.incarnation - 1, formation, ...stored },
+    stored: { ...newIdentity, startCount: own.startCount - 1, formation, ...stored },
     save: () => undefined,
   });
 }
@@ -81,7 +81,7 @@ class World {
 const seen = (incarnation: number, nonce: string): Answer => {
   return () => ({ seen: { incarnation, nonce } });
 };
-const thisStart = seen(own.incarnation, own.nonce);
+const thisStart = seen(own.startCount, own.nonce);
 const nothing: Answer = () => ({ seen: null });
 
 describe('a current directory', () => {
@@ -202,7 +202,7 @@ test('during the check, the node reports the starts that it has seen and serves 
   const world = await new World().start([]);
   const ask = (kind: string): Promise<unknown> => world.binding.handlers.onRequest(n2, kind, null, 'main');
   expect(await ask('member.seen')).toEqual({ seen: null });
-  world.identity.savePeer(n2, { incarnation: 3, nonce: 'theirs' });
+  world.identity.savePeer(n2, { startCount: 3, nonce: 'theirs' });
   expect(await ask('member.seen')).toEqual({ seen: { incarnation: 3, nonce: 'theirs' } });
   await expect(ask('forward')).rejects.toThrow('about to start');
 });

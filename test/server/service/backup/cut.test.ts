@@ -14,7 +14,7 @@ import { origin, p1, p2 } from '../scripted-ports.ts';
 
 const mark = { index: 10, fingerprint: 7, logTime: 0 };
 
-const point = { incarnation: 1, index: 10 };
+const point = { generation: 1, index: 10 };
 const held = {
   point,
   range: { revisionBase: 0, children: [] },
@@ -142,7 +142,7 @@ describe('a held partition', () => {
 
   test.each([
     ['one more entry', { ...point, index: point.index + 1 }],
-    ['the same index in another generation', { ...point, incarnation: 2 }],
+    ['the same index in another generation', { ...point, generation: 2 }],
   ])('is not confirmed with %s', async (_, now) => {
     expect(await hold({}, now).confirm([], Infinity)).toEqual({ type: 'failed', reason: 'changed' });
   });

@@ -31,9 +31,9 @@ describe("the node's own state", () => {
   const origin = { partition: 1, term: 2, nodeId: 'n1' } as Origin;
   const id = { home: 1, revision: 4 };
   const place = { key: Buffer.from('locks/{l}/1-4'), revision: 5 };
-  const header = { revision: 5, incarnation: 1 };
+  const header = { revision: 5, generation: 1 };
   const lease = { state: 'active', expiresAt: 2000, ttlMs: 1000, owner: '' };
-  const current = { origin, header, lease, revision: 7, incarnation: 1, logTime: 1500 };
+  const current = { origin, header, lease, revision: 7, generation: 1, logTime: 1500 };
 
   /** `origin` applies the contender's key, which is first from revision 7 on. */
   async function confirm(state: object, home = id.home) {
@@ -55,7 +55,7 @@ describe("the node's own state", () => {
     ['is older than the release of the earlier contender', { revision: 6 }],
     ['lacks the key', { header: undefined }],
     ['has another revision of the key', { header: { ...header, revision: 6 } }],
-    ['is of a later generation than the key', { incarnation: 2 }],
+    ['is of a later generation than the key', { generation: 2 }],
     ['lacks the lease', { lease: undefined }],
     ['has ended the lease', { lease: { ...lease, state: 'ended' } }],
     ['has reached the deadline of the lease', { logTime: 2000 }],

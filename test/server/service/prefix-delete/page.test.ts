@@ -55,7 +55,7 @@ describe('a page whose response is lost', () => {
   const ledIn = (term: Term): KvOutcome => ({
     type: 'point',
     origin: { ...origin, term },
-    point: { incarnation: 1, index: 9 },
+    point: { generation: 1, index: 9 },
   });
 
   /** `termAfterFence` is that of the committed entry after the fence, if this node has one. */

@@ -79,7 +79,7 @@ class Target {
         const step = `${command.step} ${partition}`;
         await this.#held.get(step);
         this.steps.push(step);
-        const { result } = this.state(partition).apply(command, { incarnation: this.generations.get(partition) ?? 1 });
+        const { result } = this.state(partition).apply(command, { generation: this.generations.get(partition) ?? 1 });
         return result as Awaited<ReturnType<RestoreBackend['step']>>;
       },
       raiseGeneration: (generation, { partition }) => {

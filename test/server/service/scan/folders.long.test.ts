@@ -74,7 +74,7 @@ class Cluster {
 
   #add(key: Buffer, state: State, scratch: Scratch): void {
     const partition = this.#node.partitionOf(key);
-    const record = { value: key, contentType: '', revision: 1, incarnation: 1, expiresAt: state === 'expired' ? 1 : 0 };
+    const record = { value: key, contentType: '', revision: 1, generation: 1, expiresAt: state === 'expired' ? 1 : 0 };
     if (state === 'staged') return void this.#staged.get(partition)?.push([key, record]);
     if (state === 'deleted') this.#staged.get(partition)?.push([key, undefined]);
     const put = (_: Buffer, value: Buffer): void => {

@@ -15,7 +15,7 @@ const marks: fc.Arbitrary<Mark> = fc.record({
   from: bytes,
   to: fc.option(bytes, { nil: undefined }),
   cluster: fc.nat(2 ** 32 - 1),
-  positions: fc.array(fc.record({ incarnation: number, index: number, expiresAt: number }), { maxLength: 20 }),
+  positions: fc.array(fc.record({ generation: number, index: number, expiresAt: number }), { maxLength: 20 }),
 });
 
 test('a mark is safe in a URL, and parses to what was formatted', async () => {
@@ -43,7 +43,7 @@ test('a damaged mark is rejected, or parses to one that can be sent to a partiti
 });
 
 test('text that is not a whole mark is rejected', async () => {
-  const positions = [{ incarnation: 1, index: 300, expiresAt: 0 }];
+  const positions = [{ generation: 1, index: 300, expiresAt: 0 }];
   const valid = formatMark({ from: Buffer.from('a'), to: undefined, cluster: 7, positions });
   const cut = Buffer.from(valid, 'base64url').subarray(0, -1).toString('base64url');
   for (const text of ['', `${valid}=`, ` ${valid}`, `B${valid.slice(1)}`, cut]) expect(parseMark(text)).toBeUndefined();
@@ -56,7 +56,7 @@ test('text that is not a whole mark is rejected', async () => {
 test('the most marks fit into a request with the most partitions, the longest keys and long logs', () => {
   const key = Buffer.alloc(defaults.limits.keyBytesMax + 1, 1);
   const lengthOf = (partitions: number, expiresAt = 0): number => {
-    const positions = Array.from({ length: partitions }, () => ({ incarnation: 1, index: 2 ** 34, expiresAt }));
+    const positions = Array.from({ length: partitions }, () => ({ generation: 1, index: 2 ** 34, expiresAt }));
     const text = formatMark({ from: key, to: key, cluster: 2 ** 32 - 1, positions });
     expect(parseMark(text)?.positions).toHaveLength(partitions);
     return text.length;
@@ -71,13 +71,13 @@ test('a mark has the position of the first read of each partition, even if that 
   const empty = { values: [], moreAfter: undefined };
   onPage!(p2, empty);
   for (const index of [5, 6, 7]) {
-    for (const partition of [p1, p2]) onPage!(partition, { ...empty, point: { incarnation: 1, index } });
+    for (const partition of [p1, p2]) onPage!(partition, { ...empty, point: { generation: 1, index } });
   }
   const ports = scriptedPorts(() => noLeader);
   const query = { from: Buffer.alloc(0), to: undefined, reverse: false, keysOnly: true };
   const { positions } = marker.markOf(ports, ports.backend.layout(), query, { items: [], more: false });
   expect(positions).toMatchObject([
-    { incarnation: 1, index: 5 },
-    { incarnation: 0, index: 0 },
+    { generation: 1, index: 5 },
+    { generation: 0, index: 0 },
   ]);
 });

@@ -28,7 +28,7 @@ async function peakReadAhead(layout: Layout, { reverse = false, limits = default
       const value = filler.subarray(0, keysOnly ? 0 : bytes);
       pageBytes += key.length + value.length;
       if (values.length > 0 && pageBytes > bytesMax) break;
-      values.push({ key, record: { value, contentType: '', revision: 1, incarnation: 1, expiresAt: 0 } });
+      values.push({ key, record: { value, contentType: '', revision: 1, generation: 1, expiresAt: 0 } });
       ahead += value.length;
     }
     peak = Math.max(peak, ahead);

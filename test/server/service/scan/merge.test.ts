@@ -64,7 +64,7 @@ class Store implements ScanPorts {
 }
 
 function recordOf(key: Buffer) {
-  return { value: key, contentType: '', revision: 1, incarnation: 1, expiresAt: 0 };
+  return { value: key, contentType: '', revision: 1, generation: 1, expiresAt: 0 };
 }
 
 async function keysOf(store: Store, query: Partial<ScanQuery> = {}, wanted?: number): Promise<string[]> {

@@ -11,7 +11,7 @@ import { Watcher, type WatchSink } from '../../../../src/server/service/watch/wa
 import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { noLeader, origin, p1, p2 } from '../scripted-ports.ts';
 
-const at = (index: number) => ({ incarnation: 1, index });
+const at = (index: number) => ({ generation: 1, index });
 const pointAt = (index: number) => ({ type: 'point', origin, point: at(index) }) as const;
 const locking = (...prefixes: string[]): KvOutcome => ({
   ...pointAt(10),

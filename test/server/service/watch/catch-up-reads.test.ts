@@ -14,7 +14,7 @@ interface Read {
   readonly distrustLocal?: boolean;
 }
 
-const start = { incarnation: 1, index: 10 };
+const start = { generation: 1, index: 10 };
 const readMs = 10;
 /** A page with such a value is cached. */
 const largeBytes = 200 * 1024;
@@ -25,7 +25,7 @@ function world(valueBytes = 1, pacing?: ReadPacing) {
   const source = { reads: 0 };
   const changes = ['a1', 'a2', 'b1'].map((key): Change => {
     const value = Buffer.alloc(valueBytes);
-    return { type: 'put', key: Buffer.from(key), value, contentType: '', revision: 11, incarnation: 1 };
+    return { type: 'put', key: Buffer.from(key), value, contentType: '', revision: 11, generation: 1 };
   });
   const reads = new CatchUpReads(
     {
@@ -77,7 +77,7 @@ test.each(
 });
 
 test.each(moments)('a page $page serves no other partition, generation or index', async ({ valueBytes, laterMs }) => {
-  for (const other of [{ partition: 2 }, { after: { ...start, incarnation: 2 } }, { after: { ...start, index: 9 } }]) {
+  for (const other of [{ partition: 2 }, { after: { ...start, generation: 2 } }, { after: { ...start, index: 9 } }]) {
     const { clock, source, read } = world(valueBytes);
     void read('a');
     await clock.advance(laterMs);

@@ -7,7 +7,7 @@ import { ChangeSource, type ChangeSourcePorts } from '../../../../src/server/ser
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { p1 } from '../scripted-ports.ts';
 
-const at = (index: number) => ({ incarnation: 1, index });
+const at = (index: number) => ({ generation: 1, index });
 
 test('a result for a poll of an earlier start of this node is ignored, although it has the same id', async () => {
   const source = new ChangeSource({

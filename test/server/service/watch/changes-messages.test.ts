@@ -16,8 +16,8 @@ import { WireReader } from '../../../../src/network/transport/wire.ts';
 
 const { decodeRequest: decodeChangesRequest } = changesRpc;
 const partition = 7 as PartitionId;
-const question = { partition, after: { incarnation: 2, index: 40 }, bytesMax: 65_536, waitMs: 5000 };
-const version = { incarnation: 2, revision: revisionOf(2, 41) };
+const question = { partition, after: { generation: 2, index: 40 }, bytesMax: 65_536, waitMs: 5000 };
+const version = { generation: 2, revision: revisionOf(2, 41) };
 const key = Buffer.from([0xff, 0x00]);
 const answer: ChangesResponse = {
   type: 'changes',
@@ -35,7 +35,7 @@ const answer: ChangesResponse = {
       changes: [{ type: 'put', key, value: Buffer.alloc(0), contentType: '', ...version, revision: revisionOf(2, 43) }],
     },
   ],
-  through: { incarnation: 2, index: 50 },
+  through: { generation: 2, index: 50 },
 };
 
 test('a request survives a round trip, without extra fields', () => {
@@ -99,7 +99,7 @@ test.each([
 const bytes = fc.uint8Array({ maxLength: 4 }).map((array) => Buffer.from(array));
 const anyVersion = fc.oneof(
   fc.constant(version),
-  fc.record({ incarnation: fc.integer({ min: 1, max: 3 }), revision: fc.maxSafeNat() }),
+  fc.record({ generation: fc.integer({ min: 1, max: 3 }), revision: fc.maxSafeNat() }),
 );
 const anyChange = fc
   .tuple(
@@ -123,7 +123,7 @@ test('every field of a change arrives, including a version that is not that of i
 
 test('the version comes last, and is sent only if the entry does not imply it', () => {
   const value = Buffer.from('v');
-  const prepared = { incarnation: 1, revision: 30 };
+  const prepared = { generation: 1, revision: 30 };
   const changes = [
     { type: 'put', key, value, contentType: '', ...version },
     { type: 'put', key, value, contentType: '', ...prepared },

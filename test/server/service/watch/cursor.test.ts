@@ -28,7 +28,7 @@ const target: fc.Arbitrary<WatchTarget> = fc.record({
 });
 const number = fc.oneof(fc.maxSafeNat(), fc.nat(300), fc.constantFrom(127, 128, 2 ** 32, 2 ** 49, 2 ** 53 - 1));
 const positions = fc
-  .uniqueArray(fc.tuple(fc.nat(4095), fc.record({ incarnation: number, index: number, done: number })), {
+  .uniqueArray(fc.tuple(fc.nat(4095), fc.record({ generation: number, index: number, done: number })), {
     selector: ([id]) => id,
     maxLength: 8,
   })
@@ -40,7 +40,7 @@ function cursorWith(...bytes: number[]): string {
 }
 
 describe('a cursor of whole transactions', () => {
-  const place = fc.record({ incarnation: fc.nat(3), index: fc.nat(), done: fc.nat(3) });
+  const place = fc.record({ generation: fc.nat(3), index: fc.nat(), done: fc.nat(3) });
   const distances = fc.uniqueArray(fc.integer({ min: 1, max: 1000 }));
   const places = fc.uniqueArray(fc.tuple(fc.nat(4095), place, distances), { selector: ([id]) => id });
 
@@ -80,8 +80,8 @@ describe('a cursor', () => {
   // Clients keep cursors across upgrades, so these must stay readable.
   test('has a fixed encoding', () => {
     const places = positionsOf(
-      [1, { incarnation: 1, index: 5, done: 0 }],
-      [300, { incarnation: 2, index: 2 ** 53 - 1, done: 3 }],
+      [1, { generation: 1, index: 5, done: 0 }],
+      [300, { generation: 2, index: 2 ** 53 - 1, done: 3 }],
     );
     const cursor = 'AcDT8fwu8QurBwEBBQCsAgL_________DwM';
     expect(formatCursor(nameOf(orders), of(places))).toBe(cursor);
@@ -94,7 +94,7 @@ describe('a cursor', () => {
     [128, [0x80, 0x01]],
     [2 ** 53 - 1, [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]],
   ])('encodes the number %d as fixed bytes', (index, bytes) => {
-    const places = positionsOf([1, { incarnation: 1, index, done: 0 }]);
+    const places = positionsOf([1, { generation: 1, index, done: 0 }]);
     expect(formatCursor(nameOf(orders), of(places))).toBe(cursorWith(1, 1, ...bytes, 0));
     expect(parseCursor(orders, cursorWith(1, 1, ...bytes, 0))).toEqual(of(places));
   });

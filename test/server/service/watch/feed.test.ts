@@ -11,10 +11,10 @@ import { Watcher, type WatchSink } from '../../../../src/server/service/watch/wa
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 import { p1, p2 } from '../scripted-ports.ts';
 
-const at = (index: number) => ({ incarnation: 1, index });
+const at = (index: number) => ({ generation: 1, index });
 
 function entry(index: number, key: string): EntryChanges {
-  return { index, changes: [{ type: 'delete', key: Buffer.from(key), incarnation: 1, revision: index }] };
+  return { index, changes: [{ type: 'delete', key: Buffer.from(key), generation: 1, revision: index }] };
 }
 
 const log = [entry(9, 'a9'), entry(11, 'b11'), entry(12, 'a12')];

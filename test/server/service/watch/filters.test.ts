@@ -61,13 +61,13 @@ describe('the filter of a feed', () => {
 
 describe('after a poll of `a` has skipped a write to `b`', () => {
   const partition = 1 as PartitionId;
-  const after = { incarnation: 1, index: 10 };
+  const after = { generation: 1, index: 10 };
   const both = new KeyRanges([boundsOf('a'), boundsOf('b')]);
 
   /** The response that the next poll gets at once. */
   function respond(next: Partial<Poll> & Pick<Poll, 'filter'>): ChangesResponse | undefined {
     let appliedIndex = 10;
-    const change = { type: 'delete', key: Buffer.from('b'), incarnation: 1, revision: 11 } as const;
+    const change = { type: 'delete', key: Buffer.from('b'), generation: 1, revision: 11 } as const;
     const log = [
       { index: 10, changes: [{ ...change, key: Buffer.from('a'), revision: 10 }] },
       { index: 11, changes: [change] },
@@ -107,6 +107,6 @@ describe('after a poll of `a` has skipped a write to `b`', () => {
   });
 
   test('a poll in another generation inherits neither the filter nor the skipped entries', () => {
-    expect(respond({ filter: 1, after: { incarnation: 2, index: 10 } })).toEqual({ type: 'not_here' });
+    expect(respond({ filter: 1, after: { generation: 2, index: 10 } })).toEqual({ type: 'not_here' });
   });
 });

@@ -19,7 +19,7 @@ import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 const partition = 1 as PartitionId;
 const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
 const cluster = clusterTag('00c0ffee00112233445566778899aabb');
-const head = { incarnation: 2, index: 50 };
+const head = { generation: 2, index: 50 };
 
 async function watch(
   from: WatchCursor | undefined,
@@ -87,7 +87,7 @@ test.each<[string, WatchCursor, WatchOutcome['type']]>([
   ['one of no partition', at({}, { positions: new Map() }), 'bad_cursor'],
   ['one that is ahead', at({ index: 51 }), 'bad_cursor'],
   ['one that is ahead by a change', at({ index: 50, done: 1 }), 'bad_cursor'],
-  ['one from before the partition was begun anew', at({ incarnation: 1 }), 'too_old'],
+  ['one from before the partition was begun anew', at({ generation: 1 }), 'too_old'],
 ])('%s', async (_what, from, type) => {
   const { outcome, bookmarks } = await watch(from);
   expect(outcome.type).toBe(type);

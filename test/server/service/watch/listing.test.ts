@@ -16,21 +16,21 @@ import { VirtualClock } from '../../../cluster/virtual-clock.ts';
 const partition = 1 as PartitionId;
 
 function put(key: string, revision: number, bytes = 1): Change {
-  return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), contentType: '', revision, incarnation: 1 };
+  return { type: 'put', key: Buffer.from(key), value: Buffer.alloc(bytes), contentType: '', revision, generation: 1 };
 }
 
 const remove = (key: string, revision: number): Change => ({ ...put(key, revision), type: 'delete' });
 
 function log(...changes: Change[]): Polled {
   const entries = changes.map((change) => ({ index: change.revision, changes: [change] }));
-  return { type: 'changes', entries, through: { incarnation: 1, index: 20 } };
+  return { type: 'changes', entries, through: { generation: 1, index: 20 } };
 }
 
 /**
  * The watcher is at index 10 and has the keys below `b`. The page holds `c` and `d`. The leader is at `index`. With
  * `isSlow`, the watcher's buffer is full once the page has been read, until the listing waits for it.
  */
-async function list(polled: Polled, { incarnation = 1, index = 20, isSlow = false } = {}): Promise<string[]> {
+async function list(polled: Polled, { generation = 1, index = 20, isSlow = false } = {}): Promise<string[]> {
   const seen: string[] = [];
   let queuedBytes = 0;
   const sink: WatchSink = {
@@ -44,7 +44,7 @@ async function list(polled: Polled, { incarnation = 1, index = 20, isSlow = fals
   const watcher = new Watcher({
     ...{ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.from('b') },
     target: { type: 'prefix', bytes: Buffer.alloc(0) },
-    positions: new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]),
+    positions: new Map([[partition, { generation: 1, index: 10, done: 0 }]]),
   });
   const budget = Object.assign(new MemoryBudget(defaults.limits), { availableBytes: 1000 });
   const page = new ListingPage({ from: Buffer.from('b'), to: undefined, more: false, spans: new Map() }, budget);
@@ -58,7 +58,7 @@ async function list(polled: Polled, { incarnation = 1, index = 20, isSlow = fals
       return Promise.resolve(page);
     },
     catchUp: new CatchUpReads({ read: () => Promise.resolve(polled) }, clock),
-    point: () => Promise.resolve({ type: 'point', point: { incarnation, index } } as KvOutcome),
+    point: () => Promise.resolve({ type: 'point', point: { generation, index } } as KvOutcome),
     partitionOf: () => partition,
     buffers: new WatchBuffers(clock, defaults.watch),
     readBudget: undefined,
@@ -84,8 +84,8 @@ test.each<[string, Polled, number, string]>([
   ['the partition was force-recovered', log(), 2, 'too_old'],
   ['no replica responds', { type: 'nobody' }, 1, 'no_contact'],
   ['the page outgrows the memory budget', log(put('e', 11, 100_000)), 1, 'refused'],
-])('the page is not sent if %s', async (_, polled, incarnation, end) => {
-  expect(await list(polled, { incarnation })).toEqual([end]);
+])('the page is not sent if %s', async (_, polled, generation, end) => {
+  expect(await list(polled, { generation })).toEqual([end]);
 });
 
 test('a page without entries sends a bookmark, which shows the reader that the listing advances', () => {
@@ -95,7 +95,7 @@ test('a page without entries sends a bookmark, which shows the reader that the l
     event: () => undefined,
   } as unknown as WatchSink;
   const target = { type: 'prefix', bytes: Buffer.alloc(0) } as const;
-  const positions = new Map([[partition, { incarnation: 1, index: 10, done: 0 }]]);
+  const positions = new Map([[partition, { generation: 1, index: 10, done: 0 }]]);
   const watcher = new Watcher({ sink, cluster: 7, nowMs: 0, unlistedSuffix: Buffer.alloc(0), target, positions });
   watcher.beginPage()(put('a', 1), partition);
   watcher.finishPage(Buffer.from('a\0'));
@@ -106,7 +106,7 @@ test('a page without entries sends a bookmark, which shows the reader that the l
 
 describe('a first page that has read two partitions from index 12 to index 14', () => {
   const other = 2 as PartitionId;
-  const at = (index: number) => ({ incarnation: 1, index });
+  const at = (index: number) => ({ generation: 1, index });
 
   /** The page holds `c` and `d`, each of which was written again at index 13. A split is at index 11. */
   async function listFrom(partitions: readonly PartitionId[]): Promise<string[]> {

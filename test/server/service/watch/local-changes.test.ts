@@ -11,11 +11,11 @@ import { sharingPages, within } from '../../../../src/server/service/watch/local
 import { Watcher, type WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 
 const partition = 1 as PartitionId;
-const before = { incarnation: 1, index: 10 };
+const before = { generation: 1, index: 10 };
 const target = { type: 'prefix', bytes: Buffer.from('b') } as const;
 
 const changes = ['a1', 'b1', 'c1', 'a2', 'b2', 'b3', 'c2', 'b4', 'a3'].map((key): Change => {
-  return { type: 'delete', key: Buffer.from(key), revision: 11, incarnation: 1 };
+  return { type: 'delete', key: Buffer.from(key), revision: 11, generation: 1 };
 });
 const page: ChangesOutcome = { type: 'changes', entries: [{ index: 11, changes }], through: { ...before, index: 11 } };
 
@@ -56,7 +56,7 @@ test('only identical reads of one turn share a page', async () => {
   local.changes(partition, before, 100);
   expect(reads).toBe(1);
   local.changes(2 as PartitionId, before, 100);
-  local.changes(partition, { ...before, incarnation: 2 }, 100);
+  local.changes(partition, { ...before, generation: 2 }, 100);
   local.changes(partition, { ...before, index: 9 }, 100);
   local.changes(partition, before, 200);
   expect(reads).toBe(5);

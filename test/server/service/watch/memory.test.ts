@@ -15,7 +15,7 @@ import type { Watcher, WatchSink } from '../../../../src/server/service/watch/wa
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 
 const partition = 1 as PartitionId;
-const incarnation = 1;
+const generation = 1;
 const MiB = 1024 * 1024;
 const value = Buffer.alloc(MiB, 'x');
 const limits = { ...defaults.watch, buffersBytesMax: 8 * MiB };
@@ -80,7 +80,7 @@ class World {
     cluster: () => 7,
     point: () => {
       const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
-      return Promise.resolve({ type: 'point', origin, point: { incarnation, index: this.log.length } });
+      return Promise.resolve({ type: 'point', origin, point: { generation, index: this.log.length } });
     },
   });
 
@@ -91,7 +91,7 @@ class World {
   write(...keys: string[]): void {
     for (const key of keys) {
       const revision = this.log.length + 1;
-      this.log.push({ type: 'put', key: Buffer.from(key), value, contentType: '', revision, incarnation });
+      this.log.push({ type: 'put', key: Buffer.from(key), value, contentType: '', revision, generation });
     }
     for (const resolve of this.#more.splice(0)) resolve();
   }
@@ -131,12 +131,12 @@ class World {
     const change = this.log[after.index];
     if (change === undefined) return { type: 'changes', entries: [], through: after };
     const index = after.index + 1;
-    return { type: 'changes', entries: [{ index, changes: [change] }], through: { incarnation, index } };
+    return { type: 'changes', entries: [{ index, changes: [change] }], through: { generation, index } };
   }
 }
 
 const keys = ['a', 'b', 'c', 'd'];
-const start = { cluster: 7, positions: new Map([[partition, { incarnation, index: 0, done: 0 }]]) };
+const start = { cluster: 7, positions: new Map([[partition, { generation, index: 0, done: 0 }]]) };
 
 describe.each(['live', 'from a cursor', 'initial'])('%s', (kind) => {
   /** Resolves once all watches have started and `keys` are written. */

@@ -7,7 +7,7 @@ import { canResumeIn, startingPoints } from '../../../../src/server/service/watc
 import { Watcher, type WatchSink } from '../../../../src/server/service/watch/watcher.ts';
 import { origin, p1, p2 } from '../scripted-ports.ts';
 
-const at = (index: number) => ({ incarnation: 1, index, done: 0 });
+const at = (index: number) => ({ generation: 1, index, done: 0 });
 /** Entry 11 of partition 1 has given the hashes from 100 on to partition 2. */
 const child = { partition: p2, from: 100, to: 0xffff_ffff, index: 11, revision: 11, start: at(3) };
 const lineage = { revisionBase: 0, children: [child] };

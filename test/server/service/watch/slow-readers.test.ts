@@ -12,7 +12,7 @@ import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { settle, VirtualClock } from '../../../cluster/virtual-clock.ts';
 
-const incarnation = 1;
+const generation = 1;
 const pageBytes = 64 * 1024;
 const limits = { ...defaults.watch, bufferBytesMax: 4 * pageBytes };
 
@@ -46,7 +46,7 @@ class World {
       pacing: { takeSchedulerTurn, isDistant: () => false },
       point: (partition) => {
         const origin = { partition, term: 1 as Term, nodeId: 'n1' as NodeId };
-        return Promise.resolve({ type: 'point', origin, point: { incarnation, index: this.head } });
+        return Promise.resolve({ type: 'point', origin, point: { generation, index: this.head } });
       },
     });
   }
@@ -93,12 +93,12 @@ class World {
       if (waitMs > 0) await new Promise<void>((resolve) => void this.clock.after(waitMs, resolve));
       return { type: 'changes', entries: [], through: after };
     }
-    const change = { type: 'delete', key: Buffer.alloc(pageBytes), revision: index, incarnation } as const;
-    return { type: 'changes', entries: [{ index, changes: [change] }], through: { incarnation, index } };
+    const change = { type: 'delete', key: Buffer.alloc(pageBytes), revision: index, generation } as const;
+    return { type: 'changes', entries: [{ index, changes: [change] }], through: { generation, index } };
   }
 }
 
-const at = (index: number, done = 0): WatchPosition => ({ incarnation, index, done });
+const at = (index: number, done = 0): WatchPosition => ({ generation, index, done });
 
 test('a resumed watcher is not sent a page of every partition at once, and eventually gets every event', async () => {
   const world = new World(40);

@@ -8,10 +8,10 @@ import type { EntryChanges } from '../../../../src/cluster/replica/change-log.ts
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 
 const [one, two] = [1, 2] as PartitionId[] as [PartitionId, PartitionId];
-const incarnation = 1;
+const generation = 1;
 const everything: WatchTarget = { type: 'prefix', bytes: Buffer.alloc(0) };
-const at = (index: number, done = 0): { incarnation: number; index: number; done: number } => ({
-  incarnation,
+const at = (index: number, done = 0): { generation: number; index: number; done: number } => ({
+  generation,
   index,
   done,
 });
@@ -38,11 +38,11 @@ function watch(target: WatchTarget, positions: Positions): { readonly watcher: W
 }
 
 function entry(index: number, ...keys: string[]): EntryChanges {
-  const version = { revision: index, incarnation };
+  const version = { revision: index, generation };
   return { index, changes: keys.map((key) => ({ type: 'delete', key: Buffer.from(key), ...version })) };
 }
 
-const through = (index: number): { incarnation: number; index: number } => ({ incarnation, index });
+const through = (index: number): { generation: number; index: number } => ({ generation, index });
 const whats = (told: readonly Told[]): string[] => told.map(({ what }) => what);
 
 describe('a watcher', () => {
@@ -93,7 +93,7 @@ describe('a watcher', () => {
   });
 
   test('gets only the put when an entry replaces an expired key, so no two events of the key share a revision', () => {
-    const of = (key: string) => ({ key: Buffer.from(key), revision: 3, incarnation });
+    const of = (key: string) => ({ key: Buffer.from(key), revision: 3, generation });
     const changes = [
       { type: 'expire', ...of('a') },
       { type: 'put', ...of('a'), value: Buffer.alloc(0), contentType: '' },

@@ -142,6 +142,6 @@ export class Rounds {
 }
 
 function hasReached(watcher: Watcher, partition: PartitionId, goal: ChangePoint | undefined): boolean {
-  const { incarnation, index } = watcher.at(partition);
-  return goal?.incarnation === incarnation && index >= goal.index;
+  const { generation, index } = watcher.at(partition);
+  return goal?.generation === generation && index >= goal.index;
 }

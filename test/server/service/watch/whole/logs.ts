@@ -104,13 +104,13 @@ export class Log {
 
   #append(keys: readonly string[], transaction: EntryTransaction | undefined): void {
     const index = this.last + 1;
-    const content = { value: Buffer.alloc(this.valueBytes), contentType: '', revision: index, incarnation: 1 };
+    const content = { value: Buffer.alloc(this.valueBytes), contentType: '', revision: index, generation: 1 };
     const changes = keys.map((key) => ({ type: 'put', key: stored(key), ...content }) as const);
     this.entries.push({ index, changes, ...(transaction && { transaction }) });
   }
 }
 
-const at = (index: number) => ({ incarnation: 1, index });
+const at = (index: number) => ({ generation: 1, index });
 
 export class Logs {
   readonly clock = new VirtualClock();

@@ -2,12 +2,12 @@
  * Accepts or refuses a peer according to the starts of it that this node has seen.
  *
  * Safety: a node whose disk was rolled back has forgotten votes and acknowledged entries. Each start stores a higher
- * incarnation and a new nonce before it connects, and every peer durably records the highest. A stale copy thus shows
- * in its incarnation, and two copies started from the same state show in their nonces.
+ * start count and a new nonce before it connects, and every peer durably records the highest. A stale copy thus shows
+ * in its start count, and two copies started from the same state show in their nonces.
  */
 import * as v from 'valibot';
 import { givenUpNonce } from '../../../cluster/map/records.ts';
-import type { IdentityStore, PeerIncarnation } from '../../../core/ports/identity.ts';
+import type { IdentityStore, PeerStart } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Hello } from '../../../core/ports/transport.ts';
 import type { OpenIdentity } from '../../../storage/directory/identity.ts';
@@ -18,7 +18,7 @@ import { defineRpc, type Infer } from '../../../network/rpc/schema.ts';
  * Returns the reason to refuse the sender of `hello`, or undefined if it is the known start or a newer one. On return,
  * a newer start is durably recorded and `onRestart` has been called.
  */
-export function verifyIncarnation(
+export function verifyStart(
   identity: Witness & Pick<IdentityStore, 'savePeer'>,
   hello: Hello,
   onRestart: (nodeId: NodeId) => void,
@@ -32,24 +32,24 @@ export function verifyIncarnation(
     if (seen !== undefined && hello.nonce !== seen.nonce) onRestart(hello.nodeId);
     return undefined;
   }
-  if (seen !== undefined && hello.incarnation < seen.incarnation) {
+  if (seen !== undefined && hello.startCount < seen.startCount) {
     if (seen.nonce === givenUpNonce) {
       return `node ${hello.nodeId} was declared lost in a forced recovery: restart it so that it rejoins without its old data`;
     }
     return (
-      `node ${hello.nodeId} has incarnation ${hello.incarnation}, but ${seen.incarnation} was seen: its data ` +
+      `node ${hello.nodeId} has incarnation ${hello.startCount}, but ${seen.startCount} was seen: its data ` +
       'directory is a stale copy'
     );
   }
-  if (seen?.incarnation === hello.incarnation) {
+  if (seen?.startCount === hello.startCount) {
     if (seen.nonce === hello.nonce) {
       // The peer kept running while this directory was moved, so the move says nothing about a later copy of the peer.
       if (identity.wasCopiedSinceMeeting?.(hello.nodeId) === true) identity.savePeer(hello.nodeId, seen);
       return undefined;
     }
-    return `two nodes named ${hello.nodeId} run from copies of one data directory (incarnation ${hello.incarnation})`;
+    return `two nodes named ${hello.nodeId} run from copies of one data directory (incarnation ${hello.startCount})`;
   }
-  identity.savePeer(hello.nodeId, { incarnation: hello.incarnation, nonce: hello.nonce });
+  identity.savePeer(hello.nodeId, { startCount: hello.startCount, nonce: hello.nonce });
   if (seen !== undefined) onRestart(hello.nodeId);
   return undefined;
 }
@@ -73,17 +73,18 @@ export const memberSeenRpc = defineRpc({
 type Witness = Pick<IdentityStore, 'peer'> & Partial<Pick<OpenIdentity, 'wasCopiedSinceMeeting'>>;
 
 export function seenResponse(identity: Witness, from: NodeId): SeenResponse {
-  const seen = identity.peer(from) ?? null;
+  const start = identity.peer(from);
+  const seen = start === undefined ? null : { incarnation: start.startCount, nonce: start.nonce };
   return identity.wasCopiedSinceMeeting?.(from) === true ? { seen, copied: true } : { seen };
 }
 
 /** Describes a start of this node that `peer` has seen and that does not precede `own`. Undefined if there is none. */
-export function laterStart(own: PeerIncarnation, peer: NodeId, { seen }: SeenResponse): string | undefined {
-  if (seen === null || seen.incarnation < own.incarnation) return undefined;
-  const { incarnation, nonce } = seen;
-  if (incarnation === own.incarnation && nonce === own.nonce) return undefined;
+export function laterStart(own: PeerStart, peer: NodeId, { seen }: SeenResponse): string | undefined {
+  if (seen === null || seen.incarnation < own.startCount) return undefined;
+  const { incarnation: startCount, nonce } = seen;
+  if (startCount === own.startCount && nonce === own.nonce) return undefined;
   if (nonce === givenUpNonce) return `${peer} declared this node lost in a forced recovery`;
-  return incarnation > own.incarnation
-    ? `${peer} has seen start ${incarnation} of this node, but this data directory is from start ${own.incarnation}`
-    : `${peer} has seen another start ${incarnation} of this node, from another copy of this data directory`;
+  return startCount > own.startCount
+    ? `${peer} has seen start ${startCount} of this node, but this data directory is from start ${own.startCount}`
+    : `${peer} has seen another start ${startCount} of this node, from another copy of this data directory`;
 }
