@@ -21,7 +21,6 @@ import type { GroupLog } from './log/group-log.ts';
 import { groupKey, indexKey, indexKeyBytes, RecordKind } from './format/keys.ts';
 import { encodeTombstone, recordOverheadBytes, type TombstoneRecord } from './format/records.ts';
 import { putRecord } from './format/sealing.ts';
-import type { StagingArea } from './snapshot/staging-area.ts';
 
 /** Entries deleted per batch. Kept small so that other log writes are barely delayed. */
 const entriesPerStepMax = 1024;
@@ -37,7 +36,7 @@ export interface DestructionWrite {
 export interface DestructionOptions {
   readonly partition: PartitionId;
   readonly log: Pick<GroupLog, 'storedEntries'>;
-  readonly staging: Pick<StagingArea, 'destroy'>;
+  readonly staging: { destroy(): Promise<void> };
   /** Resolves once the write is durable. Rejects if the storage fails or is closing. */
   readonly push: (write: DestructionWrite) => Promise<void>;
 }

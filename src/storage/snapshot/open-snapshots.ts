@@ -2,20 +2,11 @@ import type { Clock } from '../../base/clock.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { StateReading, StateSnapshot, StateView } from '../../core/ports/storage.ts';
 import type { StorageCorruption } from '../corruption.ts';
-import type { StateDatabase, DatabaseSnapshot } from '../database.ts';
+import type { StateDatabase } from '../database.ts';
 import { DurableReading } from '../state/state-reading.ts';
 import { OverlaidView, type StagedState } from '../state/state-view.ts';
+import type { SnapshotReaderOptions } from './reader-options.ts';
 import { DurableSnapshot } from './state-snapshot.ts';
-
-/** Options of every reader that is built on a snapshot of the state database. */
-export interface SnapshotReaderOptions {
-  readonly snapshot: DatabaseSnapshot;
-  readonly partition: PartitionId;
-  /** Called once, on close. `closed` resolves when the database snapshot has been released. */
-  readonly onClose: (closed: Promise<void>) => void;
-  /** Called in addition to rejecting the read, because the reader may treat that as an ordinary failure. */
-  readonly onCorruption: (error: StorageCorruption) => void;
-}
 
 /** Tracks the open snapshots, digest readers and views, so that all of them are closed before the database. */
 export class OpenSnapshots {

@@ -8,9 +8,9 @@ import { StorageCorruption } from '../corruption.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaCounts } from '../state/area-records.ts';
 import { areaEnd, areaKey, successorKey, withinArea, type Area } from '../format/keys.ts';
-import type { SnapshotReaderOptions } from './open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { digestPrefix } from './prefix-digest.ts';
+import type { SnapshotReaderOptions } from './reader-options.ts';
 import { ChunkWriter } from './snapshot-chunk.ts';
 import { StateScan } from '../state/state-scan.ts';
 

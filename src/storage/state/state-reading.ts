@@ -1,11 +1,11 @@
 import { assert } from '../../base/assert.ts';
 import type { MachineState } from '../../core/kv/types.ts';
 import type { ReadPart, StateDigest, StateReading, StateSlice } from '../../core/ports/storage.ts';
+import type { SnapshotReaderOptions } from '../snapshot/reader-options.ts';
 import { addCounts, areaCounts, describeCounts } from './area-records.ts';
 import type { DatabaseSnapshot } from '../database.ts';
 import { areaEnd, areaKey, successorKey, withinArea } from '../format/keys.ts';
 import { nothingCounted, type AreaCounts } from '../format/record-family.ts';
-import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
 import { readDurableState } from '../recovery.ts';
 import { StateScan } from './state-scan.ts';
 import { StateHasher, digestVersion } from './state-hasher.ts';

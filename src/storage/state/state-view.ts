@@ -4,7 +4,7 @@ import type { StateView } from '../../core/ports/storage.ts';
 import { StorageCorruption } from '../corruption.ts';
 import { namedKey, valueKey, type Place } from '../format/keys.ts';
 import { decodeValue } from '../format/value-record.ts';
-import type { SnapshotReaderOptions } from '../snapshot/open-snapshots.ts';
+import type { SnapshotReaderOptions } from '../snapshot/reader-options.ts';
 import { attachmentTable } from '../system-tables/leases.ts';
 import { decodeRow, type SystemTable } from '../system-tables/system-table.ts';
 import { overlayKey, type Overlay } from './overlay.ts';
