@@ -11,7 +11,6 @@ import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { farthestMs } from '../map/distance.ts';
 import { memberNodes, type PartitionMap } from '../map/partition-map.ts';
-import type { PolicyCache } from './policy-cache.ts';
 
 const reportSchema = v.object({
   required: field.flag,
@@ -29,7 +28,7 @@ export interface AuthMembersPorts {
   readonly nodeId: NodeId;
   readonly map: Pick<PartitionMap, 'nodes'>;
   readonly identity: Pick<IdentityStore, 'identity' | 'authPromised'>;
-  readonly cache: Pick<PolicyCache, 'required' | 'refresh'>;
+  readonly cache: { readonly required: boolean; refresh(deadlineAt: number): Promise<unknown> };
   readonly plaintext: readonly string[];
   readonly transport: Pick<Transport, 'request' | 'connected' | 'roundTripMs'>;
   readonly clock: Clock;

@@ -3,7 +3,6 @@ import { nearestFirst } from '../../base/round-trips.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Transport } from '../../core/ports/transport.ts';
 import type { LeaderHints } from './hints.ts';
-import type { LeaderSearch } from './leader-search.ts';
 import type { PartitionMap } from '../map/partition-map.ts';
 import type { PartitionDescriptor } from '../map/descriptors.ts';
 import type { LocalReplicas } from './local-replicas.ts';
@@ -29,7 +28,7 @@ export interface LeaderSources {
  */
 export function bestHint(
   { hints, replicas, nodeId, map }: LeaderSources,
-  search: LeaderSearch,
+  search: { readonly partition: PartitionDescriptor; readonly refutedTerm: number },
 ): LeaderHint | undefined {
   const { id } = search.partition;
   const known = replicas.leader(id);

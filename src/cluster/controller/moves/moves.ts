@@ -8,37 +8,26 @@
  * not changed since. The directory then differs from the group: see `../members/unlisted-learners.ts`.
  */
 import type { Logger } from '../../../base/logger.ts';
-import type { PlacementConfig, RaftConfig } from '../../../config/config.ts';
-import type { Clock } from '../../../base/clock.ts';
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { GroupMembers, GroupView } from '../../admin/group-members.ts';
 import { isUnanswered } from '../../routing/leader-calls.ts';
 import type { LeaderTransfers } from '../../admin/leader-transfer.ts';
-import type { PartitionMap } from '../../map/partition-map.ts';
 import type { MoveStep, OperationStatus } from '../../admin/change-types.ts';
 import { BackgroundSteps } from '../background-steps.ts';
 import type { LeaderFitness } from '../../fitness/leader-fitness.ts';
 import { preferredNodes } from '../leaders/leader-zones.ts';
 import { nextStep, transfereeOf, type NextStep } from './move.ts';
-import { MoveTracker, type MoveProgress, type TrackedMove } from './move-tracker.ts';
+import { MoveTracker, type MoveProgress, type MoveTrackerPorts, type TrackedMove } from './move-tracker.ts';
 import { replicasOf, type MoveRecord, type PartitionRecord, type Revised } from '../../map/records.ts';
-import type { MetadataState } from '../../metadata/state.ts';
 import type { MetadataWriter, RecordChange } from '../../metadata/writer.ts';
 
-export interface MovesPorts {
-  readonly map: PartitionMap;
-  readonly state: MetadataState;
+export interface MovesPorts extends MoveTrackerPorts {
   readonly writer: MetadataWriter;
   readonly members: GroupMembers;
   readonly fitness: Pick<LeaderFitness, 'unfit'>;
   readonly transfers: LeaderTransfers;
-  readonly clock: Clock;
-  readonly limits: Pick<PlacementConfig, 'stepTimeoutMs' | 'idleStepMs' | 'leaderZones' | 'moveBytesPerSecondMax'> &
-    Pick<RaftConfig, 'promotionLagMax'>;
   /** Resolves with whether this node leads the metadata group, confirmed after the call. */
   readonly confirm: () => Promise<boolean>;
-  readonly isLow: (nodeId: NodeId) => boolean;
-  readonly isUp: (nodeId: NodeId) => boolean;
   readonly logger: Logger;
 }
 
