@@ -114,7 +114,7 @@ const modules = {
   'core/kv': { values: pure },
   'core/ports': { values: [], types: ['base', 'core/raft/types', 'core/kv/types', 'core/kv/key-reads'] },
 
-  api: { values: shared, types: ['core/kv/types'], packages: ['node:', 'ajv'] },
+  api: { values: shared, types: ['core/kv/types', 'core/kv/revision'], packages: ['node:', 'ajv'] },
   'api/backup': { values: shared, packages: ['node:'] },
 
   client: { values: ['api', ...shared], packages: ['node:'] },
@@ -281,6 +281,7 @@ const modules = {
       'cluster/routing/requests',
       'core/kv/changes',
       'core/kv/commands',
+      'core/kv/revision',
     ],
     packages: ['node:', 'express', 'ajv', 'content-type'],
   },

@@ -1,4 +1,4 @@
-import type { Version } from '../core/kv/types.ts';
+import type { Version } from '../core/kv/revision.ts';
 
 /**
  * A key's ETag, including its quotes: a strong validator made of the partition's generation and the revision of the

@@ -1,6 +1,7 @@
 /** Changes of the cluster's membership, and the replica moves that they cause. */
 import * as v from 'valibot';
 import type { ResponseBody } from '../../api/schemas.ts';
+import type { Schema } from '../../network/rpc/rpc.ts';
 import type { SurvivalReport } from '../../topology/survival.ts';
 import { isAbandonCause, type AbandonCause } from '../../core/kv/range-record.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
@@ -8,7 +9,7 @@ import type { RevokedCertificate, MoveReason } from '../map/records.ts';
 import { isReplicationFactor, partitionsMax } from '../../topology/replication.ts';
 import { isSerial } from '../../base/serial-numbers.ts';
 import * as field from '../../network/rpc/fields.ts';
-import type { Infer, Schema } from '../../network/rpc/schema.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
 
 const nodeAdditionSchema = v.object({
   nodeId: field.nodeId,

@@ -4,7 +4,8 @@ import { historyLimits } from '../../api/limits.ts';
 import type { OutgoingBody, ResponseBody } from '../../api/schemas.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import * as field from '../../network/rpc/fields.ts';
-import { defineRpc, type Infer, type Schema } from '../../network/rpc/schema.ts';
+import type { Schema } from '../../network/rpc/rpc.ts';
+import { defineRpc, type Infer } from '../../network/rpc/schema.ts';
 
 export type ClusterHistory = OutgoingBody<'clusterHistory'>;
 export type Figures = ClusterHistory['samples'][number]['total'];

@@ -2,9 +2,9 @@
 import * as v from 'valibot';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
-import type { TransferState } from '../replica/options.ts';
 import * as field from '../../network/rpc/fields.ts';
 import type { Infer } from '../../network/rpc/schema.ts';
+import type { TransferState } from '../replica/leadership.ts';
 
 export const transferOutcomeSchema = v.variant('type', [
   v.object({ type: v.literal('done'), partition: field.partitionId, leader: field.nodeId, term: field.count }),

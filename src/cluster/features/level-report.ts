@@ -3,7 +3,8 @@ import * as v from 'valibot';
 import { baseLevel } from '../../core/feature-levels.ts';
 import type { StoredLevels } from '../../core/ports/identity.ts';
 import * as field from '../../network/rpc/fields.ts';
-import type { Schema, Infer } from '../../network/rpc/schema.ts';
+import type { Schema } from '../../network/rpc/rpc.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
 
 export const levelSchema = v.pipe(field.count, v.minValue(baseLevel));
 

@@ -1,7 +1,8 @@
 /** The replicas that run on this node, and the entry point for reads, writes, watches and leadership transfers. */
 import { unreachable } from '../../base/assert.ts';
 import { IntMap } from '../../base/lists.ts';
-import type { Moved, Overloaded, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
+import type { TransferState } from '../replica/leadership.ts';
+import type { Moved, Observation, Overloaded, ReplicaOutcome, Restoring } from '../replica/outcomes.ts';
 import type { IssuedId } from '../replica/write/transaction-ids.ts';
 import type { LeaderRequest, StaleValue } from '../routing/requests.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
@@ -13,9 +14,8 @@ import { isRestoring } from '../../core/kv/restore-record.ts';
 import type { RaftStatus, Term } from '../../core/raft/types.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { ChangePoint, ChangesOutcome } from '../replica/change-log.ts';
-import type { LogEnd, ReplicaQueues, TransferState } from '../replica/options.ts';
+import type { LogEnd, ReplicaQueues } from '../replica/options.ts';
 import type { WaitingRead } from '../replica/pending.ts';
-import type { Observation } from '../replica/read/atomic-reads.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Subscription } from '../replica/subscriptions.ts';
 import type { ReplicaStatus } from '../admin/status-types.ts';

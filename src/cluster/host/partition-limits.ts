@@ -1,8 +1,8 @@
 /** The limits of a node's replicas. They follow the number of partitions. */
 import { featureLevels } from '../../core/feature-levels.ts';
 import type { LiveMap } from '../map/live-map.ts';
-import type { ReplicaLimits } from '../replica/options.ts';
 import type { Config } from '../../config/config.ts';
+import type { ReplicaLimits } from '../replica/limits.ts';
 import { autoLimitFactor, withAutoLimits } from './auto-limits.ts';
 
 export interface PartitionLimitsOptions {

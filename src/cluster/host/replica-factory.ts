@@ -4,7 +4,8 @@ import { metadataPartition } from '../map/records.ts';
 import type { KeyRanges } from '../../core/kv/key-ranges.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LogIndex, ReplicaId } from '../../core/raft/types.ts';
-import type { ReplicaLimits, ReplicaOptions, StateObserver } from '../replica/options.ts';
+import type { ReplicaLimits } from '../replica/limits.ts';
+import type { ReplicaOptions, StateObserver } from '../replica/options.ts';
 import { Replica } from '../replica/replica.ts';
 import type { SnapshotHost } from '../snapshot/snapshot-host.ts';
 

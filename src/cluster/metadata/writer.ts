@@ -3,7 +3,7 @@
  * that does not know it was deposed therefore cannot overwrite its successor's changes.
  */
 import { encodeCommand } from '../../core/kv/command.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { Comparison } from '../../core/kv/commands/transaction.ts';
 import { unconditional } from '../../core/kv/types.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';

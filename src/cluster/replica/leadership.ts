@@ -3,7 +3,6 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Raft } from '../../core/raft/raft.ts';
 import { type Leadership, noReplica, type RoleName, type Term, type TransferResult } from '../../core/raft/types.ts';
 import type { MemberHosts } from './member-hosts.ts';
-import type { TransferState } from './options.ts';
 import { chooseTransferee } from './transferee.ts';
 
 export interface ReplicaLeadershipOptions {
@@ -19,6 +18,12 @@ export type Successor =
   /** There are eligible voters, but none has responded recently. That can change, so the caller may ask again. */
   | { readonly type: 'none_active' }
   | { readonly type: 'none' };
+
+/**
+ * The state of a leadership transfer. `abandoned`: it certainly has no effect. `uncertain`: the transferee was sent
+ * TimeoutNow and may still take over, or this replica no longer leads the term in which the transfer began.
+ */
+export type TransferState = 'in_flight' | 'abandoned' | 'uncertain';
 
 export class ReplicaLeadership {
   readonly #options: ReplicaLeadershipOptions;

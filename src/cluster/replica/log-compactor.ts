@@ -11,8 +11,9 @@ import {
   discardPoint,
   isCompactionDue,
 } from './compaction.ts';
+import type { ReplicaLimits } from './limits.ts';
 import type { LogSizes } from './log-sizes.ts';
-import type { ReplicaLimits, ReplicaOptions } from './options.ts';
+import type { ReplicaOptions } from './options.ts';
 
 type Limits = CompactionLimits & Pick<ReplicaLimits, 'compactEntriesMax' | 'replayedBytesMax'>;
 

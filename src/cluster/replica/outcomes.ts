@@ -7,7 +7,6 @@ import type { LeaderHint, NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { Term } from '../../core/raft/types.ts';
 import type { ChangePoint } from './change-log.ts';
 import type { Lineage } from './lineage.ts';
-import type { Collected } from './read/atomic-reads.ts';
 
 /** A write was certainly not applied unless its outcome is `done`, `unknown` or `in_progress`. */
 export type ReplicaOutcome =
@@ -68,6 +67,18 @@ export interface Origin {
   readonly term: Term;
   /** The leader, except for stale reads. */
   readonly nodeId: NodeId;
+}
+
+/** The versions of a share's keys in one committed state of their partition. */
+export interface Observation extends ChangePoint {
+  /** For each key its revision, and its expiry time, which a touch changes alone. Both are 0 for an absent key. */
+  readonly versions: readonly number[];
+}
+
+/** Accompanies a `prepared` result, although nothing is prepared. */
+export interface Collected extends Observation {
+  /** No key has changed since the query's `previous`. */
+  readonly isUnchanged: boolean;
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Requests that await a response: proposals by log index, and reads by the round that confirms them. */
 import { appended, emptyList } from '../../base/lists.ts';
+import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { KeyBounds } from '../../core/kv/key-bounds.ts';
 import type { LeaseQuery } from '../../core/kv/leases.ts';
 import type { UnchangedQuery } from '../../core/kv/range-comparisons.ts';
@@ -7,7 +8,7 @@ import type { KeyRange } from '../../core/kv/types.ts';
 import type { LogIndex, Term } from '../../core/raft/types.ts';
 import type { Account } from '../scheduler/account.ts';
 import type { WholeRange } from './lineage.ts';
-import type { CollectQuery } from './read/atomic-reads.ts';
+import type { Observation } from './outcomes.ts';
 
 export interface Waiting<Outcome> {
   /** Monotonic ms. The request gets a response by then in any case. */
@@ -113,6 +114,15 @@ export type ReadQuery =
   | (UnchangedQuery & WholeRange)
   | CollectQuery
   | PointQuery;
+
+export interface CollectQuery {
+  readonly type: 'collect';
+  /** Its operations are gets. */
+  readonly share: TransactionCommand;
+  /** The limit on the values that the gets of both branches return. */
+  readonly readBytesMax: number;
+  readonly previous: Observation | undefined;
+}
 
 /**
  * A tentative read skips the round that confirms the leader. It shows a committed state, which is outdated if the leader

@@ -6,7 +6,8 @@ import { anyCommand } from '../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { isBytes } from '../../network/rpc/shapes.ts';
 import { encodePoint } from '../replica/lineage.ts';
-import type { Collected, CollectQuery, Observation } from '../replica/read/atomic-reads.ts';
+import type { Collected, Observation } from '../replica/outcomes.ts';
+import type { CollectQuery } from '../replica/pending.ts';
 
 export function encodeCollect({ type, share, readBytesMax, previous }: CollectQuery): Fields {
   return { type, share: encodeCommand(share), readBytesMax, previous: previous ? encodePoint(previous) : null };

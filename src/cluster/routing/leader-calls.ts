@@ -15,8 +15,8 @@ import { afterFailure, beginSearch, peerToAsk, refute, type LeaderSearch, type N
 import { LeaderWatch } from './leader-watch.ts';
 import type { Fields } from '../../base/shapes.ts';
 import * as field from '../../network/rpc/fields.ts';
-import { call as callPeer, tryCall, type Rpc } from '../../network/rpc/rpc.ts';
-import { decode, type Infer, type Schema } from '../../network/rpc/schema.ts';
+import { call as callPeer, tryCall, type Rpc, type Schema } from '../../network/rpc/rpc.ts';
+import { decode, type Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { remainingAtPeer } from './peer-deadline.ts';
 

@@ -6,8 +6,7 @@ import type { LeaderHint, PartitionId } from '../../core/ports/ids.ts';
 import type { Moved, Origin, ReplicaOutcome } from '../replica/outcomes.ts';
 import type { PeerStamp } from '../stamps/confirmers.ts';
 import type { Lineage, WholeRange } from '../replica/lineage.ts';
-import type { PointQuery, Tentative } from '../replica/pending.ts';
-import type { CollectQuery } from '../replica/read/atomic-reads.ts';
+import type { CollectQuery, PointQuery, Tentative } from '../replica/pending.ts';
 import type { RangeCondition } from '../replica/write/range-guards.ts';
 import type { Account } from '../scheduler/account.ts';
 

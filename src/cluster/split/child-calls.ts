@@ -2,12 +2,13 @@
 import * as v from 'valibot';
 import type { Fields } from '../../base/shapes.ts';
 import { encodeCommand } from '../../core/kv/command.ts';
-import type { SplitStep } from '../../core/kv/commands/split.ts';
+import type { SplitStep } from '../../core/kv/commands/split-codec.ts';
 import type { SplitRow } from '../../core/kv/split-rows.ts';
 import { splitStepIn } from '../../core/kv/split-step.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import * as field from '../../network/rpc/fields.ts';
-import type { Infer, Schema } from '../../network/rpc/schema.ts';
+import type { Schema } from '../../network/rpc/rpc.ts';
+import type { Infer } from '../../network/rpc/schema.ts';
 import type { RpcRegistry } from '../../network/rpc/server.ts';
 import { isUnanswered, type LeaderCall, type LeaderCallArgs, type LeaderCalls } from '../routing/leader-calls.ts';
 import type { Leadership, Leaderships } from './leadership.ts';

@@ -5,7 +5,7 @@
  * between the state that the child has and itself.
  */
 import { encodeCommand } from '../../core/kv/command.ts';
-import type { Narrow } from '../../core/kv/commands/split.ts';
+import type { Narrow } from '../../core/kv/commands/split-codec.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { ChildState } from './child-calls.ts';
 import type { Copy } from './copy.ts';

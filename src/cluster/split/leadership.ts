@@ -1,5 +1,5 @@
 /** Runs work on a partition for as long as this node leads it in one term. */
-import type { SplitResult } from '../../core/kv/commands/split.ts';
+import type { SplitResult } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { LocalReplicas } from '../routing/local-replicas.ts';

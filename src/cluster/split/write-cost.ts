@@ -3,9 +3,10 @@
  * rewrites a stored value, and an idempotency record holds every value that its request has read.
  */
 import { requestOf, type DecodedCommand } from '../../core/kv/command.ts';
-import { anyCommand, anyOperation, type Command, type Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
+import { anyCommand, anyOperation, type Command } from '../../core/kv/commands/table.ts';
 import { readBytesOf } from '../../core/kv/commands/trials.ts';
-import type { TwoPhaseCommand } from '../../core/kv/commands/two-phase.ts';
+import type { TwoPhaseCommand } from '../../core/kv/commands/two-phase-codec.ts';
 import { containsKey, type HashRange } from '../../core/kv/range-record.ts';
 
 export interface CopyCost {

@@ -23,11 +23,12 @@ import { asBuffer, writeBytes, writeU16, writeU32 } from '../../base/bytes.ts';
 import { ByteReader, CommandFormatError } from './byte-reader.ts';
 import { decodeCommand, type DecodedCommand } from './command.ts';
 import type { BatchCommand } from './commands/batch.ts';
+import type { Operation } from './commands/operation.ts';
 import type { ImpliedChange } from './commands/spec.ts';
-import { anyCommand, type Command, type Operation } from './commands/table.ts';
+import { anyCommand, type Command } from './commands/table.ts';
 import { readVersion, versionBytes, writeKey, writeVersion } from './operation-head.ts';
-import { revisionOf } from './revision.ts';
-import type { StateEvent, Version } from './types.ts';
+import { revisionOf, type Version } from './revision.ts';
+import type { StateEvent } from './types.ts';
 
 /** A change to a key, as watchers receive it. */
 export type Change =

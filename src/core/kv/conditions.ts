@@ -1,5 +1,6 @@
 /** Evaluates `If-Match` and `If-None-Match` conditions. */
-import type { Conditions, OperationResult, Version } from './types.ts';
+import type { Version } from './revision.ts';
+import type { Conditions, OperationResult } from './types.ts';
 
 /** RFC 9110, section 13.2.2: `If-Match` before `If-None-Match`. */
 export function conditionsHold({ match, noneMatch }: Conditions, current: Version | undefined): boolean {

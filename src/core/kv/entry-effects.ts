@@ -4,6 +4,7 @@ import { appended, emptyList } from '../../base/lists.ts';
 import type { RangeRecord } from './range-record.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Intent, TransactionRecord } from './intents.ts';
+import type { Version } from './revision.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import { LeaseEffects, type AttachedLease } from './lease-effects.ts';
 import {
@@ -18,7 +19,6 @@ import {
   type StateReader,
   type StateWrite,
   type ValueRecord,
-  type Version,
 } from './types.ts';
 
 /** A key that the entry has accessed. */

@@ -13,7 +13,7 @@
  */
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
-import type { Version } from './types.ts';
+import type { Version } from './revision.ts';
 
 /** The home is the partition of the lowest hash. Revisions never repeat within a partition, so neither do ids. */
 export interface TransactionId {

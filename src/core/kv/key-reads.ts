@@ -1,5 +1,6 @@
 /** Predicts the stored keys that applying a command reads. Only prefetching uses it, so an error costs only time. */
-import { anyCommand, type Command, type Operation } from './commands/table.ts';
+import type { Operation } from './commands/operation.ts';
+import { anyCommand, type Command } from './commands/table.ts';
 
 export interface KeyRead {
   readonly key: Uint8Array;

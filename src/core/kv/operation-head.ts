@@ -13,7 +13,8 @@
  */
 import { readU32, readU64, writeBytes, writeU16, writeU32, writeU64 } from '../../base/bytes.ts';
 import { CommandFormatError, type ByteReader } from './byte-reader.ts';
-import { unconditional, type Conditions, type Version } from './types.ts';
+import type { Version } from './revision.ts';
+import { unconditional, type Conditions } from './types.ts';
 
 export interface OperationHead {
   readonly key: Uint8Array;

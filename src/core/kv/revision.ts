@@ -12,3 +12,9 @@ const revisionsPerGeneration = 2 ** 44;
 export function revisionOf(generation: number, index: number): number {
   return (generation - 1) * revisionsPerGeneration + index;
 }
+
+/** Identifies the write that stored a value, and appears in HTTP as the ETag. Unique within a partition. */
+export interface Version {
+  readonly generation: number;
+  readonly revision: number;
+}

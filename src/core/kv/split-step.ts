@@ -2,7 +2,7 @@
 import { asBuffer } from '../../base/bytes.ts';
 import { CommandFormatError } from './byte-reader.ts';
 import { decodeCommand } from './command.ts';
-import type { SplitStep } from './commands/split.ts';
+import type { SplitStep } from './commands/split-codec.ts';
 import type { Command } from './commands/table.ts';
 
 /** Undefined for another command, and for a body that cannot be decoded. */

@@ -4,7 +4,8 @@
  */
 import { asBuffer } from '../../base/bytes.ts';
 import { decodeCommand } from './command.ts';
-import type { Command, Operation } from './commands/table.ts';
+import type { Operation } from './commands/operation.ts';
+import type { Command } from './commands/table.ts';
 import { operationsOf } from './changes.ts';
 
 /**

@@ -1,9 +1,8 @@
 /** The state machine's types: values, results, and the state that it reads and writes. */
-import type { RestoreResult } from './commands/restore.ts';
-import type { SplitResult } from './commands/split.ts';
 import type { RangeRecord } from './range-record.ts';
 import type { RestoreRecord } from './restore-record.ts';
 import type { Decision, TransactionRecord } from './intents.ts';
+import type { Version } from './revision.ts';
 import type { ReadonlyTransactionTable } from './transaction-table.ts';
 import type { Attachment, LeaseId, LeaseRecord } from './leases.ts';
 
@@ -31,12 +30,6 @@ export interface RecordHeader {
   readonly revision: number;
   readonly generation: number;
   readonly expiresAt: number;
-}
-
-/** Identifies the write that stored a value, and appears in HTTP as the ETag. Unique within a partition. */
-export interface Version {
-  readonly generation: number;
-  readonly revision: number;
 }
 
 /** The result of a request, kept for its retries. */
@@ -295,6 +288,27 @@ export type CommandResult =
   | { readonly type: 'restoring' }
   /** The partition does not own the command's keys: nothing was changed. Retry with the newer map. */
   | { readonly type: 'wrong_epoch'; readonly epoch: number };
+
+export interface RestoreResult {
+  readonly type: 'restore';
+  /** The step has taken effect, now or at an earlier delivery. */
+  readonly accepted: boolean;
+  /** The version of the step's own entry. */
+  readonly generation: number;
+  readonly revision: number;
+  /** The number of keys before the step. */
+  readonly keys: number;
+  /** After the step. */
+  readonly record: RestoreRecord;
+}
+
+export interface SplitResult {
+  readonly type: 'split';
+  /** The step has taken effect, now or at an earlier delivery. */
+  readonly accepted: boolean;
+  /** The revision of the step's own entry. */
+  readonly revision: number;
+}
 
 /** A change reported to watchers. It is the entry's net effect on a key, even if several operations wrote it. */
 export type StateEvent =

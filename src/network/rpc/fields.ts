@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import { isCount, isFields, type Fields } from '../../base/shapes.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { LogIndex, ReplicaId, Term } from '../../core/raft/types.ts';
-import type { Schema } from './schema.ts';
+import type { Schema } from './rpc.ts';
 import { isBytes, isNodeId, isPartitionId } from './shapes.ts';
 
 /** An integer from 0 to 2^53 - 1. */

@@ -1,4 +1,5 @@
 /** A peer call: its declaration, which both ends share, and the functions that make one. */
+import type { GenericSchema } from 'valibot';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { PeerLane, Transport } from '../../core/ports/transport.ts';
 
@@ -23,6 +24,9 @@ export interface Rpc<Request, Response> {
   /** Replaces the handler once the node is shutting down. Omit it if the handler starts no work. */
   readonly shutdownReply?: (request: Request) => Response;
 }
+
+/** Checks any value from a peer, and yields a `Message`. */
+export type Schema<Message = unknown> = GenericSchema<unknown, Message>;
 
 export type Caller = Pick<Transport, 'request'>;
 

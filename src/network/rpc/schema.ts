@@ -7,10 +7,7 @@
  */
 import * as v from 'valibot';
 import { none } from './fields.ts';
-import type { Rpc } from './rpc.ts';
-
-/** Checks any value from a peer, and yields a `Message`. */
-export type Schema<Message = unknown> = v.GenericSchema<unknown, Message>;
+import type { Rpc, Schema } from './rpc.ts';
 
 /** The message that a schema yields. */
 export type Infer<Of extends Schema> = DeepReadonly<v.InferOutput<Of>>;

@@ -3,7 +3,7 @@
  * carry that revision's ETag: otherwise `If-Match` with the ETag of the first value would overwrite the second.
  */
 import { asBuffer } from '../../base/bytes.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { JsonResult } from './parse/json-operations.ts';
 
 /** Gives each overwritten value an ETag that matches no stored version: `"1-42.3"` for the put at position 3. */

@@ -16,8 +16,9 @@ import {
   type LeaderCall,
 } from '../../cluster/routing/leader-calls.ts';
 import { CommandFormatError, decodeCommand, encodeCommand } from '../../core/kv/command.ts';
-import type { RestoreCommand, RestoreResult } from '../../core/kv/commands/restore.ts';
+import type { RestoreCommand } from '../../core/kv/commands/restore.ts';
 import { decodeResult, encodeResult } from '../../core/kv/result-codec.ts';
+import type { RestoreResult } from '../../core/kv/types.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';
 import type { Storage } from '../../core/ports/storage.ts';
 import type { Replica } from '../../cluster/replica/replica.ts';

@@ -7,10 +7,11 @@
  */
 import { asBuffer } from '../../base/bytes.ts';
 import type { IncrementOperation } from '../../core/kv/commands/increment.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { TouchOperation } from '../../core/kv/commands/touch.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
-import type { OperationResult, Version } from '../../core/kv/types.ts';
+import type { Version } from '../../core/kv/revision.ts';
+import type { OperationResult } from '../../core/kv/types.ts';
 import type { ServicePorts } from './backend.ts';
 import type { Batches, BatchOutcome } from './batch/batches.ts';
 import { deadlineOf, until, type RequestContext } from './context.ts';

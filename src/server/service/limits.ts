@@ -4,8 +4,8 @@
  */
 import { operationsMax } from '../../api/limits.ts';
 import type { LimitsConfig } from '../../config/config.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import { versionsMax } from '../../core/kv/operation-head.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
 import type { Conditions } from '../../core/kv/types.ts';
 import { refusal, type Refusal } from './refusal.ts';
 

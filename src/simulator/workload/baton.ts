@@ -2,7 +2,7 @@
  * Atomic reads that race with writes of absent keys. Transactions pass a baton between a few keys, so once it exists,
  * exactly one of them does. Readers run only during a burst of passes, and without a pause.
  */
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { Comparison, TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { unconditional, type OperationResult } from '../../core/kv/types.ts';
 import { Violation } from '../violation.ts';

@@ -2,7 +2,7 @@
  * A client whose transactions put keys of several partitions with TTLs and leases, and delete them. Scans, atomic reads
  * and the end of the lease race with those transactions. Each round uses a new group of keys and a `GroupChecker`.
  */
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import { unconditional, type ValueRecord } from '../../core/kv/types.ts';

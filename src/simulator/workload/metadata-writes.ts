@@ -1,5 +1,5 @@
 /** The transactions of `metadata.ts`. A value says which lease its write asked for, so `checkLease` needs no history. */
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import { formatLeaseId, type LeaseId } from '../../core/kv/leases.ts';
 import { isExpired, unconditional } from '../../core/kv/types.ts';
 import { hourMs, type MomentChecker, type StoredKey } from '../checkers/moment-checker.ts';

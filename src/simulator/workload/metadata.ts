@@ -4,7 +4,7 @@
  * every field that they return. One range lies in a single partition, and the other spans all.
  */
 import { defaults } from '../../config/config.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import type { LeaseId } from '../../core/kv/leases.ts';
 import { unconditional } from '../../core/kv/types.ts';

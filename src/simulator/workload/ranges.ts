@@ -1,6 +1,6 @@
 /** Runs the clients of `history/range-clients.ts` against the simulated nodes. */
 import { decodeCommand } from '../../core/kv/command.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
 import { unconditional } from '../../core/kv/types.ts';
 import { formatPageCursor, resumeScan } from '../../server/service/scan/cursor.ts';

@@ -6,15 +6,16 @@
  * linearizable history is linearizable on each key, so this reports no false violations. `TransactionChecker` checks
  * that the keys change together.
  */
+import type { Operation as KvOperation } from '../../core/kv/commands/operation.ts';
 import { keyHash } from '../../core/kv/key-hash.ts';
 import type { PartitionMap } from '../../cluster/map/partition-map.ts';
+import type { Version } from '../../core/kv/revision.ts';
 import type { Operation } from '../../history/types.ts';
 import type { DeleteOperation } from '../../core/kv/commands/delete.ts';
 import type { GetOperation } from '../../core/kv/commands/get.ts';
 import type { PutOperation } from '../../core/kv/commands/put.ts';
-import type { Operation as KvOperation } from '../../core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../core/kv/commands/transaction.ts';
-import { unconditional, type Conditions, type Version } from '../../core/kv/types.ts';
+import { unconditional, type Conditions } from '../../core/kv/types.ts';
 import type { Random } from '../random.ts';
 import type { Swarm } from '../swarm.ts';
 

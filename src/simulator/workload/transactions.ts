@@ -1,9 +1,10 @@
 /** Runs the list-append and bank clients of `history/transaction-clients.ts` against the simulated nodes. */
 import type { KvRequest } from '../../cluster/routing/requests.ts';
 import { decodeCommand } from '../../core/kv/command.ts';
-import type { Operation } from '../../core/kv/commands/table.ts';
+import type { Operation } from '../../core/kv/commands/operation.ts';
 import type { Comparison, TransactionCommand } from '../../core/kv/commands/transaction.ts';
-import { unconditional, type Conditions, type ValueRecord, type Version } from '../../core/kv/types.ts';
+import type { Version } from '../../core/kv/revision.ts';
+import { unconditional, type Conditions, type ValueRecord } from '../../core/kv/types.ts';
 import {
   TransactionClients,
   type StoreEntry,

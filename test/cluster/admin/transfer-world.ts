@@ -1,10 +1,10 @@
 /** A few nodes that transfer leadership, with a network and replicas that the test controls. */
+import type { TransferState } from '../../../src/cluster/replica/leadership.ts';
 import { LeaderHints } from '../../../src/cluster/routing/hints.ts';
 import { LeaderTransfers } from '../../../src/cluster/admin/leader-transfer.ts';
 import type { LocalLeaderships, LocalTransfer } from '../../../src/cluster/admin/transfer-types.ts';
 import type { LocalReplicas } from '../../../src/cluster/routing/local-replicas.ts';
 import type { StaleValue } from '../../../src/cluster/routing/requests.ts';
-import type { TransferState } from '../../../src/cluster/replica/options.ts';
 import type { LeaderHint, NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { failure, hint, limits, onePartition, overTheWire, partition, type Fault } from '../routing/router-world.ts';
 import { VirtualClock } from '../virtual-clock.ts';

@@ -2,7 +2,8 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { writeSlotsMax } from '../../../src/cluster/replica/prefetch-gate.ts';
 import { KeyLockQueue } from '../../../src/cluster/replica/write/lock-queue.ts';
-import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { GroupValues } from '../../../src/storage/state/group-values.ts';

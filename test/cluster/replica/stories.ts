@@ -1,5 +1,5 @@
 /** Scenarios that several tests share. */
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { upper, whole } from '../../core/kv/split-partition.ts';
 import type { World } from './world.ts';

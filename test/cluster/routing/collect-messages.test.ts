@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodePoint } from '../../../src/cluster/replica/lineage.ts';
-import type { CollectQuery } from '../../../src/cluster/replica/read/atomic-reads.ts';
+import type { CollectQuery } from '../../../src/cluster/replica/pending.ts';
 import { decodeCollect, decodeCollected, encodeCollect } from '../../../src/cluster/routing/collect-messages.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
 import { get, put, transaction } from '../../core/kv/partition.ts';

@@ -14,7 +14,7 @@ import { SplitHost } from '../../../src/cluster/split/split-host.ts';
 import { silentLogger } from '../../../src/base/logger.ts';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand, encodeCommand } from '../../../src/core/kv/command.ts';
-import type { SplitCommand } from '../../../src/core/kv/commands/split.ts';
+import type { SplitCommand } from '../../../src/core/kv/commands/split-codec.ts';
 import type { NodeId, PartitionId } from '../../../src/core/ports/ids.ts';
 import { put } from '../../core/kv/partition.ts';
 import { upper } from '../../core/kv/split-partition.ts';

@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { changesOf, changesToKeep, type Change } from '../../../src/core/kv/changes.ts';
 import { encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
-import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { unconditional, type Conditions, type StateEvent } from '../../../src/core/kv/types.ts';
 import { seededRandom } from '../../seed.ts';
 import { increment, named, Partition, touch } from './partition.ts';

@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import * as fc from 'fast-check';
 import { CommandFormatError, decodeCommand, encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
-import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
 import type { Conditions } from '../../../src/core/kv/types.ts';
 import { del, get, match, named, put } from './partition.ts';
 

@@ -1,6 +1,7 @@
 /** The commands that a nearly full disk still accepts. */
 import { expect, test } from 'vitest';
-import { anyCommand, type Command, type Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
+import { anyCommand, type Command } from '../../../src/core/kv/commands/table.ts';
 import { get, put, del } from './partition.ts';
 
 const batch = (...operations: Operation[]): Command => ({

@@ -1,7 +1,8 @@
 /** An entry's limit factor raises the state machine's limits for that entry alone. */
 import { expect, test } from 'vitest';
 import { decodeCommand, encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
-import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
 import { touchedBytesMax } from '../../../src/core/kv/commands/touch.ts';
 import { noResults } from '../../../src/core/kv/commands/trials.ts';
 import { intentBytesMax } from '../../../src/core/kv/transaction-table.ts';

@@ -1,11 +1,11 @@
 /** The effect of one committed entry on a partition. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { CommandFormatError } from '../../../src/core/kv/command.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { transactionReadBytesMax, type Comparison } from '../../../src/core/kv/commands/transaction.ts';
 import { applyCommand, applyNoop, emptyMachineState } from '../../../src/core/kv/machine.ts';
 import { TransactionTable } from '../../../src/core/kv/transaction-table.ts';
 import { neverRestored } from '../../../src/core/kv/restore-record.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
 import { del, get, generation, match, named, Partition, put } from './partition.ts';
 
 let partition: Partition;

@@ -1,5 +1,6 @@
 /** One partition's state in plain maps, changed only by applying entries. */
 import { encodeCommand, stampCommand } from '../../../src/core/kv/command.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { applyCommand, emptyMachineState, type Applied } from '../../../src/core/kv/machine.ts';
 import { neverRestored } from '../../../src/core/kv/restore-record.ts';
 import { formatLeaseId, type Attachment, type LeaseRecord } from '../../../src/core/kv/leases.ts';
@@ -13,7 +14,7 @@ import type { DeleteOperation } from '../../../src/core/kv/commands/delete.ts';
 import type { GetOperation } from '../../../src/core/kv/commands/get.ts';
 import type { PutOperation } from '../../../src/core/kv/commands/put.ts';
 import type { IncrementOperation } from '../../../src/core/kv/commands/increment.ts';
-import type { Command, Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Command } from '../../../src/core/kv/commands/table.ts';
 import type { TouchOperation } from '../../../src/core/kv/commands/touch.ts';
 import {
   unconditional,

@@ -1,6 +1,6 @@
 /** A parent and its child in plain maps, and the steps of the split between them. */
+import type { SplitStep } from '../../../src/core/kv/commands/split-codec.ts';
 import { keyHash } from '../../../src/core/kv/key-hash.ts';
-import type { SplitStep } from '../../../src/core/kv/commands/split.ts';
 import { neverLoaded } from '../../../src/core/kv/range-record.ts';
 import type { SplitRow } from '../../../src/core/kv/split-rows.ts';
 import { Partition } from './partition.ts';

@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { prefixEnd } from '../../../src/base/bytes.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import type { CountOutcome } from '../../../src/server/service/scan/count.ts';
 import { clientContext } from '../../../src/simulator/workload/context.ts';

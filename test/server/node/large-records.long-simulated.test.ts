@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { positionKey, sessionId, sessionKey } from '../../../src/api/session-keys.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import { dedupFor } from '../../../src/server/service/idempotency.ts';
 import { clientContext } from '../../../src/simulator/workload/context.ts';

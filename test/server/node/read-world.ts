@@ -1,7 +1,7 @@
 /** Listings and atomic reads on whole nodes in virtual time, and the schedules that careless versions get wrong. */
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { OperationResult } from '../../../src/core/kv/types.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { prefixEnd } from '../../../src/base/bytes.ts';
 import { encodeCommand } from '../../../src/core/kv/command.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
 import type { PageOutcome } from '../../../src/server/service/scan/delivery.ts';

@@ -1,7 +1,7 @@
 /** Splits under heavy writes and on filling disks, on whole nodes. */
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { put } from '../../core/kv/partition.ts';
 import { goodDisk } from './quality.ts';

@@ -1,5 +1,5 @@
 /** Splits on whole nodes in virtual time. */
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import type { KvBackend } from '../../../src/server/service/backend.ts';
 import type { KeyOutcome } from '../../../src/server/service/kv-service.ts';

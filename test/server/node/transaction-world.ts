@@ -1,7 +1,7 @@
 /** Whole nodes in virtual time, and a client whose transaction steps can be delayed, repeated or lost. */
 import type { KvOutcome, KvRequest } from '../../../src/cluster/routing/requests.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { allowAll } from '../../../src/server/service/access.ts';

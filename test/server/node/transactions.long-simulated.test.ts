@@ -1,7 +1,7 @@
 /** Transactions across partitions on whole nodes, in virtual time, with chosen steps delayed, repeated or lost. */
 import { describe, expect, test } from 'vitest';
 import type { KvOutcome } from '../../../src/cluster/routing/requests.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { Comparison } from '../../../src/core/kv/commands/transaction.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { anonymous } from '../../../src/server/service/access.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
 import { decodeCommand } from '../../../src/core/kv/command.ts';
-import type { Operation } from '../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
 import { allowAll } from '../../../src/server/service/access.ts';
 import type { KvBackend, ServicePorts } from '../../../src/server/service/backend.ts';

@@ -10,9 +10,9 @@ import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { SnapshotProgress } from '../../../core/ports/snapshot.ts';
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ProgressStatus, ReplicaId } from '../../../core/raft/types.ts';
+import type { ReplicaLimits } from '../limits.ts';
 import { entryOverheadBytes, type LogSizes } from '../log-sizes.ts';
 import type { MemberHosts } from '../member-hosts.ts';
-import type { ReplicaLimits } from '../options.ts';
 import { type PacedWrite, WriteMeter } from '../write/write-meter.ts';
 import { type FollowerNeed, LaggingFollower, type LogSpace } from './lagging-follower.ts';
 

@@ -5,23 +5,25 @@
  *
  * Nothing here is needed for safety: every step is checked again when it is applied.
  */
+import type { PartitionId } from '../../../core/ports/ids.ts';
 import { Usage } from '../../scheduler/quotas.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
 import { formatLeaseId, isStub, leaseGraceMs, type LeaseRecord } from '../../../core/kv/leases.ts';
 import { isExpired, type StateWrite } from '../../../core/kv/types.ts';
 import type { LeaseRows, LeaseTableName, RowPage, Storage } from '../../../core/ports/storage.ts';
-import type { ReplicaOptions } from '../options.ts';
 import type { ReplicaOutcome } from '../outcomes.ts';
 import { isAttached, KeyPage, type LeaseTables } from '../read/lease-reads.ts';
 
-export interface LeaseTimersOptions
-  extends Omit<LeaseTables, 'storage'>, Pick<ReplicaOptions, 'onLeasesDue' | 'onFailure'> {
+export interface LeaseTimersOptions extends Omit<LeaseTables, 'storage'> {
   readonly storage: Pick<Storage, 'leaseRows'>;
   /** The most batches of records that one tick hands to the node. */
   readonly limitFactor: number;
   /** Log time in ms. */
   readonly now: () => number;
   readonly propose: (body: Buffer, answer: (outcome: ReplicaOutcome) => void) => void;
+  /** Asks the node to expire, clean up or check these records. Runs on the leader, and again if needed. */
+  readonly onLeasesDue: (partition: PartitionId, records: readonly LeaseRecord[]) => Promise<void>;
+  readonly onFailure: (error: unknown) => void;
 }
 
 /**

@@ -13,31 +13,10 @@ import { isRestoring } from '../../../core/kv/restore-record.ts';
 import { lockName } from '../../../core/kv/transaction-table.ts';
 import { isExpired, type CommandResult, type StateReader, type Trial } from '../../../core/kv/types.ts';
 import type { ChangeLog, ChangePoint } from '../change-log.ts';
-import type { ReplicaOutcome } from '../outcomes.ts';
-import type { Waiting } from '../pending.ts';
+import type { Observation, ReplicaOutcome } from '../outcomes.ts';
+import type { CollectQuery, Waiting } from '../pending.ts';
 import { removeExpired } from './expired-keys.ts';
 import type { RangeReadsOptions } from './range-reads.ts';
-
-export interface CollectQuery {
-  readonly type: 'collect';
-  /** Its operations are gets. */
-  readonly share: TransactionCommand;
-  /** The limit on the values that the gets of both branches return. */
-  readonly readBytesMax: number;
-  readonly previous: Observation | undefined;
-}
-
-/** The versions of a share's keys in one committed state of their partition. */
-export interface Observation extends ChangePoint {
-  /** For each key its revision, and its expiry time, which a touch changes alone. Both are 0 for an absent key. */
-  readonly versions: readonly number[];
-}
-
-/** Accompanies a `prepared` result, although nothing is prepared. */
-export interface Collected extends Observation {
-  /** No key has changed since the query's `previous`. */
-  readonly isUnchanged: boolean;
-}
 
 export interface AtomicReadOptions extends Pick<
   RangeReadsOptions,

@@ -1,6 +1,6 @@
 /** Removes the expired keys that a read has met, so that the read may report them as absent. */
 import { encodeCommand } from '../../../core/kv/command.ts';
-import type { Version } from '../../../core/kv/types.ts';
+import type { Version } from '../../../core/kv/revision.ts';
 import { isCommitted, type Outcomes, type ReplicaOutcome } from '../outcomes.ts';
 
 export type Propose = (body: Buffer, deadlineAt: number, answer: (outcome: ReplicaOutcome) => void) => void;

@@ -19,8 +19,8 @@
 import type { Raft } from '../../../core/raft/raft.ts';
 import type { LogIndex, ReadState } from '../../../core/raft/types.ts';
 import { type Confirmer, Confirmers, type PeerStamp } from '../../stamps/confirmers.ts';
-import type { ReplicaLimits } from '../options.ts';
 import type { TermStampService } from '../../stamps/term-stamps.ts';
+import type { ReplicaLimits } from '../limits.ts';
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import { PendingReads, type WaitingRead } from '../pending.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';

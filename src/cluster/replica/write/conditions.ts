@@ -9,7 +9,6 @@
  * those, so the state machine checks them when it applies the write (`core/kv/machine.ts`).
  */
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
-import type { Guard } from './range-guards.ts';
 
 export interface WriteConditions {
   /** The term in which the replica took the write, unless its sender has named one. */
@@ -19,6 +18,9 @@ export interface WriteConditions {
   /** Checks the ranges of a transaction. A write with a guard has an entry of its own. */
   readonly guard?: Guard | undefined;
 }
+
+/** Whether a write that is stamped with `logTime` may be the next entry of the log. */
+export type Guard = (logTime: number) => boolean;
 
 /** The state of the leader as it is about to append an entry. */
 export interface AppendState {

@@ -15,7 +15,7 @@ import type { Intent } from '../../../core/kv/intents.ts';
 import { lockName, type ReadonlyTransactionTable } from '../../../core/kv/transaction-table.ts';
 import type { KeyRange, StateReader, StateWrite } from '../../../core/kv/types.ts';
 import type { Clock } from '../../../base/clock.ts';
-import type { ReplicaLimits } from '../options.ts';
+import type { ReplicaLimits } from '../limits.ts';
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { WriteConditions } from './conditions.ts';

@@ -26,9 +26,10 @@ import type { CatchUp } from '../catch-up/catch-up.ts';
 import { isCommitted, type Outcomes, type ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import type { PrefetchGate } from '../prefetch-gate.ts';
+import type { Guard } from './conditions.ts';
 import type { KeyLockQueue, LockedWrite, ProposeWrite } from './lock-queue.ts';
 import type { Proposals } from './proposals.ts';
-import type { Guard, RangeCondition, RangeGuards } from './range-guards.ts';
+import type { RangeCondition, RangeGuards } from './range-guards.ts';
 import type { SplitAccess } from './split-access.ts';
 
 /** In the order in which a write reaches them. */

@@ -23,12 +23,10 @@ import type { WholeRange } from '../lineage.ts';
 import type { Outcomes, ReplicaOutcome } from '../outcomes.ts';
 import type { Waiting } from '../pending.ts';
 import { checkedBytesMax, contains, nameRangeOf, type RangeChecks } from '../read/range-checks.ts';
+import type { Guard } from './conditions.ts';
 
 /** The ranges that must be unchanged for a write to be appended. */
 export type RangeCondition = Pick<UnchangedQuery, 'ranges'> & WholeRange;
-
-/** Whether a write that is stamped with `logTime` may be the next entry of the log. */
-export type Guard = (logTime: number) => boolean;
 
 export interface RangeGuardsOptions {
   readonly outcomes: Outcomes;

@@ -4,8 +4,8 @@
  * checks later whether the state has moved.
  */
 import { encodeCommand, stampCommand } from '../../../core/kv/command.ts';
+import type { Finish } from '../../../core/kv/commands/two-phase-codec.ts';
 import type { Commit } from '../../../core/kv/intents.ts';
-import type { Finish } from '../../../core/kv/commands/two-phase.ts';
 import { applyCommand, type Applied } from '../../../core/kv/machine.ts';
 import type { RangeRecord } from '../../../core/kv/range-record.ts';
 import type { MachineState, StateReader } from '../../../core/kv/types.ts';

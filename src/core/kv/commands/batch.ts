@@ -12,8 +12,8 @@ import {
   writeCompoundHead,
   writeSized,
 } from './compound.ts';
+import type { Operation } from './operation.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
-import type { Operation } from './table.ts';
 
 export interface BatchCommand {
   readonly type: 'batch';

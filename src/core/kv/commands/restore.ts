@@ -27,7 +27,8 @@ import { writeBytes, writeU16, writeU32, writeU64 } from '../../../base/bytes.ts
 import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import type { EntryEffects } from '../entry-effects.ts';
 import { writeKey } from '../operation-head.ts';
-import type { RestorePhase, RestoreRecord } from '../restore-record.ts';
+import type { RestorePhase } from '../restore-record.ts';
+import type { RestoreResult } from '../types.ts';
 import type { CommandSpec } from './spec.ts';
 
 export interface ImportedKey {
@@ -48,19 +49,6 @@ export type RestoreStep =
   | { readonly step: 'seal'; readonly backupId: string };
 
 export type RestoreCommand = { readonly type: 'restore'; readonly attempt: number } & RestoreStep;
-
-export interface RestoreResult {
-  readonly type: 'restore';
-  /** The step has taken effect, now or at an earlier delivery. */
-  readonly accepted: boolean;
-  /** The version of the step's own entry. */
-  readonly generation: number;
-  readonly revision: number;
-  /** The number of keys before the step. */
-  readonly keys: number;
-  /** After the step. */
-  readonly record: RestoreRecord;
-}
 
 /** Stored by position: only append. */
 const steps = ['inspect', 'close', 'clear', 'load', 'import', 'seal', 'commit', 'open'] as const;

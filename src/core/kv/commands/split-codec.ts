@@ -12,10 +12,54 @@ import {
   writeAbandonment,
   writeChildRecord,
   writeHashRange,
+  type Abandonment,
+  type ChildRecord,
+  type HashRange,
 } from '../range-record.ts';
-import { readRow, writeRow } from '../split-rows.ts';
+import { readRow, writeRow, type SplitRow } from '../split-rows.ts';
 import type { CommandSpec } from './spec.ts';
-import type { SplitCommand, SplitStep } from './split.ts';
+
+export type SplitCommand = { readonly type: 'split' } & SplitStep;
+
+export type SplitStep =
+  /** Starts an attempt, whose number is the entry's revision. A bootstrap partition takes `range` as its own. */
+  | { readonly step: 'begin'; readonly range: HashRange }
+  | { readonly step: 'reset'; readonly attempt: number; readonly range: HashRange }
+  /** `loads` counts this one too. */
+  | { readonly step: 'load'; readonly attempt: number; readonly loads: number; readonly rows: readonly SplitRow[] }
+  | Narrow
+  | { readonly step: 'open'; readonly attempt: number; readonly loads: number; readonly revisionBase: number }
+  /** `release` lets `drop` delete the child's rows, and `finish` records that none is left. */
+  | { readonly step: 'release' | 'finish'; readonly child: number }
+  | { readonly step: 'drop'; readonly keys: readonly Uint8Array[] }
+  | Recover
+  /** Ends the split for good, and needs feature level 6. It may precede `begin`, and takes `range` like it. */
+  | ({ readonly step: 'abandon'; readonly range: HashRange } & Abandonment);
+
+/** Gives up the child's range. This is the point of no return. */
+export interface Narrow {
+  readonly step: 'narrow';
+  readonly attempt: number;
+  readonly loads: number;
+  /** Its index is the one that this entry must have. Its revision is ignored. */
+  readonly child: ChildRecord;
+  /** The counters of the child's machine state. */
+  readonly keys: number;
+  readonly bytes: number;
+}
+
+/** Written only by a forced recovery, for a replica that may have missed steps which took effect. */
+export interface Recover {
+  readonly step: 'recover';
+  /** The range that the partition was created with. */
+  readonly range: HashRange;
+  /** Whether a child opens with the rows that it has. */
+  readonly opens: boolean;
+  /** The partitions that were split off, oldest first. Their positions are ignored. */
+  readonly children: readonly ChildRecord[];
+  /** The splits that were abandoned. Absent if there are none, as always below feature level 6. */
+  readonly abandoned?: readonly Abandonment[];
+}
 
 /** Stored by position: only append. */
 const steps = ['begin', 'reset', 'load', 'narrow', 'open', 'release', 'drop', 'finish', 'recover', 'abandon'] as const;

@@ -10,7 +10,8 @@
  * Safety: a step may be repeated, or arrive arbitrarily late. The child takes loads only from its latest attempt, in
  * order, and only until it is open. The parent narrows only in the entry right after the state that the child has. So
  * the child opens with exactly what the parent gave up, and no two partitions ever serve one key.
- * Of `narrow` and `abandon`, the parent accepts only the one that comes first in its log. `split-codec.ts` has the encoding.
+ * Of `narrow` and `abandon`, the parent accepts only the one that comes first in its log.
+ * `split-codec.ts` has the fields of each step and their encoding.
  */
 import type { EntryEffects } from '../entry-effects.ts';
 import {
@@ -26,60 +27,11 @@ import {
 } from '../range-record.ts';
 import { isRestoring } from '../restore-record.ts';
 import { revisionOf } from '../revision.ts';
-import { loadRow, type SplitRow } from '../split-rows.ts';
+import { loadRow } from '../split-rows.ts';
 import type { ReadonlyTransactionTable } from '../transaction-table.ts';
+import type { SplitResult } from '../types.ts';
 import type { CommandSpec } from './spec.ts';
-import { splitCodec } from './split-codec.ts';
-
-export type SplitCommand = { readonly type: 'split' } & SplitStep;
-
-export type SplitStep =
-  /** Starts an attempt, whose number is the entry's revision. A bootstrap partition takes `range` as its own. */
-  | { readonly step: 'begin'; readonly range: HashRange }
-  | { readonly step: 'reset'; readonly attempt: number; readonly range: HashRange }
-  /** `loads` counts this one too. */
-  | { readonly step: 'load'; readonly attempt: number; readonly loads: number; readonly rows: readonly SplitRow[] }
-  | Narrow
-  | { readonly step: 'open'; readonly attempt: number; readonly loads: number; readonly revisionBase: number }
-  /** `release` lets `drop` delete the child's rows, and `finish` records that none is left. */
-  | { readonly step: 'release' | 'finish'; readonly child: number }
-  | { readonly step: 'drop'; readonly keys: readonly Uint8Array[] }
-  | Recover
-  /** Ends the split for good, and needs feature level 6. It may precede `begin`, and takes `range` like it. */
-  | ({ readonly step: 'abandon'; readonly range: HashRange } & Abandonment);
-
-/** Gives up the child's range. This is the point of no return. */
-export interface Narrow {
-  readonly step: 'narrow';
-  readonly attempt: number;
-  readonly loads: number;
-  /** Its index is the one that this entry must have. Its revision is ignored. */
-  readonly child: ChildRecord;
-  /** The counters of the child's machine state. */
-  readonly keys: number;
-  readonly bytes: number;
-}
-
-/** Written only by a forced recovery, for a replica that may have missed steps which took effect. */
-export interface Recover {
-  readonly step: 'recover';
-  /** The range that the partition was created with. */
-  readonly range: HashRange;
-  /** Whether a child opens with the rows that it has. */
-  readonly opens: boolean;
-  /** The partitions that were split off, oldest first. Their positions are ignored. */
-  readonly children: readonly ChildRecord[];
-  /** The splits that were abandoned. Absent if there are none, as always below feature level 6. */
-  readonly abandoned?: readonly Abandonment[];
-}
-
-export interface SplitResult {
-  readonly type: 'split';
-  /** The step has taken effect, now or at an earlier delivery. */
-  readonly accepted: boolean;
-  /** The revision of the step's own entry. */
-  readonly revision: number;
-}
+import { splitCodec, type Narrow, type Recover, type SplitCommand, type SplitStep } from './split-codec.ts';
 
 export const split: CommandSpec<SplitCommand, SplitResult> = {
   ...splitCodec,

@@ -10,8 +10,9 @@
 import { writeU16, writeU64 } from '../../../base/bytes.ts';
 import { writeName } from '../idempotency.ts';
 import { readVersion, versionBytes, writeKey, writeVersion } from '../operation-head.ts';
+import type { Version } from '../revision.ts';
 import { isSessionName, issueTimeOf } from '../sessions.ts';
-import type { RememberedAt, Version } from '../types.ts';
+import type { RememberedAt } from '../types.ts';
 import { compoundHeadBytes, readCompoundHead, writeCompoundHead } from './compound.ts';
 import type { CommandSpec } from './spec.ts';
 

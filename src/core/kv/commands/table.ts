@@ -5,6 +5,7 @@ import { remove } from './delete.ts';
 import { get } from './get.ts';
 import { increment } from './increment.ts';
 import { lease } from './lease.ts';
+import type { Operation } from './operation.ts';
 import { put } from './put.ts';
 import { restore } from './restore.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
@@ -14,14 +15,14 @@ import { touch } from './touch.ts';
 import { transactionOf } from './transaction.ts';
 import { twoPhaseOf } from './two-phase.ts';
 
-/** The operations that a batch or a transaction can contain. */
+/** One row for each member of `Operation`. */
 const operations = {
   put,
   delete: remove,
   get,
   increment,
   touch,
-};
+} satisfies Record<Operation['type'], unknown>;
 
 export const anyOperation: NestedOperations<Operation> = dispatch(operations);
 
@@ -42,7 +43,6 @@ const commands = {
 
 export const anyCommand: Omit<CommandSpec<Command>, 'code'> = dispatch(commands);
 
-export type Operation = ReturnType<(typeof operations)[keyof typeof operations]['read']>;
 export type Command = ReturnType<(typeof commands)[keyof typeof commands]['read']>;
 
 /** Selects a row by the command's `type`, or by its code when reading. */

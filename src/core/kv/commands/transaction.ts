@@ -13,7 +13,8 @@ import { CommandFormatError, type ByteReader } from '../byte-reader.ts';
 import { isVersion } from '../conditions.ts';
 import type { EntryEffects } from '../entry-effects.ts';
 import { readVersion, versionBytes, writeKey, writeVersion } from '../operation-head.ts';
-import type { OperationResult, Version } from '../types.ts';
+import type { Version } from '../revision.ts';
+import type { OperationResult } from '../types.ts';
 import {
   compoundHeadBytes,
   impliedByAll,
@@ -22,8 +23,8 @@ import {
   writeCompoundHead,
   writeSized,
 } from './compound.ts';
+import type { Operation } from './operation.ts';
 import type { CommandSpec, NestedOperations } from './spec.ts';
-import type { Operation } from './table.ts';
 
 export interface TransactionCommand {
   readonly type: 'transaction';

@@ -1,8 +1,8 @@
 /** Runs the branches of a share, one partition's part of a transaction, to learn what they return. */
 import type { EntryEffects } from '../entry-effects.ts';
 import type { CommandResult, OperationResult, Trial } from '../types.ts';
+import type { Operation } from './operation.ts';
 import type { CommandSpec } from './spec.ts';
-import type { Operation } from './table.ts';
 import type { TransactionCommand } from './transaction.ts';
 
 /** If the comparisons do not hold, `then` was not tried and has no results. */

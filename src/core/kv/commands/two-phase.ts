@@ -3,7 +3,7 @@
  * keys: until it is gone, `machine.ts` applies no other command that names one of them.
  *
  * Safety: finishing runs the chosen branch again, with the version and log time of the prepare. Its keys cannot have
- * changed, so it does exactly what the prepare reported. `two-phase-codec.ts` has the encoding.
+ * changed, so it does exactly what the prepare reported. `two-phase-codec.ts` has the steps and their encoding.
  */
 import { assert } from '../../../base/assert.ts';
 import { ByteReader } from '../byte-reader.ts';
@@ -11,53 +11,19 @@ import type { EntryEffects } from '../entry-effects.ts';
 import { earlierResult, runOnce } from '../idempotency.ts';
 import type { Decision, Intent, TransactionId } from '../intents.ts';
 import { lockName } from '../transaction-table.ts';
-import type { CommandResult, Dedup, Trial } from '../types.ts';
+import type { CommandResult, Trial } from '../types.ts';
 import { commit, type CommitStep } from './commit.ts';
+import type { Operation } from './operation.ts';
 import type { CommandSpec } from './spec.ts';
-import type { Operation } from './table.ts';
 import type { TransactionCommand } from './transaction.ts';
 import { isTrial, noResults, readBytesOf, runOperations } from './trials.ts';
-import { encodeTransactionShare, twoPhaseCodec } from './two-phase-codec.ts';
-
-export type TwoPhaseCommand = { readonly type: 'two_phase' } & TwoPhaseStep;
-
-export type TwoPhaseStep =
-  | Prepare
-  /** At the home. Commits if the intent is still there, and returns `result`, which is recorded for retries. */
-  | { readonly step: 'decide'; readonly id: TransactionId; readonly decision: Decision; readonly result: Trial }
-  /** Removes the intent unless the transaction has committed, which only the home knows. */
-  | { readonly step: 'abort'; readonly id: TransactionId }
-  | CommitStep
-  /** At the home, in place of `abort` for an id with a `serial`. Prevents the commit unless it has been applied. */
-  | { readonly step: 'fence'; readonly id: TransactionId }
-  | Finish
-  /** At the home, once every participant has finished. */
-  | { readonly step: 'forget'; readonly ids: readonly TransactionId[] };
-
-export interface Prepare {
-  readonly step: 'prepare';
-  /** At the home, `revision` is 0, and the entry's revision takes its place. */
-  readonly id: TransactionId;
-  readonly timeoutMs: number;
-  /** The limit on the values that the gets of both branches return. */
-  readonly readBytesMax: number;
-  /** Whether the leader waits for locked keys. The state machine ignores it. */
-  readonly waits: boolean;
-  /** No share has an `otherwise`. If a comparison fails, the prepare then locks nothing, and reports revision 0. */
-  readonly failsEarly: boolean;
-  /** At the home: if this request has a result already, the prepare returns it and does nothing. */
-  readonly request: Dedup | undefined;
-  readonly share: TransactionCommand;
-}
-
-/** At a participant. */
-export interface Finish {
-  readonly step: 'finish';
-  readonly id: TransactionId;
-  /** The revision of the intent that the decision names. */
-  readonly revision: number;
-  readonly branch: Decision['branch'];
-}
+import {
+  encodeTransactionShare,
+  twoPhaseCodec,
+  type Prepare,
+  type TwoPhaseCommand,
+  type TwoPhaseStep,
+} from './two-phase-codec.ts';
 
 type Shares = CommandSpec<TransactionCommand>;
 

@@ -2,7 +2,7 @@
 import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
 import type { Origin } from '../../../cluster/replica/outcomes.ts';
-import type { Version } from '../../../core/kv/types.ts';
+import type { Version } from '../../../core/kv/revision.ts';
 import type { KeyUse } from '../../service/diagnosis/request-usage.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';

@@ -1,7 +1,7 @@
 /** The peer calls with which a backup's coordinator takes and reads a cut. `cut.ts` explains the protocol. */
 import * as v from 'valibot';
 import type { BackupRecord } from '../../../api/backup/format.ts';
-import type { Finish } from '../../../core/kv/commands/two-phase.ts';
+import type { Finish } from '../../../core/kv/commands/two-phase-codec.ts';
 import { branches } from '../../../core/kv/intents.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import * as field from '../../../network/rpc/fields.ts';

@@ -1,5 +1,5 @@
 /** Runs the batches of one node, with their deadlines, their idempotency records and the limits that they share. */
-import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import { deadlineOf, forwarded, type RequestContext } from '../context.ts';

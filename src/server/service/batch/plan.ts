@@ -1,7 +1,8 @@
 /** Splits the operations that a batch has for one partition into steps, which run one after another. */
 import { asBuffer } from '../../../base/bytes.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import { keyHash } from '../../../core/kv/key-hash.ts';
-import { anyOperation, type Operation } from '../../../core/kv/commands/table.ts';
+import { anyOperation } from '../../../core/kv/commands/table.ts';
 import type { BatchItem } from '../../../core/kv/commands/batch.ts';
 import type { BatchDedupOf } from './records.ts';
 

@@ -3,7 +3,7 @@
  * position, or a key for each operation. The second form lets a client combine writes that their callers have named.
  */
 import { parseSessionKey } from '../../../api/session-keys.ts';
-import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { RequestContext } from '../context.ts';
 import { dedupFor } from '../idempotency.ts';

@@ -14,7 +14,7 @@ import { assert } from '../../../base/assert.ts';
 import type { Moved } from '../../../cluster/replica/outcomes.ts';
 import { isMoved, type KvOutcome, type KvRequest } from '../../../cluster/routing/requests.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
-import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import type { OperationResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { planOperations, planSteps, type BatchStep, type PlannedOperation } from './plan.ts';

@@ -1,7 +1,8 @@
 /** The peer calls that read a node's recent calls and writers. The node that asks has authorized the report. */
 import * as v from 'valibot';
 import * as field from '../../../network/rpc/fields.ts';
-import { defineRpc, type Schema } from '../../../network/rpc/schema.ts';
+import type { Schema } from '../../../network/rpc/rpc.ts';
+import { defineRpc } from '../../../network/rpc/schema.ts';
 import type { CallerId } from './caller.ts';
 import { measures, type Usage, type UsageQuery } from './recent-calls.ts';
 

@@ -2,7 +2,7 @@
 import { prefixEnd } from '../../../base/bytes.ts';
 import { costOfKeys } from '../../../cluster/scheduler/range-queue.ts';
 import { valueBytesPerCost } from '../../../cluster/scheduler/request-queue.ts';
-import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import type { TransactionCommand } from '../../../core/kv/commands/transaction.ts';
 import type { CommandResult, KeyValue } from '../../../core/kv/types.ts';
 import type { KeyBounds } from '../access.ts';

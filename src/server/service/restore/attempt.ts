@@ -18,8 +18,9 @@
 import { assert } from '../../../base/assert.ts';
 import { successor } from '../../../base/bytes.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
-import type { ImportedKey, RestoreResult } from '../../../core/kv/commands/restore.ts';
+import type { ImportedKey } from '../../../core/kv/commands/restore.ts';
 import { isRestoring } from '../../../core/kv/restore-record.ts';
+import type { RestoreResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { blocked } from './backend.ts';
 import { inEach, superseded, type RestoreSteps } from './steps.ts';

@@ -1,5 +1,6 @@
 /** The port through which a restore reaches the partition leaders. Every call may be repeated. */
-import type { RestoreCommand, RestoreResult } from '../../../core/kv/commands/restore.ts';
+import type { RestoreCommand } from '../../../core/kv/commands/restore.ts';
+import type { RestoreResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 
 /** A call that did not succeed, but may still have taken effect. */

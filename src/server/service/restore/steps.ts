@@ -1,6 +1,7 @@
 /** Sends the steps of a restore to the partitions, and repeats them through elections and overload. */
-import type { RestoreResult, RestoreStep } from '../../../core/kv/commands/restore.ts';
+import type { RestoreStep } from '../../../core/kv/commands/restore.ts';
 import { sleep, type Clock } from '../../../base/clock.ts';
+import type { RestoreResult } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { Blocked, RestoreBackend } from './backend.ts';

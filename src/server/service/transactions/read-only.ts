@@ -14,7 +14,7 @@
  * A single partition needs one collection, because its leader reads all keys at one applied index. If they differ
  * from the local ones, the transaction is serialized at that index, so its ranges are validated again afterwards.
  */
-import type { Observation } from '../../../cluster/replica/read/atomic-reads.ts';
+import type { Observation } from '../../../cluster/replica/outcomes.ts';
 import type { KvOutcome, RequestOptions } from '../../../cluster/routing/requests.ts';
 import { anyCommand } from '../../../core/kv/commands/table.ts';
 import { transactionReadBytesMax, type TransactionCommand } from '../../../core/kv/commands/transaction.ts';

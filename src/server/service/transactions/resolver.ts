@@ -6,7 +6,7 @@ import { sleep } from '../../../base/clock.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
 import { encodeCommand } from '../../../core/kv/command.ts';
-import type { TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
+import type { TwoPhaseStep } from '../../../core/kv/commands/two-phase-codec.ts';
 import type { Decision, TransactionId, TransactionRecord } from '../../../core/kv/intents.ts';
 import type { CommandResult, Dedup } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';

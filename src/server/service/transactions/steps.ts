@@ -3,7 +3,7 @@ import { stalledMs } from '../../../cluster/replica/write/lock-queue.ts';
 import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Account } from '../../../cluster/scheduler/account.ts';
 import { transactionReadBytesMax } from '../../../core/kv/commands/transaction.ts';
-import type { Prepare, TwoPhaseStep } from '../../../core/kv/commands/two-phase.ts';
+import type { Prepare, TwoPhaseStep } from '../../../core/kv/commands/two-phase-codec.ts';
 import { isReplay } from '../../../core/kv/idempotency.ts';
 import type { Dedup } from '../../../core/kv/types.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';

@@ -1,5 +1,5 @@
 /** Clients with names, whose calls are reported to the node that receives them, as the HTTP routes do. */
-import type { Operation } from '../../../core/kv/commands/table.ts';
+import type { Operation } from '../../../core/kv/commands/operation.ts';
 import { unconditional, type CommandResult } from '../../../core/kv/types.ts';
 import { anonymous } from '../../../server/service/access.ts';
 import type { RequestContext } from '../../../server/service/context.ts';

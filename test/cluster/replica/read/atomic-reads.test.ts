@@ -1,6 +1,6 @@
 /** A partition's share of a read-only transaction, and whether its keys have changed since an earlier observation. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import type { Observation } from '../../../../src/cluster/replica/read/atomic-reads.ts';
+import type { Observation } from '../../../../src/cluster/replica/outcomes.ts';
 import { KeyLockQueue } from '../../../../src/cluster/replica/write/lock-queue.ts';
 import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import { batch, del, get, put, touch } from '../../../core/kv/partition.ts';

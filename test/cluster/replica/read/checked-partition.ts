@@ -1,9 +1,10 @@
 /** A state machine with a log and `RangeChecks` over both. The test decides when a check that has yielded continues. */
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import { neverSplit } from '../../../../src/core/kv/range-record.ts';
 import { ChangeLog } from '../../../../src/cluster/replica/change-log.ts';
 import { RangeChecks } from '../../../../src/cluster/replica/read/range-checks.ts';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
-import type { Command, Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import type { TransactionId } from '../../../../src/core/kv/intents.ts';
 import type { ComparedRange } from '../../../../src/core/kv/range-comparisons.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';

@@ -1,9 +1,11 @@
 /** Which entries after a write's first check keep its guard from passing. */
 import { expect, test, vi } from 'vitest';
 import { checkedBytesMax } from '../../../../src/cluster/replica/read/range-checks.ts';
-import { guardComparisonsMax, RangeGuards, type Guard } from '../../../../src/cluster/replica/write/range-guards.ts';
+import type { Guard } from '../../../../src/cluster/replica/write/conditions.ts';
+import { guardComparisonsMax, RangeGuards } from '../../../../src/cluster/replica/write/range-guards.ts';
 import { encodeCommand, stampCommand } from '../../../../src/core/kv/command.ts';
-import type { Command, Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
+import type { Command } from '../../../../src/core/kv/commands/table.ts';
 import { EntryKind, type Entry, type LogIndex, type Term } from '../../../../src/core/raft/types.ts';
 import { prefixBounds } from '../../../../src/server/service/scan/merge.ts';
 import { batch, del, get, increment, put, touch } from '../../../core/kv/partition.ts';

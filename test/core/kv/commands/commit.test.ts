@@ -10,10 +10,11 @@ import {
   stampCommand,
 } from '../../../../src/core/kv/command.ts';
 import type { CommitStep } from '../../../../src/core/kv/commands/commit.ts';
-import { anyCommand, type Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
+import { anyCommand } from '../../../../src/core/kv/commands/table.ts';
 import type { Comparison, TransactionCommand } from '../../../../src/core/kv/commands/transaction.ts';
 import { noResults } from '../../../../src/core/kv/commands/trials.ts';
-import type { TwoPhaseStep } from '../../../../src/core/kv/commands/two-phase.ts';
+import type { TwoPhaseStep } from '../../../../src/core/kv/commands/two-phase-codec.ts';
 import { encodeTransactionRecord } from '../../../../src/core/kv/intents.ts';
 import { intentBytesMax } from '../../../../src/core/kv/transaction-table.ts';
 import type { Dedup } from '../../../../src/core/kv/types.ts';

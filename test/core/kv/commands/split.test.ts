@@ -4,7 +4,7 @@ import { ByteReader } from '../../../../src/core/kv/byte-reader.ts';
 import { ByteWriter } from '../../../../src/core/kv/byte-writer.ts';
 import { decodeCommand, encodeCommand } from '../../../../src/core/kv/command.ts';
 import type { LeaseStep } from '../../../../src/core/kv/commands/lease.ts';
-import type { SplitStep } from '../../../../src/core/kv/commands/split.ts';
+import type { SplitStep } from '../../../../src/core/kv/commands/split-codec.ts';
 import { readRangeRecord, writeRangeRecord } from '../../../../src/core/kv/range-record.ts';
 import { batch, del, get, named, put, transaction } from '../partition.ts';
 import { keyThat, SplitPartition, upper, valueRow, whole } from '../split-partition.ts';

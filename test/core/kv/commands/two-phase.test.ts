@@ -11,8 +11,9 @@ import {
   settlesTransaction,
   stampCommand,
 } from '../../../../src/core/kv/command.ts';
-import { anyCommand, type Operation } from '../../../../src/core/kv/commands/table.ts';
-import type { Prepare, TwoPhaseStep } from '../../../../src/core/kv/commands/two-phase.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
+import { anyCommand } from '../../../../src/core/kv/commands/table.ts';
+import type { Prepare, TwoPhaseStep } from '../../../../src/core/kv/commands/two-phase-codec.ts';
 import { encodeTransactionRecord } from '../../../../src/core/kv/intents.ts';
 import { decodeResult, encodeResult } from '../../../../src/core/kv/result-codec.ts';
 import { intentBytesMax } from '../../../../src/core/kv/transaction-table.ts';

@@ -4,8 +4,8 @@
  */
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { sessionKey } from '../../../../src/api/session-keys.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { PutOperation } from '../../../../src/core/kv/commands/put.ts';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
 import type { PartitionId } from '../../../../src/core/ports/ids.ts';
 import { principalOf } from '../../../../src/server/service/access.ts';
 import type { RequestContext } from '../../../../src/server/service/context.ts';

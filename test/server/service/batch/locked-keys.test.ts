@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import { decodeCommand } from '../../../../src/core/kv/command.ts';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';
 import type { Term } from '../../../../src/core/raft/types.ts';
 import { runBatch } from '../../../../src/server/service/batch/run.ts';

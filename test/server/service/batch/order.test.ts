@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { KvOutcome, KvRequest } from '../../../../src/cluster/routing/requests.ts';
 import type { Lineage } from '../../../../src/cluster/replica/lineage.ts';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import { runBatch } from '../../../../src/server/service/batch/run.ts';
 import { dedupFor } from '../../../../src/server/service/idempotency.ts';
 import { del, get, Partition, put } from '../../../core/kv/partition.ts';

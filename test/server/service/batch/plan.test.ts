@@ -1,6 +1,6 @@
 /** The steps in which a partition runs its part of a batch. */
 import { expect, test } from 'vitest';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import { planOperations, planSteps } from '../../../../src/server/service/batch/plan.ts';
 import { del, get, put } from '../../../core/kv/partition.ts';
 

@@ -1,6 +1,6 @@
 /** A transaction without locks is serialized at its last collection, so its ranges must hold until then. */
 import { expect, test } from 'vitest';
-import type { Collected, Observation } from '../../../../src/cluster/replica/read/atomic-reads.ts';
+import type { Collected, Observation } from '../../../../src/cluster/replica/outcomes.ts';
 import { readWithoutLocks } from '../../../../src/server/service/transactions/read-only.ts';
 import { Transactions } from '../../../../src/server/service/transactions/transactions.ts';
 import { clientContext } from '../../../../src/simulator/workload/context.ts';

@@ -1,7 +1,7 @@
 /** Service calls that several of these tests make. Each fails the test unless it succeeds. */
 import { expect } from 'vitest';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { PutOperation } from '../../../../src/core/kv/commands/put.ts';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
 import { unconditional } from '../../../../src/core/kv/types.ts';
 import type { KvService, MarkOptions } from '../../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../../src/server/service/memory-budget.ts';

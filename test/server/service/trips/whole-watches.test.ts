@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { sleep } from '../../../../src/base/clock.ts';
-import type { Operation } from '../../../../src/core/kv/commands/table.ts';
+import type { Operation } from '../../../../src/core/kv/commands/operation.ts';
 import type { WatchTarget } from '../../../../src/server/service/watch/cursor.ts';
 import { commit, context, expectType, getOf, idleSink, keysUnder, putOf } from './calls.ts';
 import { roundTripMs, startTripCounter, type Scenario, type Scene } from './harness.ts';
