@@ -1,4 +1,19 @@
-/** Runs all Raft groups of a node: builds their shared services, starts and stops them, and dispatches messages. */
+/**
+ * Runs all Raft groups of a node. A node may host hundreds, so they share what would otherwise cost each a timer, a
+ * socket write or an fsync. This file builds the shared parts, and dispatches the messages of peers.
+ *
+ * Work reaches a replica in three ways: as a request through `HostedReplicas`, as a Raft message through this host, or as
+ * a tick of the one `Ticker`. Input wakes the replica. Once per event loop turn, `DriveLoop` drives every replica that
+ * was woken, and then flushes their messages and log writes together.
+ *
+ * The other parts each answer one question:
+ *
+ * - Which replicas run here? `ReplicaLifecycle` decides, `ReplicaFactory` builds them, and `RemovedReplicas` deletes them.
+ * - Who gets the node's capacity? `Scheduler` shares it among callers, and `LogBudget` bounds the sum of all logs.
+ * - Should this node lead? `LeaderFitness` and `OwnLeaderships` keep leaders off a node with bad links.
+ * - What does corruption cost? `QuarantinePolicy` gives up either one replica or the whole node.
+ * - How do replicas catch up, and are they equal? `SnapshotHost` sends snapshots, and `DigestHost` compares states.
+ */
 import { farthestMs } from '../map/distance.ts';
 import type { Logger } from '../../base/logger.ts';
 import type { ReplicaStatus } from '../admin/status-types.ts';

@@ -1,4 +1,20 @@
-/** One node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. */
+/**
+ * Starts one node on a real machine: its data directory, LevelDB, TCP and the machine's clocks. What a real node shares
+ * with a simulated one is in `composition.ts`, and `main.ts` puts the HTTP server on top.
+ *
+ * A node must not vote or acknowledge anything until it knows that its directory is its own, intact and current. So
+ * `startOn` takes these steps in order:
+ *
+ * 1. It locks the directory, and durably raises its start count.
+ * 2. It opens storage, which verifies the log and the state. No peer has seen this start yet.
+ * 3. It asks its peers whether they have seen a later start (`lifecycle/stale-copy.ts`).
+ * 4. Unless it is an initial or a current member, it waits until its join is approved (`lifecycle/join-phase.ts`).
+ * 5. It composes the node, whose replicas then start.
+ *
+ * A directory that proves corrupt or stale is quarantined, and the node starts again with an empty one, provided that
+ * other members can rebuild it (`startOrQuarantine`). A node that was removed, or whose cluster duplicates an older one,
+ * starts no replica. Once the node runs, a fatal error is reported to its owner, which stops it.
+ */
 import { randomBytes } from 'node:crypto';
 import { assert } from '../../base/assert.ts';
 import { DuplicateCluster } from '../../storage/directory/duplicate-cluster.ts';

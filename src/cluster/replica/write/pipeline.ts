@@ -1,19 +1,24 @@
 /**
- * The way of a write from `Replica.submit` to the Raft log, with every place where it can wait on its leader.
+ * Every place where a write can wait, and its way from `Replica.submit` to the Raft log.
  *
- * | Stage      | The write waits                             | For at most                      | And then    |
- * |------------|---------------------------------------------|----------------------------------|-------------|
- * | Ranges     | while its `ifUnchanged` is checked          | until its deadline               | is refused  |
- * | Split      | if it would outrun the copy of a split      | half of its time, and 2 s        | goes on     |
- * | Catch-up   | if it would outrun a lagging follower       | half of its time, and 2 s        | goes on     |
- * | Fair share | behind other writes, while the node is full | until `lastStartOf` its deadline | is refused  |
- * | Prefetch   | while another thread reads its keys         | half of its time                 | goes on     |
- * | Key locks  | while a transaction has locked one of them  | until it could not end in time   | is refused  |
- * | Append     | for the next turn, a cut or a split's end   | the pause that those set         | is checked  |
+ * A write has one deadline, which its request's timeout sets. Before it reaches its leader, it can wait until then for a
+ * turn of the scheduler, for a leader to become known (`routing/router.ts`, at most `limits.leaderWaitMsMax`), and for the
+ * link to that leader (`routing/forward-turns.ts`). On the leader, it passes these stages:
  *
- * "Its time" is what is left when it reaches the stage. A refused write was not applied. The fair share also refuses
- * earlier if the disk is slow or has stalled, and each stage's file has the details. The commands that a replica
- * proposes by itself, such as sweeps, enter at the append.
+ * | Stage      | The write waits                             | For at most                          | And then   |
+ * |------------|---------------------------------------------|--------------------------------------|------------|
+ * | Ranges     | while its `ifUnchanged` is checked          | its time                             | is refused |
+ * | Split      | if it would outrun the copy of a split      | half of its time, or 2 s if less     | goes on    |
+ * | Catch-up   | if it would outrun a lagging follower       | half of its time, or 2 s if less     | goes on    |
+ * | Fair share | behind other writes, while the node is full | its time, less up to 500 ms          | is refused |
+ * | Prefetch   | while another thread reads its keys         | half of its time                     | goes on    |
+ * | Key locks  | while a transaction has locked one of them  | its time, less what a commit needs   | is refused |
+ * | Append     | for the next turn, a cut or a split's end   | the pause that the cut or split sets | is checked |
+ *
+ * "Its time" is what is left until the deadline when it reaches the stage. A refused write was not applied. The fair share
+ * also refuses earlier if the disk is slow or has stalled, and each stage's file has the details. The commands that a
+ * replica proposes by itself, such as sweeps, enter at the append. Once in the log, a write waits for its commit until its
+ * deadline, and its outcome is then unknown (`proposals.ts`).
  *
  * Safety: no stage is needed for correctness but the first and the last, which no write skips. Whatever was checked
  * before a wait may be false after it, so the append checks the write's conditions again (`conditions.ts`).
