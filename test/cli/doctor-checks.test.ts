@@ -1,7 +1,8 @@
 /** What `flotilla doctor` concludes from what it observes. `tools.long.test.ts` runs it against real nodes. */
 import { describe, expect, it } from 'vitest';
 import { diagnose } from '../../src/cli/doctor/run.ts';
-import { throughTunnel, type Observation } from '../../src/cli/doctor/observe.ts';
+import { throughTunnel } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 import type { Probe } from '../../src/cli/session/readiness-probe.ts';
 import type { NodeStats, NodeStatus, ReplicaStatus, UpgradeStatus } from '../../src/client/connect.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';

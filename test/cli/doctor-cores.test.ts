@@ -1,7 +1,7 @@
 /** When `flotilla doctor` advises more nodes on a host, and what it advises instead. */
 import { expect, test } from 'vitest';
 import { cores } from '../../src/cli/doctor/cores-check.ts';
-import type { Observation } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 import { FlotillaError } from '../../src/client/flotilla-error.ts';
 
 interface Cluster {

@@ -1,7 +1,7 @@
 /** How many hosts may fail, according to `flotilla doctor`. */
 import { expect, it } from 'vitest';
 import { hosts } from '../../src/cli/doctor/host-check.ts';
-import type { Observation } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 
 interface Setup {
   /** `a1` has the address `a.test`. */

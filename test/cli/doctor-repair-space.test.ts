@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { findingLines } from '../../src/cli/doctor/finding-lines.ts';
 import { disk } from '../../src/cli/doctor/node-checks.ts';
-import type { Observation } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 import type { NodeStatus } from '../../src/client/connect.ts';
 
 const MiB = 2 ** 20;

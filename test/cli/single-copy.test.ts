@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { singleCopyWarning } from '../../src/cli/cluster/status-lines.ts';
 import { redundancy } from '../../src/cli/doctor/cluster-checks.ts';
-import type { Observation } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 import { zones } from '../../src/cli/doctor/zone-check.ts';
 import { statusOf } from './zone-status.ts';
 

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { summarizeRoundTrips } from '../../src/topology/round-trip-text.ts';
 import { planLines } from '../../src/cli/cluster/lines.ts';
-import type { Observation } from '../../src/cli/doctor/observe.ts';
+import type { Observation } from '../../src/cli/doctor/observation.ts';
 import { leaderZoneFindings } from '../../src/cli/doctor/leader-zones-check.ts';
 import { zones } from '../../src/cli/doctor/zone-check.ts';
 import { ok, refusal, startStub } from '../client/support/stub-node.ts';

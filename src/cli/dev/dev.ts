@@ -17,7 +17,7 @@ import { readConfigFile } from '../../config/file.ts';
 import { configKeys } from '../../config/schema.ts';
 import { describeProblem, type Setting } from '../../config/draft.ts';
 import { loadConfiguration, type Flag } from '../../config/configuration.ts';
-import { leadersAt, readySummary, requiresToken } from './ready-summary.ts';
+import { leadersAt, readySummary, requiresToken, type DevNode } from './ready-summary.ts';
 import { isRemoved, watchNodes } from './monitor.ts';
 import { reportProblems, shortPath } from '../terminal/report.ts';
 import { onStopRequest } from '../terminal/stop-signals.ts';
@@ -30,13 +30,6 @@ export interface DevOptions {
   /** If undefined, a temporary directory is used and removed on exit. */
   readonly dataDir: string | undefined;
   readonly flags: readonly Flag[];
-}
-
-export interface DevNode {
-  readonly config: Config;
-  readonly configFile: string;
-  readonly logFile: string;
-  readonly process: NodeProcess;
 }
 
 const partitions = 12;

@@ -6,8 +6,7 @@ import { shellQuote } from '../../base/platform.ts';
 import { removalAdvice } from '../../network/transport/removal-notice.ts';
 import type { HttpClient } from '../../testing/http.ts';
 import { keyReads } from '../../testing/readiness.ts';
-import type { DevNode } from './dev.ts';
-import { leadersAt, otherNodes, requiresToken, type Leaders } from './ready-summary.ts';
+import { leadersAt, otherNodes, requiresToken, type Leaders, type DevNode } from './ready-summary.ts';
 import { commandName } from '../installation.ts';
 
 export interface WatchOptions {

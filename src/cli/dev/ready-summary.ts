@@ -4,11 +4,19 @@ import { initialFactor } from '../../topology/replication.ts';
 import { shortPath } from '../terminal/report.ts';
 import { table } from '../terminal/table.ts';
 import { version } from '../../base/version.ts';
+import type { Config } from '../../config/config.ts';
 import type { HttpClient } from '../../testing/http.ts';
-import type { DevNode } from './dev.ts';
+import type { NodeProcess } from '../../testing/node-process.ts';
 
 /** Tells the polling of `flotilla dev` from an application's calls in `flotilla top`. */
 const named = { headers: { 'Flotilla-Client': 'flotilla-dev' } };
+
+export interface DevNode {
+  readonly config: Config;
+  readonly configFile: string;
+  readonly logFile: string;
+  readonly process: NodeProcess;
+}
 
 export interface ReadySummaryOptions {
   readonly nodes: readonly DevNode[];

@@ -5,7 +5,7 @@ import { FlotillaError } from '../../client/connect.ts';
 import { countOf } from '../terminal/report.ts';
 import { statsMissing } from './cluster-checks.ts';
 import { note, ok, type Check, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
 /** If one partition has this share of a node's load, moving the node's other partitions gains little. */

@@ -5,7 +5,7 @@ import { describeGroups } from '../cluster/groups.ts';
 import { haveNoData } from '../cluster/status-lines.ts';
 import type { NoData, Probe } from '../session/readiness-probe.ts';
 import { fail, warn, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 const manual = 'See docs/operations/recovery.md';
 

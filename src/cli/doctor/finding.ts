@@ -1,4 +1,4 @@
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 export type Finding =
   | { readonly level: 'ok'; readonly message: string; readonly advice?: string }

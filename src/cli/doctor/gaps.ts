@@ -1,7 +1,7 @@
 /** Keeps a check from passing when a part of its input could not be read. */
 import { FlotillaError } from '../../client/connect.ts';
 import { skip, type Check, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 /** Says what is missing from one source. Undefined if it was read completely. */
 type Gap = (observed: Observation) => Finding | undefined;

@@ -1,7 +1,7 @@
 /** The nodes that the cluster keeps leaders off, and why. */
 import { FlotillaError } from '../../client/connect.ts';
 import { warn, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 const explanations: Readonly<Record<string, { readonly symptom: string; readonly remedy: string }>> = {
   stalls: { symptom: 'keeps stalling', remedy: 'Check its machine for CPU limits, swapping and pauses.' },

@@ -1,7 +1,7 @@
 /** Whether the nodes agree on `placement.leaderZones`, and whether the leaders run there. */
 import { FlotillaError, type PartitionStatus } from '../../client/connect.ts';
 import { orOk, warn, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 type ZonesObservation = Pick<Observation, 'status' | 'stats'>;
 

@@ -4,7 +4,7 @@ import { statsMissing } from './cluster-checks.ts';
 import { ok, warn, type Check, type Finding } from './finding.ts';
 import { unfitNodeFindings } from './leader-fitness-check.ts';
 import { hasOnePreferredNode, leaderZoneFindings } from './leader-zones-check.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
 export const leaders: Check = (observed) => [

@@ -4,7 +4,7 @@ import { FlotillaError } from '../../client/connect.ts';
 import { groupsOf } from '../cluster/groups.ts';
 import type { Probe } from '../session/readiness-probe.ts';
 import { warn, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 import { otherClusterNodes } from './other-cluster-check.ts';
 
 /**

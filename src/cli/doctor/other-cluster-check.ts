@@ -2,7 +2,7 @@
 import { duplicateReason } from '../../storage/directory/duplicate-cluster.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { fail, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 /** The cluster id of each node with which a member's handshakes keep failing for that reason. */
 export function otherClusterNodes({ stats }: Observation): ReadonlyMap<string, string> {

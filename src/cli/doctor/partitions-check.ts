@@ -5,7 +5,7 @@ import type { Partitioning } from '../../client/connect.ts';
 import { FlotillaError } from '../../client/flotilla-error.ts';
 import { orOk, warn, type Check, type Finding } from './finding.ts';
 import { hasOnePreferredNode } from './leader-zones-check.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 import { sustainedMean, utilizationMax } from './sustained-load.ts';
 
 const manual = 'See docs/operations/partitions.md.';

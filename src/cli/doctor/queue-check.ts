@@ -6,17 +6,7 @@ import { shellQuote } from '../../base/platform.ts';
 import { findReadableQueues, mapQueues, pathOf, queueOf, storeOf } from '../queue/find.ts';
 import { formatWait, jobCount } from '../queue/lines.ts';
 import { orOk, skip, warn, type Check, type Finding } from './finding.ts';
-
-interface ObservedQueue {
-  readonly path: string;
-  readonly dead: number;
-  /** Only if a job has been due for `stuckAfterMs`, and the queue is not paused, but has no worker. */
-  readonly stuck: { readonly jobs: number; readonly waitMs: number } | undefined;
-}
-
-export type QueueObservation =
-  | { readonly type: 'read'; readonly queues: readonly ObservedQueue[]; readonly isPartial: boolean }
-  | { readonly type: 'unavailable'; readonly reason: string };
+import type { QueueObservation, ObservedQueue } from './observation.ts';
 
 /** An application may have a queue for each tenant. */
 const findingsMax = 10;

@@ -10,7 +10,7 @@ import { FlotillaError, type NodeStats, type PartitionStatus } from '../../clien
 import { copyBytesOf, plainBytesOf, type StateTotals } from '../../cluster/snapshot/copy-size.ts';
 import type { FullStatus } from '../cluster/read-status.ts';
 import { note, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 /** A replica that a repair must create. */
 interface MissingReplica {

@@ -1,6 +1,6 @@
 /** A node's load over the last minutes, so that a short burst causes no advice. */
 import { FlotillaError } from '../../client/connect.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 /** An event loop that is busy for this share of the time counts as full. */
 export const utilizationMax = 0.9;

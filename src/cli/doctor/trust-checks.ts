@@ -7,7 +7,7 @@ import { trusts, type CertificateTrust } from '../../network/sockets/certificate
 import { FlotillaError } from '../../client/connect.ts';
 import { nodeDirectoryTrust } from '../../network/pki/cluster-directory.ts';
 import { fail, warn, type Check, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 /** By node id or directory. */
 type Holders = ReadonlyMap<string, CertificateTrust>;

@@ -10,7 +10,7 @@ import {
 import { criticalZones, similarZones, spansZones, zoneAdvice } from '../../topology/zone-advice.ts';
 import { FlotillaError } from '../../client/connect.ts';
 import { ok, orOk, skip, warn, type Check, type Finding } from './finding.ts';
-import type { Observation } from './observe.ts';
+import type { Observation } from './observation.ts';
 
 export const zones: Check = (observation) => [...labelFindings(observation), ...survivalFindings(observation)];
 

@@ -4,7 +4,19 @@ import { durationIn } from '../duration-flags.ts';
 import { addRevocationCommands } from '../cluster/commands.ts';
 import { partitionsOrAuto } from '../cluster/partition-count.ts';
 import type { InitOptions } from './layout.ts';
-import type { CertOptions, IssueOptions, RenewOptions } from './run.ts';
+
+export interface CertOptions {
+  readonly dir: string;
+  readonly days?: number;
+}
+
+export interface IssueOptions extends CertOptions {
+  readonly nodesPerHost?: number;
+}
+
+export interface RenewOptions extends CertOptions {
+  readonly replaceCa?: boolean;
+}
 
 export const defaultClusterName = 'flotilla';
 const nodesHelp = 'ID=HOST or ID=HOST:HTTPPORT:PEERPORT, each with an optional @ZONE, separated by commas';

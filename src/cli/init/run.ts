@@ -18,22 +18,10 @@ import { SetupError } from '../../network/pki/setup-error.ts';
 import { commandName } from '../installation.ts';
 import { usageExitCode } from '../terminal/report.ts';
 import { escapeField } from '../terminal/escape.ts';
+import type { CertOptions, IssueOptions, RenewOptions } from './commands.ts';
 import { coreLines } from './core-lines.ts';
 import { layoutOf, type InitOptions } from './layout.ts';
 import { survivalLines } from './zone-lines.ts';
-
-export interface CertOptions {
-  readonly dir: string;
-  readonly days?: number;
-}
-
-export interface IssueOptions extends CertOptions {
-  readonly nodesPerHost?: number;
-}
-
-export interface RenewOptions extends CertOptions {
-  readonly replaceCa?: boolean;
-}
 
 export function runInit(options: InitOptions): Promise<void> {
   return report(async () => {

@@ -3,11 +3,16 @@ import { FlotillaError } from '../../client/connect.ts';
 import { parseServers } from '../../client/http/addresses.ts';
 import { trustedCas } from '../../client/http/tls.ts';
 import { unjoinedReason } from '../../client/routing/cluster-identity.ts';
-import { credentialsOf } from './credentials.ts';
-import type { ClientFlags } from './session.ts';
+import { credentialsOf, type CredentialFlags } from './credentials.ts';
+
+interface ProbeFlags extends CredentialFlags {
+  readonly server: string;
+  /** In ms. */
+  readonly timeout: number;
+}
 
 /** Returns an error with the reasons of such a node, or `error` itself if it has another cause. */
-export async function explainUnformed(error: FlotillaError, flags: ClientFlags): Promise<FlotillaError> {
+export async function explainUnformed(error: FlotillaError, flags: ProbeFlags): Promise<FlotillaError> {
   const { code, outcome, detail } = error;
   if (code !== 'unreachable' || outcome !== 'not_applied' || !detail.includes(unjoinedReason)) return error;
   const { probe } = await import('./readiness-probe.ts');
