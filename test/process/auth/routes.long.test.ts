@@ -3,7 +3,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest
 import { routeDescriptions } from '../../../src/api/openapi/document.ts';
 import { newToken } from '../../../src/api/tokens.ts';
 import { routes } from '../../../src/server/http/application.ts';
-import { base64KeyPrefix, keyMethods, keyPrefix } from '../../../src/server/http/routes/handlers.ts';
+import { keyMethods } from '../../../src/server/http/routes/handlers.ts';
+import { base64KeyPrefix, keyPrefix } from '../../../src/server/http/parse/key.ts';
 import type { NodeRole } from '../../server/node/roles.ts';
 import { startCluster, type Response, type SecureTestCluster, type TestNode } from '../../start-cluster.ts';
 

@@ -7,6 +7,9 @@ import { checkKey } from '../../service/limits.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { percentDecode } from './target.ts';
 
+export const keyPrefix = '/v1/kv/';
+export const base64KeyPrefix = '/v1/kv64/';
+
 export interface ParsedKey {
   readonly type: 'key';
   readonly bytes: Buffer;

@@ -8,14 +8,12 @@ import { failure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
 import { failed, type KeyCall } from './key-call.ts';
 import { parseKeyOptions } from '../parse/key-options.ts';
-import { parseBase64UrlKey, parsePathKey } from '../parse/key.ts';
+import { parseBase64UrlKey, parsePathKey, keyPrefix, base64KeyPrefix } from '../parse/key.ts';
 import { readKey } from './read-key.ts';
 import { emptyKey } from '../route-hints.ts';
 import { splitTarget } from '../parse/target.ts';
 import { deleteKey, putKey } from './write-key.ts';
 
-export const keyPrefix = '/v1/kv/';
-export const base64KeyPrefix = '/v1/kv64/';
 export const keyMethods = 'GET, HEAD, PUT, DELETE';
 
 /** The path must start with one of the two prefixes. */

@@ -2,15 +2,17 @@
 import { formatETag } from '../../../api/etag.ts';
 import { AssertionError } from '../../../base/assert.ts';
 import type { Origin } from '../../../cluster/replica/outcomes.ts';
+import type { KvOutcome } from '../../../cluster/routing/requests.ts';
 import type { Version } from '../../../core/kv/revision.ts';
 import type { KeyUse } from '../../service/diagnosis/request-usage.ts';
 import type { KeyCallbacks, KeyOutcome } from '../../service/kv-service.ts';
 import type { Exchange } from '../server/exchange.ts';
 import { failure, type Failure } from '../failure.ts';
 import type { HttpContext } from '../http-context.ts';
+import { memberUrl } from '../member-urls.ts';
 import type { KeyOptions } from '../parse/key-options.ts';
 import { outcomeFailure } from '../outcome-failure.ts';
-import { redirectFailure } from './redirect.ts';
+import { withBodyLength } from '../parse/body-length.ts';
 
 export interface Call {
   readonly context: HttpContext;
@@ -93,4 +95,12 @@ export function originHeaders(call: Call, origin: Origin): string[] {
 /** Converts an expiry in log time to wall time, in ISO 8601 with milliseconds. The result may be in the past. */
 export function expiryTime(call: Call, expiresAt: number, logTime: number): string {
   return call.context.kv.expiryOf(expiresAt, logTime).toISOString();
+}
+
+/** Redirects a request to its leader. The target names the length of the body, which the leader then checks. */
+function redirectFailure({ context, exchange }: Call, outcome: Extract<KvOutcome, { type: 'not_leader' }>): Failure {
+  const { bodyBytes, request } = exchange;
+  const target = withBodyLength(request.url ?? '', bodyBytes > 0 ? bodyBytes : undefined);
+  const shown = { ...outcome, http: memberUrl(context, exchange, outcome.http) };
+  return outcomeFailure(shown, exchange.safe ? 'read' : 'write', target);
 }

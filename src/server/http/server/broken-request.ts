@@ -6,12 +6,12 @@ import { STATUS_CODES } from 'node:http';
 import { errorTable, problem, problemContentType, type ErrorCode } from '../../../api/errors.ts';
 import type { HttpConnection } from './connection.ts';
 import { addCorsHeaders, allowedOriginIn } from './cors.ts';
-import type { ExchangeHost } from './exchange.ts';
+import type { ExchangeHost, Exchange } from './exchange.ts';
 import { headersTooLarge } from './header-limit.ts';
 
 export function refuseBrokenRequest(options: {
   readonly error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer };
-  readonly connection: HttpConnection;
+  readonly connection: HttpConnection<Exchange>;
   readonly host: ExchangeHost;
   /** The connection closes after the earlier responses, without an error. */
   readonly isSilent?: boolean;
@@ -36,14 +36,14 @@ export function refuseBrokenRequest(options: {
  * Closes an idle connection. A request that is already in transit is dropped without being served. Its client reads
  * this error as the response, which is accurate.
  */
-export function closeIdleConnection(connection: HttpConnection, host: ExchangeHost): void {
+export function closeIdleConnection(connection: HttpConnection<Exchange>, host: ExchangeHost): void {
   if (connection.closing) return;
   connection.closing = true;
   endWith({ code: 'shutting_down', detail: 'This node is shutting down. Try another node.' }, connection, host);
 }
 
 /** Discards input for a while before it destroys the socket, so that a reset cannot overtake the response. */
-function endWith(description: Description, connection: HttpConnection, host: ExchangeHost): void {
+function endWith(description: Description, connection: HttpConnection<Exchange>, host: ExchangeHost): void {
   const { socket } = connection;
   connection.afterQueuedResponses(() => {
     const lingerTimer = setTimeout(() => socket.destroy(), host.lingerTimeoutMs);

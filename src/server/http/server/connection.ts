@@ -5,12 +5,19 @@
 import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { bytesFlushed } from '../../../network/sockets/write-progress.ts';
-import { ConnectionPrincipal } from './authorization.ts';
+import { principalOf, type Principal } from '../../service/access.ts';
 import type { ConnectionAccount } from './connection-account.ts';
 import type { DirectConnection } from './direct-connection.ts';
-import type { Exchange } from './exchange.ts';
+import type { RequestHead } from './carrier.ts';
 
-export class HttpConnection {
+/** An `Exchange`, as its connection sees it. */
+interface QueuedExchange {
+  readonly request: RequestHead;
+  readonly safe: boolean;
+  entered: boolean;
+}
+
+export class HttpConnection<Queued extends QueuedExchange = QueuedExchange> {
   readonly socket: Socket;
   readonly principal: ConnectionPrincipal;
   readonly account: ConnectionAccount;
@@ -21,24 +28,24 @@ export class HttpConnection {
   /** The last request has arrived. Any further ones are dropped. */
   closing = false;
   /** The latest request whose body is streamed. It has a timeout of its own (`parse/upload.ts`). */
-  upload: Exchange | undefined;
+  upload: Queued | undefined;
   /** The `allowedOrigin` of the latest request, for an error that is sent without a request. */
   allowedOrigin: string | undefined;
   /** Multiplies the time for which the client may read nothing. It outlasts a response, whose end may be unsent. */
   stallTimeoutFactor = 1;
-  #latest: Exchange | undefined;
+  #latest: Queued | undefined;
   #running = 0;
   #isUnsafeRunning = false;
-  readonly #waiting: Exchange[] = [];
+  readonly #waiting: Queued[] = [];
   /** The flushed byte count that `stalledMs` last saw, or -1 if no output was pending, and when it last changed. */
   #flushedBytes = -1;
   #flushedAt = 0;
   #queuedResponses = 0;
   #onQueueSent: (() => void) | undefined;
   readonly #onClosed = new Set<() => void>();
-  readonly #start: (exchange: Exchange) => void;
+  readonly #start: (exchange: Queued) => void;
 
-  constructor(socket: Socket, account: ConnectionAccount, start: (exchange: Exchange) => void) {
+  constructor(socket: Socket, account: ConnectionAccount, start: (exchange: Queued) => void) {
     this.socket = socket;
     this.principal = new ConnectionPrincipal(socket.remoteAddress);
     this.account = account;
@@ -98,7 +105,7 @@ export class HttpConnection {
   }
 
   /** Starts the exchange, now or once the earlier ones have finished. */
-  enter(exchange: Exchange): void {
+  enter(exchange: Queued): void {
     this.#latest = exchange;
     exchange.entered = true;
     if (this.#waiting.length === 0 && this.#mayRun(exchange)) this.#run(exchange);
@@ -145,13 +152,31 @@ export class HttpConnection {
     return this.pendingRequests === 1 ? 'answer' : 'cut_off';
   }
 
-  #mayRun(exchange: Exchange): boolean {
+  #mayRun(exchange: Queued): boolean {
     return this.#running === 0 || (exchange.safe && !this.#isUnsafeRunning);
   }
 
-  #run(exchange: Exchange): void {
+  #run(exchange: Queued): void {
     this.#running += 1;
     this.#isUnsafeRunning = !exchange.safe;
     this.#start(exchange);
+  }
+}
+
+/** The principal of one connection, from its bearer token (RFC 6750). A token is hashed only when the header changes. */
+class ConnectionPrincipal {
+  #header: string | undefined;
+  #principal: Principal;
+
+  constructor(address: string | undefined) {
+    this.#principal = principalOf(undefined, address);
+  }
+
+  of(header: string | undefined): Principal {
+    if (header !== this.#header) {
+      this.#header = header;
+      this.#principal = principalOf(/^Bearer +(\S+)$/i.exec(header ?? '')?.[1], this.#principal.address);
+    }
+    return this.#principal;
   }
 }

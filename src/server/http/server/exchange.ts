@@ -45,7 +45,7 @@ const halfClosedWaitMsMax = 1000;
 
 export class Exchange {
   readonly request: RequestHead;
-  readonly connection: HttpConnection;
+  readonly connection: HttpConnection<Exchange>;
   /** The request's credentials. The services decide whether they are valid. */
   readonly principal: Principal;
   readonly account: Account;
@@ -78,7 +78,7 @@ export class Exchange {
 
   constructor(options: {
     readonly carrier: NodeCarrier | DirectCarrier;
-    readonly connection: HttpConnection;
+    readonly connection: HttpConnection<Exchange>;
     readonly awaitsContinue: boolean;
     readonly host: ExchangeHost;
   }) {

@@ -11,7 +11,7 @@ import { suitsFastPath } from '../../../api/fast-path.ts';
 import { viewOf, writeBytes } from '../../../base/bytes.ts';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { WholeRequest } from './carrier.ts';
-import { keyPrefix } from '../routes/handlers.ts';
+import { keyPrefix } from '../parse/key.ts';
 
 /** The headers must end within this many bytes. Node's parser handles longer ones. */
 const headBytesMax = 4096;

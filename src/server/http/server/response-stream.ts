@@ -7,7 +7,7 @@ export interface ResponseStreamOptions {
   readonly writer: PartWriter;
   /** Holds the bytes that `writer` has not flushed. */
   readonly buffer: Writable;
-  readonly connection: HttpConnection;
+  readonly connection: Pick<HttpConnection, 'socket' | 'whenClosed'>;
   /** The connection is closed if the client reads nothing for this long. */
   readonly stallTimeoutMs: number;
   readonly ended: () => void;

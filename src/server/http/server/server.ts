@@ -126,7 +126,7 @@ class Listener implements ExchangeHost {
   readonly #context: HttpContext;
   /** Loading Express and its routes would slow every start of an embedded store, and many never need it. */
   #application: Application | undefined;
-  readonly #connections = new Map<Socket, HttpConnection>();
+  readonly #connections = new Map<Socket, HttpConnection<Exchange>>();
   readonly #requestIds = new RequestIds();
   readonly #observer: RequestObserver;
   readonly #acceptor: TlsAcceptor | undefined;
@@ -345,14 +345,14 @@ class Listener implements ExchangeHost {
   }
 
   /** Node reads this property of the server whenever its parser takes a connection. */
-  #limitParser(connection: HttpConnection): void {
+  #limitParser(connection: HttpConnection<Exchange>): void {
     connection.parserBytesMax = parserHeaderBytesMax(this.#context);
     Object.assign(this.server, { maxHeaderSize: connection.parserBytesMax });
   }
 
   #listen(): void {
     const { server } = this;
-    const connectionOf = (request: IncomingMessage): HttpConnection | undefined =>
+    const connectionOf = (request: IncomingMessage): HttpConnection<Exchange> | undefined =>
       this.#connections.get(request.socket);
     const accept = (request: IncomingMessage, response: ServerResponse, awaitsContinue: boolean): void =>
       this.#accept({ request, response }, connectionOf(request), awaitsContinue);
@@ -384,9 +384,9 @@ class Listener implements ExchangeHost {
     logger.warn({ connectionsMax: this.server.maxConnections }, 'HTTP connection refused: too many are open');
   }
 
-  #track(socket: Socket): HttpConnection {
+  #track(socket: Socket): HttpConnection<Exchange> {
     const account = new ConnectionAccount(this.#context.access, String((this.#trackedCount += 1)));
-    const connection = new HttpConnection(socket, account, (exchange) => this.#enter(exchange));
+    const connection = new HttpConnection<Exchange>(socket, account, (exchange) => this.#enter(exchange));
     this.#connections.set(socket, connection);
     socket.once('close', () => this.#connections.delete(socket));
     return connection;
@@ -394,7 +394,7 @@ class Listener implements ExchangeHost {
 
   #begin(
     carrier: NodeCarrier | DirectCarrier,
-    connection: HttpConnection | undefined,
+    connection: HttpConnection<Exchange> | undefined,
     awaitsContinue: boolean,
   ): Exchange | undefined {
     // No request is served after the response that closes a connection (RFC 9112, section 9.6).
@@ -405,7 +405,11 @@ class Listener implements ExchangeHost {
     return exchange;
   }
 
-  #accept(carrier: NodeCarrier | DirectCarrier, connection: HttpConnection | undefined, awaitsContinue: boolean): void {
+  #accept(
+    carrier: NodeCarrier | DirectCarrier,
+    connection: HttpConnection<Exchange> | undefined,
+    awaitsContinue: boolean,
+  ): void {
     const exchange = this.#begin(carrier, connection, awaitsContinue);
     if (exchange === undefined) return;
     exchange.connection.allowedOrigin = exchange.allowedOrigin;
