@@ -56,7 +56,8 @@ import {
 import type { PeerTls } from '../../network/transport/peer-tls.ts';
 import { duplicateAdvice, isMarkedDuplicate, markDuplicate } from '../../storage/directory/duplicate-marker.ts';
 import { systemClock } from './clock.ts';
-import type { ComposedNode, NodeParts, NodeTransport, TransportBinding } from './composition.ts';
+import type { ComposedNode } from './composition.ts';
+import type { NodeParts, NodeTransport, TransportBinding } from './parts.ts';
 import { ElectionLog } from './election-log.ts';
 import {
   addressesOfOthers,

@@ -5,7 +5,7 @@ import { allGroups, memberNodes } from '../../cluster/map/partition-map.ts';
 import type { MapChange } from '../../cluster/map/records.ts';
 import { compareText } from '../../cluster/placement/ring.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import { recoveredMetadataOf, type RecoveredMetadata } from './recovered-metadata.ts';
+import { recoveredMetadataOf, type RecoveredMetadata, type LostNode } from './recovered-metadata.ts';
 import {
   addUnrecordedSplits,
   recoveredSplitsOf,
@@ -14,13 +14,6 @@ import {
 } from './recovered-splits.ts';
 import { mapOfBootstrap, type SurvivorInventory } from './survey.ts';
 import { verdictOf, type RecoveredReplica, type RecoveryDecision } from './verdicts.ts';
-
-/** A node that the operator has declared lost. */
-export interface LostNode {
-  readonly nodeId: NodeId;
-  /** Its latest known membership (`membershipOf`). This one and all earlier ones are fenced. */
-  readonly stay: number;
-}
 
 export interface Decision extends RecoveredSplits {
   /** A hash of the decision, by which the operator confirms that all survivors agree. */

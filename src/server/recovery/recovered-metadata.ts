@@ -21,7 +21,6 @@ import { revisionOf } from '../../core/kv/revision.ts';
 import { unconditional } from '../../core/kv/types.ts';
 import { EntryKind, type Entry, type LogIndex } from '../../core/raft/types.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
-import type { LostNode } from './decide.ts';
 import { unrecordedRevision } from './recovered-splits.ts';
 import { compareLogs, type SurvivingReplica, type RecoveryDecision } from './verdicts.ts';
 
@@ -30,6 +29,13 @@ export interface RecoveredMetadata {
   readonly entries: readonly Entry[];
   /** The same records as a map change, with the revisions that they will have. */
   readonly change: MapChange;
+}
+
+/** A node that the operator has declared lost. */
+export interface LostNode {
+  readonly nodeId: NodeId;
+  /** Its latest known membership (`membershipOf`). This one and all earlier ones are fenced. */
+  readonly stay: number;
 }
 
 export interface RecoveredMetadataInput {

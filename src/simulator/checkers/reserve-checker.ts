@@ -12,7 +12,7 @@
  *   for balance. Otherwise the moves go round in circles.
  */
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { NodeParts } from '../../server/node/composition.ts';
+import type { NodeParts } from '../../server/node/parts.ts';
 import { Violation } from '../violation.ts';
 import type { Changes } from '../world/disk-records.ts';
 import { partitionOfRecord } from '../world/disk-usage.ts';

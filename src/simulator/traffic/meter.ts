@@ -3,7 +3,7 @@ import { fieldsOf } from '../../base/shapes.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import { messageBytes } from '../../network/transport/messages.ts';
 import { encodePayload } from '../../network/transport/payloads.ts';
-import type { NodeTransport, TransportBinding } from '../../server/node/composition.ts';
+import type { NodeTransport, TransportBinding } from '../../server/node/parts.ts';
 
 export interface Load {
   readonly messages: number;

@@ -4,7 +4,8 @@
  */
 import type { BackupRecord } from '../../api/backup/format.ts';
 import { fits, stepsBack, type Position } from '../../api/backup/position.ts';
-import type { BackupBackend, TakenCut } from '../../server/service/backup/backup-service.ts';
+import type { BackupBackend } from '../../server/service/backup/backup-service.ts';
+import type { TakenCut } from '../../server/service/backup/running-backup.ts';
 import type { ChangeCount } from '../../server/service/backup/messages.ts';
 import { isRefusal, type Refusal } from '../../server/service/refusal.ts';
 import { findDifference, type BackupContents } from '../checkers/increment-check.ts';

@@ -1,5 +1,5 @@
 /** One start of a node on the simulated network, and the connections that it dialed. */
-import type { NodeTransport } from '../../server/node/composition.ts';
+import type { NodeTransport } from '../../server/node/parts.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { Hello } from '../../core/ports/transport.ts';
 import { requestFailure } from '../../network/transport/requests.ts';

@@ -5,7 +5,7 @@
  * either at once or after a timeout.
  */
 import type { TransportConfig } from '../../config/config.ts';
-import type { NodeTransport, TransportBinding } from '../../server/node/composition.ts';
+import type { NodeTransport, TransportBinding } from '../../server/node/parts.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { NodeId } from '../../core/ports/ids.ts';
 import type { PeerLane } from '../../core/ports/transport.ts';

@@ -1,7 +1,7 @@
 /** Shows the checkers every Raft message and term stamp that one start of a node sends. */
 import type { Replica } from '../../cluster/replica/replica.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
-import type { NodeTransport } from '../../server/node/composition.ts';
+import type { NodeTransport } from '../../server/node/parts.ts';
 import type { RaftChecker, ReplicaKey } from '../checkers/raft-checker.ts';
 import { StampChecker } from '../checkers/stamp-checker.ts';
 

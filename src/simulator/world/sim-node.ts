@@ -17,7 +17,8 @@ import { KvService, type WatchRequest } from '../../server/service/kv-service.ts
 import type { Refusal } from '../../server/service/refusal.ts';
 import type { BackupBackend } from '../../server/service/backup/backup-service.ts';
 import type { Services } from '../../server/service/services.ts';
-import type { ComposedNode, NodeParts } from '../../server/node/composition.ts';
+import type { ComposedNode } from '../../server/node/composition.ts';
+import type { NodeParts } from '../../server/node/parts.ts';
 import type { IdentityStore } from '../../core/ports/identity.ts';
 import type { NodeId, PartitionId } from '../../core/ports/ids.ts';
 import type { WatchOutcome } from '../../server/service/watch/hub.ts';

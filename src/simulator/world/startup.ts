@@ -2,7 +2,8 @@
 import type { Logger } from '../../base/logger.ts';
 import type { PartitionDescriptor } from '../../cluster/map/descriptors.ts';
 import { WriteAdmission } from '../../cluster/scheduler/write-admission.ts';
-import { composeNode, type NodeParts, type NodeTransport } from '../../server/node/composition.ts';
+import { composeNode } from '../../server/node/composition.ts';
+import type { NodeParts, NodeTransport } from '../../server/node/parts.ts';
 import { awaitJoinApproval, type JoinPhaseOptions } from '../../server/node/lifecycle/join-phase.ts';
 import { addressesOfOthers } from '../../server/node/quarantine/quarantined-directory.ts';
 import type { PartitionId } from '../../core/ports/ids.ts';

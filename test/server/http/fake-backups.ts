@@ -1,6 +1,7 @@
 import type { BackupRecord } from '../../../src/api/backup/format.ts';
 import type { PartitionId } from '../../../src/core/ports/ids.ts';
-import type { BackupBackend, CutRequest, TakenCut } from '../../../src/server/service/backup/backup-service.ts';
+import type { BackupBackend, CutRequest } from '../../../src/server/service/backup/backup-service.ts';
+import type { TakenCut } from '../../../src/server/service/backup/running-backup.ts';
 import type { Page } from '../../../src/server/service/backup/messages.ts';
 import type { Refusal } from '../../../src/server/service/refusal.ts';
 

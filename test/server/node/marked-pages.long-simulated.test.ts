@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
-import type { Page } from '../../../src/server/service/scan/delivery.ts';
+import type { Page } from '../../../src/server/service/scan/page.ts';
 import { parseMark } from '../../../src/server/service/scan/mark.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { prefixQuery } from '../../../src/simulator/workload/client.ts';

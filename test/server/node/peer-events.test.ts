@@ -5,7 +5,7 @@ import { LiveMap } from '../../../src/cluster/map/live-map.ts';
 import { buildPartitionMap } from '../../../src/cluster/map/partition-map.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import { transportBinding, type PeerListeners } from '../../../src/server/node/wiring/peers.ts';
-import type { NodeBase } from '../../../src/server/node/wiring/subsystems.ts';
+import type { NodeBase } from '../../../src/server/node/wiring/base.ts';
 import { bootstrap } from '../../cluster/bootstrap/initial-members.ts';
 
 const nodeId = 'n1' as NodeId;

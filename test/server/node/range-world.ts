@@ -3,7 +3,7 @@ import type { TransactionCommand } from '../../../src/core/kv/commands/transacti
 import type { KvBackend } from '../../../src/server/service/backend.ts';
 import type { MarkOptions } from '../../../src/server/service/kv-service.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
-import type { PageOutcome } from '../../../src/server/service/scan/delivery.ts';
+import type { PageOutcome } from '../../../src/server/service/scan/page.ts';
 import { formatMark } from '../../../src/server/service/scan/mark.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import type { TransactionOutcome } from '../../../src/server/service/transactions/transactions.ts';

@@ -5,7 +5,7 @@ import { encodeCommand } from '../../../src/core/kv/command.ts';
 import type { Operation } from '../../../src/core/kv/commands/operation.ts';
 import { RequestMemory } from '../../../src/server/service/memory-budget.ts';
 import { formatPageCursor, resumeScan } from '../../../src/server/service/scan/cursor.ts';
-import type { PageOutcome } from '../../../src/server/service/scan/delivery.ts';
+import type { PageOutcome } from '../../../src/server/service/scan/page.ts';
 import type { ScanQuery } from '../../../src/server/service/scan/merge.ts';
 import { clientContext } from '../../../src/simulator/workload/context.ts';
 import { put } from '../../core/kv/partition.ts';

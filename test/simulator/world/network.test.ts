@@ -1,7 +1,7 @@
 /** Tests what the simulated network reports about lost peers, and that the bulk lane does not affect the main one. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { defaults } from '../../../src/config/config.ts';
-import type { NodeTransport } from '../../../src/server/node/composition.ts';
+import type { NodeTransport } from '../../../src/server/node/parts.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { NodeId } from '../../../src/core/ports/ids.ts';
 import type { Hello } from '../../../src/core/ports/transport.ts';

@@ -2,7 +2,7 @@
 import { prefixEnd } from '../../../base/bytes.ts';
 import { failure, refusalFailure, type Failure } from '../failure.ts';
 import { bytes, flag, parameter, text, type Query } from './query.ts';
-import type { Page } from '../../service/scan/delivery.ts';
+import type { Page } from '../../service/scan/page.ts';
 import type { ScanQuery } from '../../service/scan/merge.ts';
 import { checkScanLimit } from '../../service/limits.ts';
 import { formatPageCursor, formatScanCursor, resumeScan, startAfter } from '../../service/scan/cursor.ts';

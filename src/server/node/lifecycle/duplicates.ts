@@ -23,7 +23,7 @@ import * as field from '../../../network/rpc/fields.ts';
 import { tryCall, type Caller, type Rpc, type Schema } from '../../../network/rpc/rpc.ts';
 import { defineNotification, defineRpc } from '../../../network/rpc/schema.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
-import type { NodeParts, NodeTransport } from '../composition.ts';
+import type { NodeParts, NodeTransport } from '../parts.ts';
 import { isDuplicateOf, type ClusterDescription, type DescribedNode } from './duplicate-rule.ts';
 
 export interface DuplicatesPorts extends Pick<NodeParts, 'config' | 'identity' | 'clock' | 'onDuplicate'> {

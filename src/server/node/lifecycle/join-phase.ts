@@ -22,7 +22,7 @@ import { asError } from '../../../base/errors.ts';
 import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import type { DiskSpace, Storage } from '../../../core/ports/storage.ts';
-import type { NodeTransport, TransportBinding } from '../composition.ts';
+import type { NodeTransport, TransportBinding } from '../parts.ts';
 import { RpcServer } from '../../../network/rpc/server.ts';
 import { collectAnnouncedMembers } from './announced-members.ts';
 

@@ -22,7 +22,7 @@ import { sleep, type Clock } from '../../../base/clock.ts';
 import { notServingReasons } from '../../../core/ports/failure-reasons.ts';
 import type { IdentityStore, PeerStart } from '../../../core/ports/identity.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { NodeTransport, TransportBinding } from '../composition.ts';
+import type { NodeTransport, TransportBinding } from '../parts.ts';
 import { exclusionsOf, isRemoved, takeRemovalNotice } from './exclusions.ts';
 import { laterStart, memberSeenRpc, seenResponse, verifyStart } from './start-counts.ts';
 import { tryCall } from '../../../network/rpc/rpc.ts';

@@ -9,7 +9,7 @@ import { lowestServedLevel } from '../../../core/feature-levels.ts';
 import type { IdentityStore } from '../../../core/ports/identity.ts';
 import { quarantinedDirectories, rebuildNote } from '../../../storage/directory/quarantine-directory.ts';
 import { requestFailure } from '../../../network/transport/requests.ts';
-import type { NodeTransport } from '../composition.ts';
+import type { NodeTransport } from '../parts.ts';
 import { otherMembers } from './stale-copy.ts';
 
 export class NotStandalone extends Error {

@@ -1,7 +1,6 @@
 /** Builds the subsystems that serve peers, one layer per function. `composeNode` calls them in this order. */
 import { Quotas } from '../../../cluster/scheduler/quotas.ts';
 import { Announcements } from '../../../cluster/addresses/announcements.ts';
-import type { EventLog } from '../../../cluster/admin/event-log.ts';
 import { HistoryBuffer } from '../../../cluster/admin/history-buffer.ts';
 import { LeaderTransfers } from '../../../cluster/admin/leader-transfer.ts';
 import { missingConnections, peerRoundTrips } from '../../../cluster/admin/local-view.ts';
@@ -14,9 +13,7 @@ import { collectStatus, type StatusReports } from '../../../cluster/admin/status
 import { StopGuard } from '../../../cluster/admin/stop-guard.ts';
 import { datedClusterId } from '../../../cluster/bootstrap/cluster-age.ts';
 import { Formation } from '../../../cluster/bootstrap/formation.ts';
-import type { NodeLevels } from '../../../cluster/features/node-levels.ts';
 import { farthestMs } from '../../../cluster/map/distance.ts';
-import type { LiveMap } from '../../../cluster/map/live-map.ts';
 import { memberNodes } from '../../../cluster/map/partition-map.ts';
 import { MetadataState } from '../../../cluster/metadata/state.ts';
 import type { ReplicaOptions } from '../../../cluster/replica/options.ts';
@@ -40,29 +37,13 @@ import { WatchHub } from '../../service/watch/hub.ts';
 import { LeaderPoints } from '../../service/watch/leader-points.ts';
 import { sharingPages } from '../../service/watch/local-changes.ts';
 import { DiskWatch } from '../disk/disk-watch.ts';
-import type { NodeParts, NodeTransport } from '../composition.ts';
+import type { NodeParts } from '../parts.ts';
 import { GroupHost } from '../../../cluster/host/group-host.ts';
 import { CompactionSpacing } from '../compaction-spacing.ts';
-import type { OtherClusters } from '../lifecycle/other-clusters.ts';
 import { MetadataHost } from '../metadata-host.ts';
+import type { ConnectedBase } from './base.ts';
 import { Dialer, memberTransport } from './peers.ts';
 
-/** The state that exists before the transport starts. */
-export interface NodeBase {
-  readonly parts: NodeParts;
-  readonly nodeId: NodeId;
-  /** The bootstrap member list, as stored. */
-  readonly founding: string;
-  readonly map: LiveMap;
-  readonly levels: NodeLevels;
-  readonly events: EventLog;
-  readonly otherClusters: OtherClusters;
-  /** The peers that the latest dial found running, and refused for their version. */
-  readonly tooOldPeers: Set<NodeId>;
-  readonly replicaLimits: ReplicaOptions['limits'];
-}
-
-export type ConnectedBase = NodeBase & { readonly transport: NodeTransport };
 type Groups = ReturnType<typeof buildGroups>;
 type Routing = ReturnType<typeof buildRouting>;
 export type Subsystems = ReturnType<typeof buildBackups>;

@@ -1,12 +1,25 @@
 /** Reads the partitions of a cut one after another at a limited rate, and then releases the cut. */
 import type { BackupHeader, BackupRecord } from '../../../api/backup/format.ts';
+import type { PartitionMark } from '../../../api/backup/position.ts';
 import type { BackupContent } from '../../../api/backup/writer.ts';
 import { ByteRate } from '../../../base/byte-rate.ts';
 import { defaults, type Config } from '../../../config/config.ts';
 import type { Clock } from '../../../base/clock.ts';
+import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { Refusal } from '../refusal.ts';
-import type { TakenCut } from './backup-service.ts';
-import type { ChangeCount } from './messages.ts';
+import type { ChangeCount, Page, PartitionCut } from './messages.ts';
+
+/** A confirmed cut. Every leader keeps its view, a database snapshot, until the cut is released. */
+export interface TakenCut {
+  readonly id: string;
+  readonly partitions: readonly PartitionCut[];
+  /** The cut's place in each partition's log. */
+  readonly marks: readonly PartitionMark[];
+  findChanges(since: readonly PartitionMark[]): Promise<readonly ChangeCount[] | Refusal>;
+  /** With `changes`, it reads only the keys that `findChanges` has counted. */
+  page(partition: PartitionId, from: Uint8Array, changes?: boolean): Promise<Page | Refusal>;
+  release(): void;
+}
 
 export interface RunningBackupOptions {
   readonly cut: TakenCut;

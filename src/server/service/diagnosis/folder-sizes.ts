@@ -9,7 +9,8 @@ import type { ServicePorts } from '../backend.ts';
 import type { RequestContext } from '../context.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { isRefusal, refusal, type Refusal } from '../refusal.ts';
-import { readPage, type Page, type PageOutcome } from '../scan/delivery.ts';
+import { readPage } from '../scan/delivery.ts';
+import type { Page, PageOutcome } from '../scan/page.ts';
 
 export interface SizesRequest {
   readonly prefix: Buffer;

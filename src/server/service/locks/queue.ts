@@ -15,7 +15,7 @@ import { refusalOf } from '../leases/partitions.ts';
 import type { MemoryBudget } from '../memory-budget.ts';
 import { refusal, type Refusal } from '../refusal.ts';
 import type { WatchOutcome } from '../watch/hub.ts';
-import { listingReader } from '../watch/listing-page.ts';
+import { listingReader } from '../watch/listing-reader.ts';
 import type { WatchEnd, WatchSink } from '../watch/watcher.ts';
 
 /** A contender's key and the revision that created it, which is also its fencing token. */

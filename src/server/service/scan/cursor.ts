@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { afterFolder, afterKey, folderOf, isEmptyRange } from '../../../core/kv/folders.ts';
 import { refusal, type Refusal } from '../refusal.ts';
-import type { Page } from './delivery.ts';
+import type { Page } from './page.ts';
 import type { ScanQuery } from './merge.ts';
 
 const cursorVersion = 1;

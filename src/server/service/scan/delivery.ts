@@ -8,7 +8,7 @@ import { hasSplitSince, type Layout } from '../layout.ts';
 import { bytesToCopy, bytesToEncode, type RequestMemory } from '../memory-budget.ts';
 import type { Refusal } from '../refusal.ts';
 import { startAfter } from './cursor.ts';
-import { partitionsOf, type Mark } from './mark.ts';
+import { partitionsOf } from './mark.ts';
 import { ScanMemory } from './memory.ts';
 import {
   scan,
@@ -19,7 +19,8 @@ import {
   type ScanProgress,
   type ScanQuery,
 } from './merge.ts';
-import { PageMarker, type ReadSpans } from './page-marks.ts';
+import { PageMarker } from './page-marks.ts';
+import type { Page, PageOutcome } from './page.ts';
 import { scanPorts } from './partition-reads.ts';
 
 export interface ScanRequest {
@@ -40,22 +41,6 @@ export interface PageRequest extends ScanRequest {
   /** A short page is of little use to the caller, so it ends for lack of time only among folders or expired keys. */
   readonly prefersWhole?: boolean;
 }
-
-export interface Page {
-  readonly type: 'page';
-  readonly items: readonly ScanItem[];
-  /** The range may have keys after the last item.  */
-  readonly more: boolean;
-  /** Set if the page ends among expired keys. The next one starts after this key. */
-  readonly passed?: Uint8Array | undefined;
-  readonly mark?: Mark;
-  /** With `mark`: the page comes from a single read of one partition. */
-  readonly isOneRead?: boolean;
-  /** With `mark`: where each partition was read. */
-  readonly spans?: ReadSpans;
-}
-
-export type PageOutcome = Page | { readonly type: 'failed'; readonly outcome: KvOutcome } | Refusal;
 
 /** A stream yields items, and then exactly one `end` or `failed`. */
 export type ScanEvent =

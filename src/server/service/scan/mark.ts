@@ -25,7 +25,6 @@ import { ByteWriter } from '../../../core/kv/byte-writer.ts';
 import { isEmptyRange } from '../../../core/kv/folders.ts';
 import type { KeyBounds } from '../../../core/kv/key-bounds.ts';
 import type { ScanPosition } from '../../../core/kv/range-comparisons.ts';
-import type { ServicePorts } from '../backend.ts';
 import type { Layout } from '../layout.ts';
 import { clusterTag } from '../watch/cursor.ts';
 
@@ -105,6 +104,6 @@ export function idsOf(partitions: readonly PartitionDescriptor[]): Pick<Mark, 'p
   return partitions.some(({ parent }) => parent !== undefined) ? { partitions: partitions.map(({ id }) => id) } : {};
 }
 
-export function clusterTagOf(ports: ServicePorts): number {
+export function clusterTagOf(ports: { readonly clusterId: () => string | undefined }): number {
   return clusterTag(ports.clusterId() ?? '0');
 }

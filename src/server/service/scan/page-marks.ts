@@ -5,20 +5,12 @@ import type { ChangePoint } from '../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../core/ports/ids.ts';
 import type { ServicePorts } from '../backend.ts';
 import type { Layout } from '../layout.ts';
-import type { Page } from './delivery.ts';
+import type { Page, ReadSpan } from './page.ts';
 import { clusterTagOf, idsOf, partitionsOf, type Mark } from './mark.ts';
 import type { ScanPorts, ScanQuery } from './merge.ts';
 
 /** No generation is 0, so a comparison with this position fails. */
 const unknownPoint: ChangePoint = { generation: 0, index: 0 };
-
-/** The positions of a page's first and last read from one partition. */
-export interface ReadSpan {
-  readonly first: ChangePoint | undefined;
-  readonly last: ChangePoint | undefined;
-}
-
-export type ReadSpans = ReadonlyMap<PartitionId, ReadSpan>;
 
 export class PageMarker {
   /** The number of reads from partitions. */

@@ -8,7 +8,8 @@ import { deadlineOf, type RequestContext } from '../context.ts';
 import type { RequestMemory } from '../memory-budget.ts';
 import { refusal } from '../refusal.ts';
 import type { RangeValidator } from '../transactions/ranges.ts';
-import { readPage, type PageOutcome, type ScanRequest } from './delivery.ts';
+import { readPage, type ScanRequest } from './delivery.ts';
+import type { PageOutcome } from './page.ts';
 
 interface SnapshotPorts extends ServicePorts {
   readonly ranges: Pick<RangeValidator, 'validate'>;

@@ -20,8 +20,7 @@ import {
   type WatchTarget,
 } from './cursor.ts';
 import type { ListingFailure } from './listing-page.ts';
-import type { ArrivingPart } from './whole/transaction-order.ts';
-import type { WholeStream } from './whole/whole-stream.ts';
+import type { ArrivingPart, TransactionOrder } from './whole/transaction-order.ts';
 
 /** Why a watch ended. Except after `too_old`, the client can resume from its last cursor on any node. */
 export type WatchEnd =
@@ -89,6 +88,18 @@ interface Followed {
   readonly position: ChangePoint;
 }
 
+/** A `WholeStream`, as its watcher and the hub see it. */
+export interface WholeDelivery {
+  readonly order: TransactionOrder;
+  readonly isBlocked: boolean;
+  sync(): void;
+  catchUpWith(points: ReadonlyMap<PartitionId, ChangePoint>): void;
+  bookmark(): void;
+  add(arriving: ArrivingPart): void;
+  endPage(partition: PartitionId, page: ChangesPage): void;
+  close(): void;
+}
+
 export class Watcher {
   readonly target: WatchTarget;
   readonly keys: KeyBounds;
@@ -98,7 +109,7 @@ export class Watcher {
   /** Called when the watcher has begun to follow a child. `left` is the parent, if the watcher is about to leave it. */
   onChild: ((child: PartitionId, left: PartitionId | undefined) => void) | undefined;
   /** Set for a watch of whole transactions. After the initial listing, it takes the changes in place of the sink. */
-  whole: WholeStream | undefined;
+  whole: WholeDelivery | undefined;
   /** Set if the watcher follows only the partition of this hash. */
   readonly #hash: number | undefined;
   readonly #name: Uint8Array;

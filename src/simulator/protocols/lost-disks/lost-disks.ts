@@ -9,7 +9,7 @@
  */
 import { defaults } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { NodeParts } from '../../../server/node/composition.ts';
+import type { NodeParts } from '../../../server/node/parts.ts';
 import type { Simulation } from '../../build-world.ts';
 import { askToRejoin } from '../../faults/disk/wiped-nodes.ts';
 import { checkClusterSettles, checkLinearizability, readEveryKey } from '../../final-checks.ts';

@@ -9,7 +9,7 @@ import { fieldsOf } from '../../../base/shapes.ts';
 import type { Replica } from '../../../cluster/replica/replica.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { Heartbeat, HeartbeatResponse } from '../../../core/raft/types.ts';
-import type { NodeParts, NodeTransport, TransportBinding } from '../../../server/node/composition.ts';
+import type { NodeParts, NodeTransport, TransportBinding } from '../../../server/node/parts.ts';
 import type { KeyOutcome } from '../../../server/service/kv-service.ts';
 import type { Simulation } from '../../build-world.ts';
 import { Violation } from '../../violation.ts';

@@ -5,7 +5,7 @@
  */
 import type { NodeId, PartitionId } from '../../../core/ports/ids.ts';
 import type { Heartbeat, HeartbeatResponse } from '../../../core/raft/types.ts';
-import type { NodeParts, NodeTransport, TransportBinding } from '../../../server/node/composition.ts';
+import type { NodeParts, NodeTransport, TransportBinding } from '../../../server/node/parts.ts';
 import type { SimScheduler } from '../../world/scheduler.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 

@@ -8,7 +8,7 @@ import { memberNodes } from '../../../cluster/map/partition-map.ts';
 import { metadataPartition } from '../../../cluster/map/records.ts';
 import type { AuthConfig } from '../../../config/config.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
-import type { NodeTransport } from '../../../server/node/composition.ts';
+import type { NodeTransport } from '../../../server/node/parts.ts';
 import type { Simulation } from '../../build-world.ts';
 import type { SimNode } from '../../world/sim-node.ts';
 import type { SentChange } from './credentials.ts';

@@ -4,7 +4,7 @@ import type { Account } from '../../../cluster/scheduler/account.ts';
 import type { RequestQueue, RequestWork } from '../../../cluster/scheduler/request-queue.ts';
 import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
-import type { NodeTransport } from '../../../server/node/composition.ts';
+import type { NodeTransport } from '../../../server/node/parts.ts';
 import type { StateDatabase } from '../../../storage/database.ts';
 import type { SimScheduler } from '../scheduler.ts';
 import { SimClock, type ClockSetting } from '../sim-clock.ts';

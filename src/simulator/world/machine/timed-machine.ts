@@ -5,7 +5,7 @@ import type { Storage } from '../../../core/ports/storage.ts';
 import type { TransportHandlers } from '../../../core/ports/transport.ts';
 import { messageBytes } from '../../../network/transport/messages.ts';
 import { encodeInPlace, payloadBytes } from '../../../network/transport/payloads.ts';
-import type { NodeTransport } from '../../../server/node/composition.ts';
+import type { NodeTransport } from '../../../server/node/parts.ts';
 import { costs } from './costs.ts';
 import type { IncomingRequest, Machine, MachineOptions } from './machine.ts';
 import { Processor } from './processor.ts';

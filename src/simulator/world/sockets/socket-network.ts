@@ -8,7 +8,7 @@ import type { Logger } from '../../../base/logger.ts';
 import type { NodeId } from '../../../core/ports/ids.ts';
 import type { PeerSockets } from '../../../network/transport/peer-sockets.ts';
 import { startTransport } from '../../../network/transport/tcp-transport.ts';
-import type { NodeTransport } from '../../../server/node/composition.ts';
+import type { NodeTransport } from '../../../server/node/parts.ts';
 import type { Random } from '../../random.ts';
 import type { Endpoint, Network } from '../network.ts';
 import { SimSocket } from './sim-socket.ts';

@@ -3,7 +3,7 @@ import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.
 import { encodeJoinApproval, type JoinApproval } from '../../../../src/cluster/controller/members/join-messages.ts';
 import { defaults } from '../../../../src/config/config.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
-import type { NodeTransport, TransportBinding } from '../../../../src/server/node/composition.ts';
+import type { NodeTransport, TransportBinding } from '../../../../src/server/node/parts.ts';
 import { awaitJoinApproval } from '../../../../src/server/node/lifecycle/join-phase.ts';
 import type { Configuration, ReplicaId } from '../../../../src/core/raft/types.ts';
 import type { NodeId, PartitionId } from '../../../../src/core/ports/ids.ts';

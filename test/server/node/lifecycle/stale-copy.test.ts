@@ -5,7 +5,7 @@ import { hostAndPort } from '../../../../src/base/addresses.ts';
 import { encodeBootstrapList } from '../../../../src/cluster/map/bootstrap-list.ts';
 import { encodeMapChange } from '../../../../src/cluster/map/records.ts';
 import { silentLogger } from '../../../../src/base/logger.ts';
-import type { TransportBinding } from '../../../../src/server/node/composition.ts';
+import type { TransportBinding } from '../../../../src/server/node/parts.ts';
 import {
   canRebuild,
   findStaleCopy,

@@ -10,7 +10,7 @@
 import type { ChangePoint } from '../../../../cluster/replica/change-log.ts';
 import type { PartitionId } from '../../../../core/ports/ids.ts';
 import { bytesOfChange, type WatchBuffers } from '../buffers.ts';
-import type { ChangesPage, Watcher, WatchEnd } from '../watcher.ts';
+import type { ChangesPage, Watcher, WatchEnd, WholeDelivery } from '../watcher.ts';
 import type { ChangeHolder, HeldBudget } from './held-budget.ts';
 import type { HeldPart } from './held-parts.ts';
 import type { Rounds } from './rounds.ts';
@@ -24,7 +24,7 @@ export interface WholeStreamPorts {
   readonly hasParticipants: () => boolean;
 }
 
-export class WholeStream implements ChangeHolder {
+export class WholeStream implements WholeDelivery, ChangeHolder {
   readonly order: TransactionOrder;
   readonly #watcher: Watcher;
   readonly #ports: WholeStreamPorts;
